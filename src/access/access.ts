@@ -1,3 +1,4 @@
+import { createHmac } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { BucketStatements } from "../buckets/bucket-statements.ts";
 import { type AccessKey, ANONYMOUS, administersAll } from "../core/access-key.ts";
@@ -7,13 +8,14 @@ import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
 import { statementsOfPermissions } from "../iam/policy/permissions.ts";
-import { STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
+import { damagedPolicy, STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
 import type { StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
 import type { BrowserCheck } from "./browser-check.ts";
 import { type Caller, noteVerdict } from "./caller.ts";
+import { HistoryAccess, type HistoryAccessOptions } from "./history-access.ts";
 import { ListFilter } from "./list-filter.ts";
 import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
@@ -23,10 +25,15 @@ export const CACHE_BUCKET = "cache";
 
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
-  readonly stored: Pick<StoredKeys, "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertIntact">;
+  readonly stored: Pick<
+    StoredKeys,
+    "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertIntact" | "signingKeysOf"
+  > &
+    HistoryAccessOptions["stored"];
+  readonly deleted: HistoryAccessOptions["deleted"];
   /** Buckets whose access keys may also read the shared build cache. */
   readonly cacheSpaces: readonly string[];
-  readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "refresh">;
+  readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "exists" | "refresh">;
   readonly policies: Pick<StoredPolicies, "statementsOf">;
   /** CASK_TLS_PROXY. */
   readonly hasTlsProxy: boolean;
@@ -57,6 +64,7 @@ const CORRECTING = new Set<Action>([
 
 /** Authorizes requests on all ports. If no access keys are configured, every request is allowed. */
 export class Access {
+  readonly history: HistoryAccess;
   private readonly options: AccessOptions;
   private keys: readonly AccessKey[];
   private readonly compiled = new WeakMap<AccessKey, readonly Statement[]>();
@@ -64,6 +72,11 @@ export class Access {
   constructor(options: AccessOptions) {
     this.options = options;
     this.keys = options.keys;
+    this.history = new HistoryAccess({
+      ...options,
+      configured: () => this.keys,
+      statementsOf: (key) => this.statementsOf(key),
+    });
   }
 
   /** Replaces the keys of CASK_ACCESS_KEYS. */
@@ -99,6 +112,15 @@ export class Access {
     throw uncertainKeys();
   }
 
+  /** Signs a login cookie or a share link. The signature is valid until the access key is removed or gets a new secret. */
+  sign(key: AccessKey, text: string): string {
+    return hmac(this.options.stored.signingKeysOf(key)[0], text);
+  }
+
+  verify(key: AccessKey, text: string, signature: string): boolean {
+    return this.options.stored.signingKeysOf(key).some((each) => isEqualSecret(hmac(each, text), signature));
+  }
+
   /** Returns a promise if the request must wait for the current bucket policy. It may reject with DONT_KNOW. */
   prepare(bucket: string, mayBeStale = false): Promise<void> | undefined {
     return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket, mayBeStale);
@@ -112,9 +134,8 @@ export class Access {
     // Routes for nodes and operators check the cluster secret themselves.
     if (need === "operate" && !this.keyFor(req) && !req.headers[HEADER.secret]) this.assertUnknown(req);
     if (need === "nothing" || need === "node" || need === "operate") return;
-    this.admit(
+    this.admitWithCreation(
       req,
-      this.callerOf(req),
       questionOf(req, route, need, () => this.cacheBucketOf(req)),
     );
   }
@@ -122,7 +143,16 @@ export class Access {
   /** Like `admit`, with the credentials in the headers. Also throws CROSS_ORIGIN. */
   check(req: Head, asked: Asked): void {
     this.options.browsers.check(req);
-    this.admit(req, this.callerOf(req), asked);
+    this.admitWithCreation(req, asked);
+  }
+
+  /** Outside the S3 API, a write creates its bucket. That needs no Allow of its own, but a Deny prevents it. */
+  private admitWithCreation(req: Head, asked: Asked): void {
+    const [caller, { action, bucket }] = [this.callerOf(req), asked];
+    this.admit(req, caller, asked);
+    if (!caller.key?.policies || !bucket || !action.startsWith("s3:Put")) return;
+    const creation = { action: "s3:CreateBucket", bucket, unlessDenied: true } as const;
+    if (!this.may(caller, creation) && !this.options.buckets.exists(bucket)) this.admit(req, caller, creation);
   }
 
   /** Authorizes every client request, on every port. Throws CLOSED, DONT_KNOW, UNAUTHORIZED or FORBIDDEN. */
@@ -130,7 +160,7 @@ export class Access {
     const { closedBecause } = this;
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     const { isAllowed, statement } = this.decide(caller, asked);
-    if (statement?.isUnknown) throw new CaskError("DONT_KNOW", "a policy is damaged on this node: see its log");
+    if (statement?.isUnknown) throw damagedPolicy();
     // Unknown credentials count as anonymous, but these may belong to a corrupt access key with a Deny.
     if (!caller.key && req.headers.authorization) this.options.stored.assertIntact();
     if (asked.unlessDenied && !statement?.denies) return;
@@ -175,7 +205,8 @@ export class Access {
     const question: Question = this.options.buckets.areKnown()
       ? asked
       : { ...asked, without: asked.without ?? "bucket" };
-    if (this.may(caller, { ...question, isWhole: true })) return new ListFilter([""]);
+    const isHidden = asked.without === "everybody" ? this.history.hiddenFrom(caller) : undefined;
+    if (this.may(caller, { ...question, isWhole: true })) return new ListFilter([""], [], isHidden);
     if (!this.may(caller, question)) return new ListFilter([]);
     const sources = this.sourcesOf(caller, question);
     const prefixesOf = (source: "key" | "bucket", isCounted: boolean) =>
@@ -184,7 +215,7 @@ export class Access {
         return each.prefix && evaluate(alone, question, caller.conditionValues).isAllowed ? each.prefix : [];
       });
     const byKey = this.may(caller, { ...question, without: "everybody" });
-    return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined));
+    return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined), isHidden);
   }
 
   /** The policies that apply to a request. A valid access key also has the permissions of `anonymous`. */
@@ -267,6 +298,10 @@ export class Access {
     const matches = this.keys.filter((key) => isEqualSecret(key.secret, secret) && key.name !== ANONYMOUS);
     return matches[0] ?? null;
   }
+}
+
+function hmac(key: string, text: string): string {
+  return createHmac("sha256", key).update(text).digest("hex");
 }
 
 /** The text is the same for a Deny and a missing Allow, so that a client learns nothing about policies. */

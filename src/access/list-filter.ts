@@ -8,10 +8,13 @@ import type { ListQuery } from "../objects/lookup.ts";
 export class ListFilter {
   /** Sorted in listing order. None is a prefix of another. */
   readonly prefixes: readonly string[];
+  /** Only for listings of the past: see `HistoryAccess`. */
+  private readonly isHidden: ListQuery["isHidden"];
   private readonly publicPrefixes: readonly string[];
 
   /** Object keys with a `..` segment never match an access key's prefix, but do match a public one. */
-  constructor(ofKey: readonly string[], publicPrefixes: readonly string[] = []) {
+  constructor(ofKey: readonly string[], publicPrefixes: readonly string[] = [], isHidden?: ListQuery["isHidden"]) {
+    this.isHidden = isHidden;
     this.publicPrefixes = publicPrefixes;
     const unique = [...new Set([...ofKey, ...publicPrefixes])];
     this.prefixes = unique
@@ -36,7 +39,8 @@ export class ListFilter {
    * Lists as if the bucket held only the visible objects. Rejects with FORBIDDEN if nothing under the prefix can be
    * visible, because sync tools would take an empty listing as a reason to delete their copies.
    */
-  async list(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
+  async list(all: (query: ListQuery) => Promise<Listing>, asked: ListQuery): Promise<Listing> {
+    const query = this.isHidden ? { ...asked, isHidden: this.isHidden } : asked;
     if (this.isAll) return all(query);
     const { prefix = "", delimiter = "" } = query;
     const isVisible = (name: string) => isBelow("", name) || this.publicPrefixes.some((each) => name.startsWith(each));

@@ -1,4 +1,3 @@
-import { createHmac } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { type AccessKey, ANONYMOUS } from "../core/access-key.ts";
@@ -19,7 +18,7 @@ const ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax";
 type Head = Pick<IncomingMessage, "method" | "headers">;
 
 export interface LoginsOptions {
-  readonly access: Pick<Access, "keyOf">;
+  readonly access: Pick<Access, "keyOf" | "sign" | "verify">;
   readonly random: Pick<Random, "hex">;
   readonly clock: Pick<Clock, "wallMs">;
 }
@@ -46,7 +45,7 @@ export class Logins {
     if (!isEqualSecret(key?.secret ?? "", secret) || !key || name === ANONYMOUS) return null;
     const claim = [Buffer.from(name).toString("base64url"), Math.floor(clock.wallMs()) + LOGIN_MS, random.hex(16)];
     const isSecure = (req.socket as TLSSocket).encrypted || req.headers.origin?.startsWith("https:");
-    const value = [...claim, sign(key, claim)].join(".");
+    const value = [...claim, access.sign(key, signedText(claim))].join(".");
     return `${cookieName(req)}=${value}; ${ATTRIBUTES}${isSecure ? "; Secure" : ""}`;
   }
 
@@ -76,7 +75,7 @@ export class Logins {
     if (!(Number(endsMs) > this.options.clock.wallMs()) || id.length > 32) return null;
     const key = this.options.access.keyOf(Buffer.from(name, "base64url").toString());
     if (!key || key.name === ANONYMOUS || this.ended.get(key.name)?.includes(id)) return null;
-    return isEqualSecret(sign(key, [name, endsMs, id]), signature) ? { key, id } : null;
+    return this.options.access.verify(key, signedText([name, endsMs, id]), signature) ? { key, id } : null;
   }
 }
 
@@ -96,8 +95,6 @@ function cookieName({ headers }: Head): string {
   return `cask.login${/:(\d+)$/.exec(headers.host ?? "")?.[1] ?? ""}`;
 }
 
-function sign({ secret }: AccessKey, claim: readonly (string | number)[]): string {
-  return createHmac("sha256", secret)
-    .update(`cask login ${claim.join(".")}`)
-    .digest("hex");
+function signedText(claim: readonly (string | number)[]): string {
+  return `cask login ${claim.join(".")}`;
 }

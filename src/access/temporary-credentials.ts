@@ -6,7 +6,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { integer, type Parsed, text } from "../core/json.ts";
 import type { Random } from "../core/random.ts";
-import { readPolicy } from "../iam/policy/document.ts";
+import { denyAll, readPolicy } from "../iam/policy/document.ts";
 import type { Seals } from "../iam/seal.ts";
 import { type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
 import type { Access } from "./access.ts";
@@ -27,7 +27,7 @@ const CLAIMS = v.strictObject({
   endsMs: integer,
   /** The name of the parent access key, or the OIDC subject. */
   name: text,
-  /** A digest of the parent's id and secret, or of the OIDC settings. */
+  /** A digest of the parent's id and secret, or of the OIDC settings and the policy generations. */
   origin: text,
   /** Only for a web identity. */
   policies: v.optional(v.array(text)),
@@ -50,7 +50,7 @@ export interface Credentials {
 
 export interface TemporaryOptions {
   readonly access: Pick<Access, "keyOf">;
-  readonly stored: Pick<StoredKeys, "seals" | "idOf" | "isCertain">;
+  readonly stored: Pick<StoredKeys, "seals" | "idOf" | "generationOf" | "isCertain">;
   /** `WebIdentities.digest`, if OIDC is configured. */
   readonly webDigest: string | undefined;
   readonly clock: Pick<Clock, "wallMs">;
@@ -68,7 +68,7 @@ export class TemporaryCredentials {
 
   /** Throws BAD_REQUEST for an invalid policy, TOO_LARGE, or NOT_BUILT without a cluster secret. */
   issue(parent: AccessKey | Identity, wantedEndMs: number, policy: string | undefined): Credentials {
-    const { stored, random, webDigest } = this.options;
+    const { stored, random } = this.options;
     const [seal] = stored.seals.all;
     if (!seal) throw new CaskError("NOT_BUILT", "temporary credentials need CASK_CLUSTER_SECRET");
     if ((policy?.length ?? 0) > POLICY_MAX_CHARS)
@@ -79,7 +79,7 @@ export class TemporaryCredentials {
     const own = { id: `ASIA${random.hex(8).toUpperCase()}`, secret: random.hex(20), endsMs };
     const from = isKey
       ? { name: parent.name, origin: this.originOf(parent) }
-      : { name: parent.subject, origin: webDigest, policies: parent.policies };
+      : { name: parent.subject, origin: this.webOriginOf(parent.policies), policies: parent.policies };
     const sealed = seal.encrypt(`${JSON.stringify({ ...own, ...from })}\n${policy ?? ""}`, CONTEXT, random);
     if (sealed.length > TOKEN_MAX_CHARS) throw new CaskError("TOO_LARGE", "the policies are too large for a token");
     return { ...own, token: Buffer.from(sealed, "base64").toString("base64url") };
@@ -94,8 +94,13 @@ export class TemporaryCredentials {
     if (claims.endsMs <= clock.wallMs()) return "expired";
     if (opened.key && !stored.isCertain) throw uncertainKeys();
     const key = opened.key ?? access.keyOf(claims.name);
-    if (!key || claims.origin !== (opened.key ? webDigest : this.originOf(key))) return "revoked";
-    return { key, session, secret: claims.secret };
+    if (!key) return "revoked";
+    const { origin, policies, secret } = claims;
+    if (origin === (policies ? this.webOriginOf(policies) : this.originOf(key))) return { key, session, secret };
+    const hasLostPolicy = policies && webDigest && origin.startsWith(webDigest);
+    return hasLostPolicy
+      ? { key, session: { ...session, statements: [denyAll("a removed policy")] }, secret }
+      : "revoked";
   }
 
   /** Refreshes a caller's permissions during a long response. Null if its credentials are gone. Throws DONT_KNOW. */
@@ -110,6 +115,12 @@ export class TemporaryCredentials {
 
   private originOf({ name, secret }: AccessKey): string {
     return hash("sha256", `${this.options.stored.idOf(name) ?? ""} ${secret}`, "base64url");
+  }
+
+  /** A removed policy ends its sessions for good, even if a built-in or a new policy takes its name. */
+  private webOriginOf(policies: readonly string[]): string | undefined {
+    const { webDigest, stored } = this.options;
+    return webDigest && webDigest + policies.map((name) => stored.generationOf(name)).join("");
   }
 
   private open(token: string): Opened | null {

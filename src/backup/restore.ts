@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import { DEFAULTS } from "../buckets/settings.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
@@ -14,6 +15,7 @@ import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
+import { AccessGuard } from "./restoring/access-guard.ts";
 import { CurrentFiles, type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import {
@@ -124,7 +126,8 @@ interface Current {
   readonly lost: LostVersions;
 }
 
-class Restore {
+/** One run, given the lists of both sides. */
+export class Restore {
   private readonly options: RestoreOptions;
   private readonly current: CurrentFiles;
   private readonly names: CurrentFiles<ListedName>;
@@ -136,6 +139,9 @@ class Restore {
   /** Lost files that the snapshot has a name for. */
   private readonly lostSeen = new Set<string>();
   private readonly savedKeys = new Set<string>();
+  /** Saved policies whose name means something else in the cluster, or nothing. */
+  private readonly unrestoredPolicies = new Set<string>();
+  private readonly guard: AccessGuard;
   private readonly clock: Clock;
   private readonly rate: RateLimit;
   private readonly counts: Record<Outcome, number> = {
@@ -154,6 +160,7 @@ class Restore {
     this.lost = lost;
     this.settings = settings;
     this.blobs = blobs;
+    this.guard = new AccessGuard((text) => options.onNote?.(text));
     this.clock = options.clock ?? new SystemClock();
     this.rate = new RateLimit(options.bytesPerSecond, this.clock);
   }
@@ -181,13 +188,19 @@ class Restore {
   private async *steps(snapshot: AsyncIterable<Saved>): AsyncGenerator<Step> {
     const { place = "", exact } = this.options;
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
+    let enclosing: SavedBucket | undefined;
     for await (const saved of byName(snapshot)) {
+      if ("settings" in saved && prefix.startsWith(placeOf(saved)) && prefix !== placeOf(saved)) enclosing = saved;
       if (exact ? placeOf(saved) !== place : !placeOf(saved).startsWith(prefix)) continue;
+      if (enclosing) await this.restoreSettings(enclosing, true);
+      enclosing = undefined;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
       else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
-      else if ("accessPolicy" in saved) yield { run: () => this.restorePolicy(saved) };
-      else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
+      else if ("accessPolicy" in saved) {
+        const outcome = await this.restorePolicy(saved); // before its access keys
+        yield { run: async () => outcome };
+      } else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
       else if ("lines" in saved) yield await this.stepOf(saved);
       else {
         const current = await this.shown(saved.file);
@@ -205,14 +218,14 @@ class Restore {
     const [current, listed] = [await this.shown(saved), await this.names.find(saved)];
     const restoring = {
       present: new PresentVersions(listed?.versions),
-      settings: this.settings.history(saved.bucket),
+      settings: this.settings.get(saved.bucket),
       mayHide: current === null || this.options.replace === true,
       isExpired: (file: SavedFile) => this.isDue(file),
       isLost: (id: string) => this.meetsLost(id),
       onUnfit: (setting: string) => this.noteUnfit(saved.bucket, setting),
       restoreCurrent: (file: SavedFile, isPlaced = false) => this.restoreFile(file, current, isPlaced),
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
-        this.attempt(`${placeOf(saved)} (version ${id})`, () => this.send(line, hashes)),
+        this.sendProtected(`${placeOf(saved)} (version ${id})`, line, hashes),
       sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.send(line),
     };
     const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, sizeOf(line)), 0);
@@ -235,6 +248,7 @@ class Restore {
     if (!keys || (exists && onPlanned)) return null;
     // Only a node can compare the texts.
     const outcome = await this.attempt(`the policy ${name}`, () => this.send(saved));
+    if (outcome !== "restored") this.unrestoredPolicies.add(name);
     if (outcome === "newer") onNote?.(`the policy ${name} differs from the saved one, and stays`);
     return outcome === "newer" || (exists && outcome === "restored") ? null : outcome;
   }
@@ -257,17 +271,33 @@ class Restore {
       key.isDisabled,
     ];
     if (current && isDeepStrictEqual(compared(current), compared(saved.accessKey))) return null;
+    const policy = saved.accessKey.policies?.find((each) => this.unrestoredPolicies.has(each));
+    if (policy !== undefined && !current) {
+      this.options.onProblem(
+        `the access key ${name}: left out, because the cluster's policy ${policy} is not the saved one`,
+      );
+      return "problems";
+    }
     const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.send(saved));
     if (outcome !== "newer") return outcome;
     onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);
     return null;
   }
 
-  private async restoreSettings(saved: SavedBucket): Promise<void> {
-    const { replace = false, onPlanned, onNote = () => undefined } = this.options;
-    const settings = this.settings.choose(saved, { replace, onNote, nowMs: this.clock.wallMs() });
-    if (!settings) return;
-    await (onPlanned ? onPlanned(`the settings of ${saved.bucket}`) : this.send({ bucket: saved.bucket, settings }));
+  private async restoreSettings(saved: SavedBucket, isPartial = false): Promise<void> {
+    const [{ bucket }, { replace = false, onPlanned, onNote = () => undefined }] = [saved, this.options];
+    try {
+      const settings = this.settings.choose(saved, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
+      if (settings) {
+        await (onPlanned ? onPlanned(`the settings of ${bucket}`) : this.send({ bucket, settings }));
+        this.settings.set(bucket, settings);
+      }
+    } catch (error) {
+      if (!hasCode(error, "BAD_REQUEST")) throw error;
+      this.counts.problems++;
+      this.options.onProblem(`the settings of ${bucket}: ${messageOf(error)}`);
+    }
+    this.guard.add(bucket, { ...DEFAULTS, ...saved.settings }, this.settings.get(bucket));
   }
 
   /** `isPlaced`: the saved version has just become the latest one, with its former time. */
@@ -276,7 +306,8 @@ class Restore {
     const isLost = current !== null && this.meetsLost(current.id);
     if (isLost && !replace && hasSameBytes(saved, current)) {
       // Tags, the ACL and the lock may have changed since the backup.
-      return this.sendFile({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) }, etagOf(current));
+      const file = restoredFormOf({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) });
+      return this.attempt(placeOf(saved), () => this.send({ file, expected: etagOf(current) }, hashesIn(saved)));
     }
     const [isThere, isExpired] = [current !== null && !isLost && isSame(saved, current), this.isDue(saved)];
     if (isThere && !(isExpired && expired)) return "unchanged";
@@ -317,7 +348,22 @@ class Restore {
 
   private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
     const [line, hashes] = [{ file: restoredFormOf(saved), expected }, hashesIn(saved)];
-    return this.attempt(placeOf(saved), () => this.send(line, hashes), exists ? ", in place of the current file" : "");
+    return this.sendProtected(placeOf(saved), line, hashes, exists ? ", in place of the current file" : "");
+  }
+
+  private async sendProtected(
+    what: string,
+    line: RestoreLine,
+    hashes: readonly string[],
+    detail = "",
+  ): Promise<Outcome> {
+    try {
+      const safe = "file" in line ? { ...line, file: this.guard.protect(line.file) } : line;
+      return this.attempt(what, () => this.send(safe, hashes), detail);
+    } catch (error) {
+      this.options.onProblem(`${what}: ${messageOf(error)}`);
+      return "problems";
+    }
   }
 
   private isExpired(file: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {

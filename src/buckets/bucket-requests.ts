@@ -4,8 +4,10 @@ import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { EventReader } from "../notifications/reader.ts";
+import type { DeletedBucket } from "./deleted-buckets.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
+import { haveSameAccess, strictest } from "./restrictions.ts";
 import type { BucketSettings } from "./settings.ts";
 
 export interface BucketRequestsOptions extends EndingParts {
@@ -75,8 +77,25 @@ export class BucketRequests {
     await replicator.write({ needs: "current", store });
   }
 
+  /**
+   * Gives a bucket the restrictions of a deleted one of its name, before the first object returns from that. Calls
+   * `checkChange` if that changes an existing bucket.
+   */
+  async inherit(bucket: string, deleted: DeletedBucket, checkChange: () => void): Promise<void> {
+    const { replicator, buckets } = this.options;
+    if (await replicator.read(() => buckets.deleted.isInherited(bucket, deleted))) return;
+    buckets.assertIntact(bucket);
+    const settings = buckets.settings(bucket);
+    const needed = strictest(bucket, settings, deleted.settings);
+    if (!haveSameAccess(settings, needed)) {
+      if (buckets.exists(bucket)) checkChange();
+      await this.set(bucket, needed);
+    }
+    await replicator.write({ needs: "nothing", store: () => buckets.deleted.markInherited(bucket, deleted) });
+  }
+
   /** Deletes a bucket's settings. A bucket with neither settings nor objects does not exist. */
-  async remove(bucket: string): Promise<void> {
+  async remove(bucket: string, readers?: readonly string[]): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {
       const { files } = this.options.metastore.table.listVersions(bucket, { limit: 1 });
@@ -84,7 +103,7 @@ export class BucketRequests {
         throw new CaskError("PRECONDITION_FAILED", `${bucket} has old versions or delete markers: delete them first`);
       }
       await endExpired(this.options, bucket, null);
-      await buckets.remove(bucket);
+      await buckets.remove(bucket, readers);
     };
     await replicator.write({ needs: "current", store }); // rows that this node lacks would stay
   }

@@ -8,8 +8,8 @@ import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import { questionAbout } from "../peer/metadata-protocol.ts";
 import type { Buckets } from "./buckets.ts";
-import { DEFAULTS } from "./settings.ts";
-import { POLICY } from "./settings-records.ts";
+import { type BucketSettings, DEFAULTS, ignoresPublicAcls } from "./settings.ts";
+import { RESTRICTING, type SettingsRecord } from "./settings-records.ts";
 
 /** A node that missed the change of a policy uses the former one for at most this time, if others respond. */
 const TRUSTED_MS = 1_000;
@@ -17,19 +17,21 @@ const ASKED_MAX_COUNT = 1_000;
 const BUCKET_MAX_CHARS = 255;
 
 export interface BucketStatementsOptions extends Services {
-  readonly buckets: Pick<Buckets, "statements">;
-  readonly replicator: Pick<Replicator, "isComplete" | "isReady" | "read">;
+  readonly buckets: Pick<Buckets, "statements" | "exists">;
+  readonly replicator: Pick<Replicator, "isComplete" | "isReady" | "read" | "staleReads">;
 }
 
 interface Asked {
   untilMs: number;
   pending?: Promise<Asked> | undefined;
   hasFailed?: boolean;
-  /** A peer's Deny statements, used while the local metadata is not ready. */
-  denials: readonly Statement[];
+  ofPeer: PeerRestrictions;
 }
 
-/** Keeps bucket policies fresh. A node that is behind serves current objects via peers, so it needs each current Deny. */
+/** A bucket's restrictions according to a peer. Null if the local metadata is ready. */
+type PeerRestrictions = { readonly denials: readonly Statement[]; readonly ignoresAcls: boolean } | null;
+
+/** Keeps bucket policies fresh. A node that is behind serves objects via peers, so it needs their restrictions too. */
 export class BucketStatements {
   private readonly options: BucketStatementsOptions;
   private readonly asked = new Map<string, Asked>();
@@ -44,8 +46,15 @@ export class BucketStatements {
   }
 
   statements(bucket: string): readonly Statement[] {
-    const [own, denials] = [this.options.buckets.statements(bucket), this.asked.get(bucket)?.denials];
-    return denials?.length ? [...denials, ...own] : own;
+    const [own, ofPeer] = [this.options.buckets.statements(bucket), this.asked.get(bucket)?.ofPeer];
+    if (!ofPeer) return own;
+    return [...ofPeer.denials, ...own.filter(({ objectAcl }) => !(objectAcl && ofPeer.ignoresAcls))];
+  }
+
+  /** Throws DONT_KNOW while this node may lack changes. */
+  exists(bucket: string): boolean {
+    if (this.areKnown()) return this.options.buckets.exists(bucket);
+    throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket exists");
   }
 
   /**
@@ -56,9 +65,11 @@ export class BucketStatements {
   refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
     const { clock, replicator } = this.options;
-    const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, denials: [] };
+    const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
     const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && replicator.isComplete);
-    if (clock.nowMs() < asked.untilMs && isEnough(asked)) return undefined;
+    // No writer waits for a node that is behind, so such a node asks for each request.
+    const isTrusted = asked.hasFailed || (replicator.isReady && !asked.ofPeer);
+    if (clock.nowMs() < asked.untilMs && isTrusted && isEnough(asked)) return undefined;
     return (asked.pending ?? this.ask(bucket, asked)).then((answer) => {
       if (isEnough(answer)) return;
       throw new CaskError(
@@ -70,33 +81,45 @@ export class BucketStatements {
 
   private ask(bucket: string, asked: Asked): Promise<Asked> {
     const { clock, log } = this.options;
-    const remember = (denials: readonly Statement[], hasFailed = false) => {
-      const answer = { denials, hasFailed, untilMs: clock.nowMs() + TRUSTED_MS };
+    const remember = (ofPeer: PeerRestrictions, hasFailed = false) => {
+      const answer = { ofPeer, hasFailed, untilMs: clock.nowMs() + TRUSTED_MS };
       this.asked.set(bucket, answer);
       return answer;
     };
-    asked.pending = this.fetchDenials(bucket, asked.denials).then(remember, (error: unknown) => {
+    asked.pending = this.fetch(bucket, asked.ofPeer).then(remember, (error: unknown) => {
       log.debug({ err: error }, `the policy of a bucket may be out of date: ${messageOf(error)}`);
-      return remember(asked.denials, true);
+      return remember(asked.ofPeer, true);
     });
     if (this.asked.size >= ASKED_MAX_COUNT) {
-      for (const [name, { denials }] of this.asked) if (denials.length === 0) this.asked.delete(name);
+      for (const [name, { ofPeer }] of this.asked)
+        if (!ofPeer?.denials.length && !ofPeer?.ignoresAcls) this.asked.delete(name);
     }
     this.asked.set(bucket, asked);
     return asked.pending;
   }
 
-  /** Passes the read barrier, after which the local policy is enough, or else returns a peer's Deny statements. */
-  private fetchDenials(bucket: string, former: readonly Statement[]): Promise<readonly Statement[]> {
-    const question = questionAbout(locationOf(POLICY, bucket));
-    const resultOf = ({ files: [row] }: Listing) => {
-      const stored = row && v.parse(POLICY.schema, row.details.metadata).settings;
-      return statementsOfPolicy({ ...DEFAULTS, ...stored }, bucket).filter(({ denies }) => denies);
-    };
-    return this.options.replicator.read<readonly Statement[]>(() => [], {
+  /** Passes the read barrier, after which the local settings are enough, or else asks a peer. */
+  private async fetch(bucket: string, former: PeerRestrictions): Promise<PeerRestrictions> {
+    const settings = { ...DEFAULTS };
+    for (const kind of RESTRICTING) {
+      const answer = await this.read(kind, bucket);
+      if (answer === "local") return null;
+      if (answer === "stale") return former;
+      Object.assign(settings, answer);
+    }
+    const denials = statementsOfPolicy(settings, bucket).filter(({ denies }) => denies);
+    return { denials, ignoresAcls: ignoresPublicAcls(settings) };
+  }
+
+  private read(kind: SettingsRecord, bucket: string) {
+    const { replicator } = this.options;
+    const resultOf = ({ files: [row] }: Listing) => (row ? v.parse(kind.schema, row.details.metadata).settings : {});
+    return replicator.read<Partial<BucketSettings> | "local" | "stale">(() => "local", {
       what: "the bucket",
-      viaPeer: { question, resultOf },
-      stale: { api: "s3", mark: () => former }, // a low quorum and CASK_STALE_READS=always keep the node serving
+      viaPeer: { question: questionAbout(locationOf(kind, bucket)), resultOf },
+      // A low quorum keeps a node serving by the settings that it knew last, but a new disk has known none.
+      stale:
+        replicator.isComplete || replicator.staleReads === "always" ? { api: "s3", mark: () => "stale" } : undefined,
     });
   }
 }

@@ -1,7 +1,6 @@
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
-import { statementsOfAcl } from "../iam/policy/bucket-policy.ts";
 import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";
 import { corruptRecord, isCorrupt, type Reading } from "../metadata/collection.ts";
@@ -14,14 +13,8 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { Place } from "../peer/metadata-protocol.ts";
-import {
-  type BucketSettings,
-  blocksPublicAcls,
-  DEFAULTS,
-  ignoresPublicAcls,
-  policyInEffect,
-  TTL_MAX_SECONDS,
-} from "./settings.ts";
+import { DeletedBuckets } from "./deleted-buckets.ts";
+import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect, TTL_MAX_SECONDS } from "./settings.ts";
 import {
   COMMON,
   KEEP,
@@ -40,6 +33,7 @@ interface StoredSettings extends BucketSettings, Rule {
 
 /** The buckets and their settings as this node knows them. `BucketRequests` adds consistency across the cluster. */
 export class Buckets {
+  readonly deleted: DeletedBuckets;
   private readonly metastore: MetadataStore;
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
@@ -47,6 +41,7 @@ export class Buckets {
 
   constructor(metastore: MetadataStore) {
     this.metastore = metastore;
+    this.deleted = new DeletedBuckets(metastore);
     this.stored = metastore.records.cached((bucket) => {
       const settings = this.read(bucket);
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));
@@ -105,10 +100,16 @@ export class Buckets {
     return Math.min(clock.wallMs(), table.leastUsedMs(bucket) ?? Number.POSITIVE_INFINITY, ...times);
   }
 
-  /** Deletes a bucket's settings, including those that only an unreachable node knows. */
-  async remove(bucket: string): Promise<void> {
+  /** Deletes a bucket's settings, including those that only an unreachable node knows. `readers`: see `DeletedBucket`. */
+  async remove(bucket: string, readers: readonly string[] = []): Promise<void> {
     await this.setEventRules(bucket, []);
-    for (const kind of [...OF_EXISTING, ...MIRRORED]) await this.metastore.records.delete(kind, bucket);
+    await this.mutex.run(bucket, () =>
+      this.metastore.records.atomically((batch) => {
+        const settings = this.stored(bucket);
+        this.deleted.add(batch, bucket, settings.corrupt.includes(POLICY) ? null : settings, readers);
+        for (const kind of [...OF_EXISTING, ...MIRRORED]) batch.delete(kind, bucket);
+      }),
+    );
   }
 
   settings(bucket: string): BucketSettings {
@@ -134,8 +135,7 @@ export class Buckets {
     const settings = this.stored(bucket);
     const known = this.compiled.get(settings);
     if (known) return known;
-    const all = policyInEffect(settings, bucket);
-    if (!ignoresPublicAcls(settings)) all.push(...statementsOfAcl(settings.acl));
+    const all = statementsInEffect(settings, bucket);
     if (settings.corrupt.includes(POLICY)) all.push(unknownPolicy(POLICY.prefix + bucket));
     this.compiled.set(settings, all);
     return all;
@@ -269,16 +269,16 @@ export class Buckets {
       );
     }
     const all = { ...this.read(bucket), ...("policy" in changes && { publicLists: undefined }), ...changes };
-    const put = async (kind: SettingsRecord, more = {}) => {
-      if (!isChanged(kind)) return;
-      const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
-      await records.put(kind, bucket, { settings, ...more }, yields);
-    };
     const outdated = hasMirrors(common) ? [] : MIRRORED.filter((kind) => this.has(kind, bucket));
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
-    for (const kind of SEPARATE) await put(kind);
-    await put(COMMON, { ttlFor: all.isForAll ? "all" : "new" });
-    for (const kind of MIRRORED) await put(kind); // last, or a peer would take them for outdated
+    // In one transaction, so that a grant never applies without the restriction that comes with it.
+    await records.atomically((batch) => {
+      for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {
+        const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
+        const more = kind === COMMON && { ttlFor: all.isForAll ? "all" : "new" };
+        batch.put(kind, bucket, { settings, ...more }, yields);
+      }
+    });
     if ("eventRules" in changes) await this.setEventRules(bucket, changes.eventRules ?? []);
   }
 }

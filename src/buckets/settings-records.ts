@@ -36,12 +36,17 @@ export const POLICY = record("bucket-policy/", { policy: v.nullable(text), publi
 export const QUOTA = record("bucket-quota/", { quotaBytes: number });
 export const KEEP = record("bucket-keep/", { keep: object }, { keep: { seconds: TTL_MAX_SECONDS, sinceMs: 0 } });
 
-/** Add new settings here. Each has its own record, so that concurrent changes of different settings both take effect. */
-export const SEPARATE = [
-  record("bucket-acl/", { acl: text }),
+/** The records that can refuse a request which something else allows. */
+export const RESTRICTING = [
   POLICY,
   record("bucket-public-block/", { publicAccessBlock: object }, { publicAccessBlock: ALL_BLOCKED }),
   record("bucket-ownership/", { ownership: text }, { ownership: "BucketOwnerEnforced" }),
+];
+
+/** Add new settings here. Each has its own record, so that concurrent changes of different settings both take effect. */
+export const SEPARATE = [
+  record("bucket-acl/", { acl: text }),
+  ...RESTRICTING,
   record(VERSIONING_ROW, { versioning: text }, { versioning: "Enabled" }),
   record(LOCK_ROW, { objectLock: object }, { objectLock: {} }),
   record("bucket-lifecycle/", { lifecycle: v.object({ rules: v.array(object) }) }),

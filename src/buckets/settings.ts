@@ -1,4 +1,4 @@
-import { statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
+import { statementsOfAcl, statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import type { Statement } from "../iam/policy/evaluate.ts";
 import type { Acl } from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
@@ -71,6 +71,11 @@ export function policyInEffect(settings: BucketSettings, bucket: string): Statem
   return statementsOfPolicy(settings, bucket).filter(
     ({ denies }) => denies || !settings.publicAccessBlock?.RestrictPublicBuckets,
   );
+}
+
+/** What a bucket's policy and ACL allow and deny. */
+export function statementsInEffect(settings: BucketSettings, bucket: string): Statement[] {
+  return [...policyInEffect(settings, bucket), ...(ignoresPublicAcls(settings) ? [] : statementsOfAcl(settings.acl))];
 }
 
 /** Whether the ACL or the policy of a bucket lets everybody read, list or write some objects. */

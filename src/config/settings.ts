@@ -331,6 +331,11 @@ export const SETTINGS = {
     example: "site,uploads/avatars",
     desc: "Buckets or folders that each start makes readable for everybody, separated by commas",
   }),
+  CASK_INITIAL_PUBLIC_FOLDERS: v.publicFolders({
+    default: "",
+    example: "site:download",
+    desc: "Like `CASK_PUBLIC_FOLDERS`, but applied only when a start creates the bucket",
+  }),
   CASK_OPENID_URL: v.documentUrl({
     example: "https://login.example.com/.well-known/openid-configuration",
     desc: "Discovery document of the issuer whose tokens can be traded for temporary credentials",

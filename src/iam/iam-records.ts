@@ -1,16 +1,23 @@
 import * as v from "valibot";
 import type { AccessKey } from "../core/access-key.ts";
 import { text } from "../core/json.ts";
-import { collection, json } from "../metadata/collection.ts";
+import type { Random } from "../core/random.ts";
+import { collection, isCorrupt, json } from "../metadata/collection.ts";
 import type { Records } from "../metadata/store/records.ts";
 import type { Sealed } from "./seal.ts";
+
+const GENERATION_BYTES = 8;
 
 const KEY_SHAPE = v.object({ id: text, right: text, buckets: v.nullable(v.array(text)) });
 const KEYS = collection("keys/", { value: json<Omit<SealedKey, "name" | "sealed">>(KEY_SHAPE) });
 const SECRETS = collection("key-secrets/", { value: text });
-const ATTACHED = collection("key-policies/", { value: text });
+const ATTACHED = collection("key-policies/", { value: text, generation: v.optional(text) });
 const DISABLED = collection("key-disabled/", { value: text });
 export const POLICIES = collection("policies/", { value: text });
+
+/** These two outlive what they name, so that the next owner of a name inherits nothing that was issued before. */
+const KEY_REVOCATIONS = collection("key-revocations/", { ms: json<number>(v.number()), rekeyedId: v.optional(text) });
+const POLICY_GENERATIONS = collection("policy-generations/", { value: text });
 
 /** An access key as the metadata and backups store it. */
 export interface SealedKey extends Omit<AccessKey, "secret"> {
@@ -24,6 +31,15 @@ export interface SealedKey extends Omit<AccessKey, "secret"> {
 export interface StoredKey extends SealedKey {
   /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
   readonly isCorrupt?: true;
+  /** When a key of this name was last removed or got a new secret. It grows with each revocation. */
+  readonly revokedMs?: number;
+  /** A policy that was removed while another node attached it. The key is disabled until it is detached. */
+  readonly removedPolicy?: string;
+}
+
+/** Distinguishes a key from the earlier and later ones of its name. Unlike the id, it survives a backup and restore. */
+export function validSinceMs({ createdMs, revokedMs = 0 }: StoredKey): number {
+  return Math.max(createdMs, revokedMs);
 }
 
 /** A policy as backups have it. */
@@ -38,8 +54,10 @@ export interface SealedPolicy {
  */
 export class IamRecords {
   private readonly records: Records;
+  private readonly random: Pick<Random, "hex">;
 
-  constructor(records: Records) {
+  constructor(records: Records, random: Pick<Random, "hex">) {
+    this.random = random;
     this.records = records;
   }
 
@@ -51,15 +69,25 @@ export class IamRecords {
       if (record.state !== "present")
         return { name, id: "", right: "read", buckets: [], createdMs: 0, sealed: {}, isCorrupt: true };
       const key = record.value.value;
-      const [attached, secrets] = [this.texts(ATTACHED, `${key.id}/`), this.texts(SECRETS, `${key.id}/`)];
-      const isCorrupt =
-        [...attached.values(), ...secrets.values()].includes(null) || disabled.get(key.id)?.state === "unknown";
+      const [attached, secrets] = [new Map(records.list(ATTACHED, `${key.id}/`)), this.texts(SECRETS, `${key.id}/`)];
+      const revocation = records.get(KEY_REVOCATIONS, name);
+      const revoked = revocation.state === "present" ? revocation.value : undefined;
+      const parts = [...attached.values(), revocation, disabled.get(key.id)];
+      const isDamaged = [...secrets.values()].includes(null) || parts.some((part) => part && isCorrupt(part));
+      const [removedPolicy] =
+        [...attached].find(([policy, attachment]) => {
+          const generation = attachment.state === "present" ? attachment.value.generation : undefined;
+          return generation !== undefined && generation !== (this.generationOf(policy) ?? generation);
+        }) ?? [];
       return {
         name,
         ...key,
         ...(attached.size > 0 && { policies: [...attached.keys()] }),
         ...(disabled.has(key.id) && { isDisabled: true }),
-        ...(isCorrupt && { isCorrupt }),
+        ...(removedPolicy !== undefined && { removedPolicy, isDisabled: true }),
+        ...(revoked && { revokedMs: revoked.ms }),
+        ...(revoked?.rekeyedId === key.id && { createdMs: revoked.ms }),
+        ...(isDamaged && { isCorrupt: true }),
         sealed: Object.fromEntries([...secrets].map(([sealId, secret]) => [sealId, secret ?? ""])),
       };
     });
@@ -76,20 +104,35 @@ export class IamRecords {
     return this.set(SECRETS, `${id}/${sealId}`, value);
   }
 
-  async remove(key: SealedKey): Promise<void> {
-    await this.records.deleteObserved(KEYS, key.name);
-    await this.removeParts(key);
+  /** Gives a key a new secret and makes it a user. It keeps its id, so concurrent changes of its policies hold. */
+  rekey(former: StoredKey, sealed: Sealed, nowMs: number): Promise<void> {
+    const { id, name } = former;
+    return this.records.atomically((batch) => {
+      const main = this.records.get(KEYS, name);
+      if (main.state === "present" && !former.isUser)
+        batch.put(KEYS, name, { value: { ...main.value.value, isUser: true } });
+      for (const sealId of Object.keys(former.sealed))
+        if (!(sealId in sealed)) batch.delete(SECRETS, `${id}/${sealId}`);
+      for (const [sealId, value] of Object.entries(sealed)) batch.put(SECRETS, `${id}/${sealId}`, { value });
+      batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(former) + 1), rekeyedId: id });
+    });
   }
 
-  /** Deletes the secrets, attachments and status of an access key that was removed or replaced. */
-  async removeParts({ id, sealed, policies = [], isDisabled }: SealedKey): Promise<void> {
+  async remove(key: StoredKey, nowMs: number): Promise<void> {
+    const { id, name, sealed, policies = [], isDisabled } = key;
+    await this.records.atomically((batch) => {
+      batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(key) + 1) });
+      batch.delete(KEYS, name);
+    });
     for (const sealId of Object.keys(sealed)) await this.set(SECRETS, `${id}/${sealId}`, null);
     for (const policy of policies) await this.setAttached(id, policy, false);
     if (isDisabled) await this.setDisabled(id, false);
   }
 
   setAttached(id: string, policy: string, isAttached: boolean): Promise<void> {
-    return this.set(ATTACHED, `${id}/${policy}`, isAttached ? policy : null);
+    const key = `${id}/${policy}`;
+    if (!isAttached) return this.records.deleteObserved(ATTACHED, key);
+    return this.records.put(ATTACHED, key, { value: policy, generation: this.generationOf(policy) ?? "" });
   }
 
   setDisabled(id: string, isDisabled: boolean): Promise<void> {
@@ -98,11 +141,28 @@ export class IamRecords {
 
   /** Returns the policy documents by name, with null for a corrupt one. */
   policies(): Map<string, string | null> {
-    return this.texts(POLICIES);
+    const unknown = [...this.generations()].filter(([, generation]) => generation === null);
+    return new Map([...this.texts(POLICIES), ...unknown]);
   }
 
+  /** A policy name gets a new generation whenever its policy is removed. Null: corrupt. */
+  generations(): Map<string, string | null> {
+    return this.texts(POLICY_GENERATIONS);
+  }
+
+  private generationOf(policy: string): string | null {
+    const record = this.records.get(POLICY_GENERATIONS, policy);
+    return record.state === "present" ? record.value.value : record.state === "absent" ? "" : null;
+  }
+
+  /** A null text removes the policy. */
   setPolicy(name: string, text: string | null): Promise<void> {
-    return this.set(POLICIES, name, text);
+    return this.records.atomically((batch) => {
+      if (text === null || isCorrupt(this.records.get(POLICY_GENERATIONS, name)))
+        batch.put(POLICY_GENERATIONS, name, { value: this.random.hex(GENERATION_BYTES) });
+      if (text === null) batch.delete(POLICIES, name);
+      else batch.put(POLICIES, name, { value: text });
+    });
   }
 
   private set(kind: typeof POLICIES, key: string, value: string | null): Promise<void> {

@@ -4,7 +4,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
-import { IamRecords, type SealedKey, type StoredKey } from "./iam-records.ts";
+import { IamRecords, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { type Seal, Seals } from "./seal.ts";
 
@@ -52,7 +52,8 @@ interface Snapshot {
   readonly byName: ReadonlyMap<string, AccessKey>;
   /** Indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
-  readonly ids: ReadonlyMap<string, string>;
+  readonly valid: ReadonlyMap<string, StoredKey>;
+  readonly generations: ReadonlyMap<string, string | null>;
   readonly policies: ReadonlyMap<string, string | null>;
 }
 
@@ -73,13 +74,14 @@ export class StoredKeys {
     rows: [],
     byName: new Map(),
     bySecret: new Map(),
-    ids: new Map(),
+    valid: new Map(),
+    generations: new Map(),
     policies: new Map(),
   };
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
-    this.rows = new IamRecords(options.metastore.records);
+    this.rows = new IamRecords(options.metastore.records, options.random);
     this.seals = new Seals([], options.random);
     this.renew(options);
   }
@@ -101,6 +103,11 @@ export class StoredKeys {
   get hasAny(): boolean {
     this.refresh();
     return this.known.rows.length > 0;
+  }
+
+  /** The stored access keys that this node accepts. */
+  get usable(): AccessKey[] {
+    return this.isCertain ? [...this.known.byName.values()] : [];
   }
 
   /** The stored policies by name, as far as this node knows. Null: corrupt. */
@@ -142,9 +149,29 @@ export class StoredKeys {
     for (const row of this.known.rows) if (row.name === (name ?? row.name)) intact(row);
   }
 
-  /** Returns the id of an access key that `named` has found. A key that is added again gets a new id. */
+  /** Identifies an access key that `named` has found. It changes if the key is added again or gets a new secret. */
   idOf(name: string): string | undefined {
-    return this.known.ids.get(name);
+    const row = this.known.valid.get(name);
+    return row && `${row.id}${row.revokedMs ?? ""}`;
+  }
+
+  /** Changes whenever the policy of this name is removed. Empty until then. */
+  generationOf(policy: string): string {
+    const generation = this.known.generations.get(policy);
+    if (generation === null) throw damagedPolicy();
+    return generation ?? "";
+  }
+
+  /**
+   * The HMAC keys of an access key's login cookies and share links: the first signs, and all verify. Older releases sign
+   * with the bare secret. That identifies a key unless users share it, or the name has had another key.
+   */
+  signingKeysOf({ name, secret, isUser }: AccessKey): readonly [string, ...string[]] {
+    const row = this.known.valid.get(name);
+    if (!row) return [secret];
+    const bound = JSON.stringify([name, validSinceMs(row), secret]);
+    if (row.revokedMs !== undefined) return [bound];
+    return isUser ? [bound, secret] : [secret, bound];
   }
 
   /** Without a name, the secret is a bearer token. */
@@ -190,7 +217,7 @@ export class StoredKeys {
     return this.rows
       .all()
       .map(intact)
-      .map((row) => {
+      .map(({ revokedMs: _revoked, removedPolicy: _removed, ...row }) => {
         const key = (hasState(row) || this.seals.decrypt(row.sealed, contextOf(row)) === null) && this.open(row);
         return key ? { ...row, sealed: this.seals.encrypt(key.secret, contextInBackup(row)) } : row;
       });
@@ -217,7 +244,7 @@ export class StoredKeys {
     const isCurrent = await this.renewLease();
     const row = this.rows.all().find((each) => each.name === name);
     if (row)
-      await this.rows.remove(row); // also if too few respond: the key may be stolen
+      await this.rows.remove(row, this.options.metastore.clock.wallMs()); // also if too few respond: the key may be stolen
     else if (this.isConfigured(name)) {
       throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
     }
@@ -240,9 +267,12 @@ export class StoredKeys {
       const key = keyIn({ ...base, isUser: true, isDisabled: isDisabled || undefined });
       checkKey(key, false);
       checkSecret(secret, key);
-      const others = all.filter((row) => row !== former);
-      await this.addRow({ ...key, secret }, this.options.metastore.clock.wallMs(), others);
-      if (former) await rows.removeParts(former);
+      const nowMs = this.options.metastore.clock.wallMs();
+      if (!former || this.isConfigured(name)) return void (await this.addRow({ ...key, secret }, nowMs, all));
+      this.checkUnused({ ...key, secret }, all);
+      if (isDisabled) await rows.setDisabled(former.id, true);
+      await rows.rekey(former, this.seals.encrypt(secret, contextOf(key)), nowMs);
+      if (former.isDisabled && !isDisabled) await rows.setDisabled(former.id, false);
     });
   }
 
@@ -309,7 +339,7 @@ export class StoredKeys {
     await this.mutex.run(ALL, async () => {
       const row = await this.addRow(key, createdMs, await this.current());
       await this.acknowledged("The key was not added").catch(async (error: unknown) => {
-        await this.rows.remove(row); // nobody learns its secret
+        await this.rows.remove(row, this.options.metastore.clock.wallMs()); // nobody learns its secret
         throw error;
       });
     });
@@ -367,9 +397,18 @@ export class StoredKeys {
       const keys = valid.flatMap((row) => this.open(row) ?? []);
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
-      const [ids, policies] = [new Map(valid.map(({ name, id }) => [name, id])), this.rows.policies()];
+      const [policies, generations] = [this.rows.policies(), this.rows.generations()];
       const byName = new Map(keys.map((key) => [key.name, key]));
-      this.known = { asOf, untilMs, rows, bySecret, ids, policies, byName };
+      this.known = {
+        asOf,
+        untilMs,
+        rows,
+        bySecret,
+        policies,
+        generations,
+        byName,
+        valid: new Map(valid.map((row) => [row.name, row])),
+      };
     } catch (error) {
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
       return false;
@@ -389,6 +428,7 @@ export class StoredKeys {
   private problemOf(row: StoredKey): string | null {
     if (row.isCorrupt) return CORRUPT_KEY;
     if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
+    if (row.removedPolicy) return `its policy ${row.removedPolicy} was removed, so it allows nothing: detach that`;
     if (this.isOver(endOf(row))) return "the key has ended: remove it";
     return this.open(row) ? null : OTHER_SECRET;
   }
@@ -402,7 +442,7 @@ export class StoredKeys {
   }
 }
 
-function intact(key: StoredKey): SealedKey {
+function intact(key: StoredKey): StoredKey {
   if (key.isCorrupt) throw new CaskError("DONT_KNOW", CORRUPT_KEY);
   return key;
 }
@@ -412,6 +452,10 @@ const OTHER_SECRET = "the key is encrypted with another cluster secret: set that
 
 export function uncertainKeys(): CaskError {
   return new CaskError("DONT_KNOW", "this node may have missed changes of access keys: try again, or use another node");
+}
+
+export function damagedPolicy(): CaskError {
+  return new CaskError("DONT_KNOW", "a policy is damaged on this node: see its log");
 }
 
 /** Not NOT_FOUND: clients take a 404 of these routes for a node that lacks the route. */

@@ -47,6 +47,7 @@ export function buildAccess(parts: NodeParts) {
   const access = new Access({
     policies,
     buckets,
+    deleted: objectLayer.objects.buckets.deleted,
     hasTlsProxy: config.CASK_TLS_PROXY,
     keys,
     stored,

@@ -16,14 +16,14 @@ const RETRY_EVERY_MS = 2_000;
 const UNREADY_MAX_MS = 30_000;
 
 interface DeclaredOptions extends Services {
-  readonly config: Pick<Config, "CASK_BUCKETS" | "CASK_PUBLIC_FOLDERS">;
+  readonly config: Pick<Config, "CASK_BUCKETS" | "CASK_PUBLIC_FOLDERS" | "CASK_INITIAL_PUBLIC_FOLDERS">;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
   readonly hasGossip: boolean;
   readonly replicator: Pick<Replicator, "isComplete" | "read">;
   readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
-/** Creates what CASK_BUCKETS and CASK_PUBLIC_FOLDERS name, once after each start. Deletes nothing. */
+/** Creates the buckets and public folders that the settings declare, once after each start. Deletes nothing. */
 export class DeclaredBuckets {
   private readonly options: DeclaredOptions;
   private readonly pending: Set<string>;
@@ -31,8 +31,7 @@ export class DeclaredBuckets {
 
   constructor(options: DeclaredOptions) {
     this.options = options;
-    const { CASK_BUCKETS: buckets, CASK_PUBLIC_FOLDERS: folders } = options.config;
-    this.pending = new Set([...buckets, ...folders.map(({ bucket }) => bucket)]);
+    this.pending = new Set([...options.config.CASK_BUCKETS, ...this.publicFolders(false).map(({ bucket }) => bucket)]);
     this.startedMs = options.clock.nowMs();
   }
 
@@ -77,7 +76,7 @@ export class DeclaredBuckets {
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
     objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
-    const policy = this.missingPolicy(bucket, settings);
+    const policy = this.missingPolicy(bucket, settings, exists);
     if (exists && !policy) return;
     const created = exists ? {} : { createdMs: clock.wallMs() };
     // Nodes with new disks may take themselves for a new cluster, while a node that is down has a policy with a Deny.
@@ -93,8 +92,13 @@ export class DeclaredBuckets {
     log.info({}, exists ? `made the declared folders of ${bucket} public` : `created the declared bucket ${bucket}`);
   }
 
-  private missingPolicy(bucket: string, settings: BucketSettings): Partial<BucketSettings> | null {
-    const folders = this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
+  private publicFolders(bucketExists: boolean) {
+    const { CASK_PUBLIC_FOLDERS: always, CASK_INITIAL_PUBLIC_FOLDERS: initially } = this.options.config;
+    return bucketExists ? always : [...always, ...initially];
+  }
+
+  private missingPolicy(bucket: string, settings: BucketSettings, exists: boolean): Partial<BucketSettings> | null {
+    const folders = this.publicFolders(exists).filter((folder) => folder.bucket === bucket);
     try {
       const policy = folders.length === 0 ? null : withPublicPrefixes(bucket, settings.policy, folders);
       const blocked = policy && blocksPolicies(settings);

@@ -98,8 +98,12 @@ export class Lookup {
     const { kind, bucket, prefix } = asker;
     if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
-    if (kind !== "file")
-      return answerOf(await replicator.read(() => this.listHere(kind, bucket, asker), { scope }), asker);
+    if (kind !== "file") {
+      const listing = await replicator.read(() => this.listHere(kind, bucket, asker), { scope });
+      if (!listing.files.some((version) => this.options.buckets.deleted.ownerOf(version)))
+        return answerOf(listing, asker);
+      throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");
+    }
     const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the file" });
     // The asker can't verify a record, least of all its absence.
     if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))

@@ -77,6 +77,8 @@ export class Uploads {
     const begun = await replicator.begin({ needs, hasBytes: true });
     // Wait for peers: default encryption may have just been enabled through another node.
     if (!keyring.isEmpty && !keySelector.isRequired(object.bucket)) await begun.silent;
+    // `aclOf` must know whether the object was made private.
+    if (!replicator.isReady) await begun.silent;
     const upload = this.prepare(object, body);
 
     const { row, blob } = await this.store(upload, body, signal);
@@ -86,6 +88,9 @@ export class Uploads {
       await replicator.admit(begun);
       isRefused = !hasEncryption(row.details) && keySelector.isRequired(row.bucket);
       if (isRefused) keySelector.assertOptional(row.bucket);
+      // It would create the bucket again without its restrictions, or land in that of the name's next owner.
+      isRefused = this.options.buckets.deleted.isOrphaned(row);
+      if (isRefused) throw new CaskError("DONT_KNOW", "the bucket was deleted during the upload: try again");
       return this.commit(row, expected);
     };
     const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {

@@ -52,8 +52,10 @@ export async function publicObject(
     throw hasCode(error, "DONT_KNOW") ? error : refusal;
   });
   const { acl } = file.details;
-  // Another node may have answered, but the settings of the bucket are those that this one knows.
-  if (acl === undefined && !objects.metadataStatus.isReady) {
+  // While a peer answers, only the object's own ACL can make it public: the bucket's grants are unknown.
+  const isUndecided = () =>
+    acl === undefined || (acl !== "private" && !access.decide(caller, { ...question, file: { acl } }).statement);
+  if (!objects.metadataStatus.isReady && isUndecided()) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   access.admit(req, caller, { ...question, file: { acl } });
@@ -62,6 +64,14 @@ export async function publicObject(
 
 function lacksPermission(refusal: unknown): boolean {
   return hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN");
+}
+
+/** An expiry is a delayed deletion, so a Deny of DeleteObject refuses an upload that has one. */
+export function checkExpiring(
+  { context: { access }, req }: Omit<FileExchange, "res">,
+  { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
+): void {
+  access.check(req, { action: "s3:DeleteObject", bucket, scope: name, unlessDenied: true });
 }
 
 /** Returns what one list on the main port may show. Throws if that is nothing. */

@@ -22,6 +22,27 @@ export function checkRestoring(
   access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
 }
 
+export function ofDeletedBucket(): CaskError {
+  return new CaskError("FORBIDDEN", "this version belongs to a deleted bucket: an admin key can restore it");
+}
+
+/** Returns what may be restored of a version. If its bucket was deleted, that bucket's restrictions return first. */
+export async function admitRestoring(
+  exchange: Omit<FileExchange, "res">,
+  version: ObjectVersion,
+): Promise<ObjectVersion> {
+  const [{ req }, { access, objects }, { bucket }] = [exchange, exchange.context, version];
+  const [caller, deleted] = [access.callerOf(req), objects.buckets.deleted.ownerOf(version)];
+  if (!access.history.mayRestore(caller, version)) throw ofDeletedBucket();
+  if (deleted) {
+    await objects.bucketRequests.inherit(bucket, deleted, () =>
+      access.check(req, { action: "s3:PutBucketPolicy", bucket }),
+    );
+    checkRestoring(exchange, version);
+  }
+  return restorable(access, caller, version);
+}
+
 /** Stores an earlier version again. */
 export async function restoreEarlier(
   { context, req, res }: FileExchange,
@@ -31,7 +52,7 @@ export async function restoreEarlier(
   const { objects } = context;
   checkRestoring({ context, req }, place);
   const kept = await objects.history.findKept({ ...place, id });
-  const source = { ...restorable(context.access, context.access.callerOf(req), kept), expiresMs: null };
+  const source = { ...(await admitRestoring({ context, req }, kept)), expiresMs: null };
   const to = {
     ...place,
     expected: await expectedBy(objects, place, req.headers),

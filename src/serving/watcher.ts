@@ -40,7 +40,10 @@ export class Watcher {
       throw new CaskError("FORBIDDEN", `this request may list only ${names.prefixes.join(", ")}`);
     });
     const isShown = (name: string) => views.every((names) => names.isAll || (names.has(name) && isBelow("", name)));
-    return events.filter(({ version: { name } }) => name.startsWith(prefix) && isShown(name));
+    const isHidden = access.history.hiddenFrom(caller);
+    return events.filter(
+      ({ version }) => version.name.startsWith(prefix) && isShown(version.name) && !isHidden(version),
+    );
   }
 
   mayRead({ version: { bucket, name } }: ObjectEvent): boolean {

@@ -20,9 +20,14 @@ function accessWith(keys: string, stored = {}) {
       withSecret: () => null,
       hadSecret: () => false,
       assertIntact: () => undefined,
+      signingKeysOf: ({ secret }) => [secret],
+      idOf: () => undefined,
+      policyTexts: new Map(),
+      usable: [],
       ...stored,
     },
-    buckets: { statements: () => [], areKnown: () => true, refresh: () => undefined },
+    deleted: { ownerOf: () => undefined },
+    buckets: { exists: () => true, statements: () => [], areKnown: () => true, refresh: () => undefined },
     policies: { statementsOf: () => [] },
     hasTlsProxy: false,
     cacheSpaces: ["forks"],
@@ -97,7 +102,7 @@ test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
     const objects = { find, metadataStatus: { isReady } };
     return publicObject(
-      stub({ objects, access: { admit: () => undefined } }),
+      stub({ objects, access: { admit: () => undefined, decide: () => ({ statement: {} }) } }),
       stub({ bucket, scope: "a" }),
       new CaskError("FORBIDDEN", ""),
     ).then(

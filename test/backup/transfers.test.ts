@@ -15,6 +15,7 @@ import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import { listOf } from "../conformance/steps.ts";
+import { deny, forEverybody } from "../support/access/policies.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { JumpingClock } from "../support/fakes/jumping-clock.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -211,20 +212,23 @@ describe("a restore", () => {
     },
   );
 
-  test("gives a bucket that was only created again its saved settings, but drops no statement of its policy", async () => {
+  test("gives a bucket that was only created again its saved settings, but drops no Deny of its policy", async () => {
     const bucket = (settings: object) => [{ bucket: "docs", settings: { ...DEFAULTS, ...settings } }];
-    const policy = (...ids: string[]) => JSON.stringify({ Statement: ids.map((Sid) => ({ Sid })) });
+    const policy = (...ids: string[]) => forEverybody(...ids.map((id) => deny("GetObject", `docs/${id}`)));
     const former = { createdMs: 1, versioning: "Enabled", policy: policy("a", "b") };
     const saved = bucket(former);
     const into = (settings: object) => restored({ saved, names: bucket(settings) });
     expect(await into({ createdMs: 2 })).toEqual({ lines: saved, notes: [] });
     expect(await into({ createdMs: 2, policy: policy("a") })).toEqual({ lines: saved, notes: [] });
     expect(await into({ createdMs: 2, policy: policy("c") })).toEqual({
-      lines: bucket({ ...former, policy: policy("c") }),
-      notes: [expect.stringMatching(/^docs keeps its policy/)],
+      lines: bucket({ ...former, policy: policy("a", "b", "c") }),
+      notes: [expect.stringMatching(/^docs gets the stricter/)],
     });
-    for (const changed of [{ createdMs: 1 }, { createdMs: 2, ttlSeconds: 9 }])
+    for (const changed of [{ createdMs: 1 }, { createdMs: 2, ttlSeconds: 9, policy: former.policy }])
       expect(await into(changed)).toMatchObject({ lines: [] });
+    expect(await into({ createdMs: 2, ttlSeconds: 9 })).toMatchObject({
+      lines: bucket({ createdMs: 2, ttlSeconds: 9, policy: former.policy }),
+    });
   });
 
   test("replaces the settings of a bucket only on request, and otherwise keeps its quota", async () => {

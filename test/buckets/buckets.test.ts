@@ -100,15 +100,19 @@ test("an object in a bucket above its quota may be replaced by one that is not l
   ]);
 });
 
-test("a change of settings or the deletion of a bucket fails if any of its writes does", async () => {
+test("a change of settings or the deletion of a bucket takes effect as a whole or not at all", async () => {
   const metastore = await openMetadataStore(":memory:");
   const buckets = new Buckets(metastore);
-  for (const count of [0, 1, 2]) {
-    for (const change of [
-      () => buckets.set("photos", { acl: "private", ttlSeconds: 1 }),
-      () => buckets.remove("photos"),
-    ])
-      await expect(failingAfter(metastore, count, change)).rejects.toThrow("full");
+  const changes = { acl: "public-read", ownership: "BucketOwnerEnforced", ttlSeconds: 1 } as const;
+  for (const [change, expected] of [
+    [() => buckets.set("photos", changes), changes],
+    [() => buckets.remove("photos"), { acl: "private", ttlSeconds: null }],
+  ] as const) {
+    const before = buckets.settings("photos");
+    await expect(failingAfter(metastore, 0, change)).rejects.toThrow("full");
+    expect(buckets.settings("photos")).toEqual(before);
+    await failingAfter(metastore, 1, change);
+    expect(buckets.settings("photos")).toMatchObject(expected);
   }
   await expect(buckets.set("X", {})).rejects.toMatchObject({ code: "BAD_REQUEST" });
 });

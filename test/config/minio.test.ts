@@ -131,7 +131,8 @@ test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
   for (const name of ["filled/a", "lost+found/a", "plain-file"]) write(name);
   expect(load({ ...ROOT, MINIO_DEFAULT_BUCKETS: "one:none,two:download;three" })).toMatchObject({
     CASK_BUCKETS: ["filled", "one", "two", "three"],
-    CASK_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
+    CASK_PUBLIC_FOLDERS: [],
+    CASK_INITIAL_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
     warnings: [expect.stringContaining("not in the bucket filled")],
   });
 });

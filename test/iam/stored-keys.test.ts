@@ -8,6 +8,7 @@ import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
 import { openMetadataStore } from "../conformance/metadata-store.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
 import { replicatorStub } from "../support/metadata/replicator.ts";
@@ -236,10 +237,10 @@ describe("the keys of a single node", () => {
 
   test("are removed before that is spread, or when too few nodes have noted them", async () => {
     const { steps, keys } = setUp([ROW]);
-    expect(await steps.of(() => keys.remove("app"))).toBe("deleteObserved spread");
+    expect(await steps.of(() => keys.remove("app"))).toBe("atomically spread");
     steps.answer("spread", new CaskError("TOO_FEW_COPIES", "too few"), 1);
     expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe(
-      "put put spread spread deleteObserved deleteObserved !TOO_FEW_COPIES",
+      "put put spread spread atomically deleteObserved !TOO_FEW_COPIES",
     );
   });
 
@@ -266,11 +267,11 @@ describe("the keys of a single node", () => {
 
 test.each([0, 1, 2, 3])("an access key never exists without its restrictions, if write %i fails", async (count) => {
   const metastore = await openMetadataStore(":memory:");
-  const records = new IamRecords(metastore.records);
+  const records = new IamRecords(metastore.records, new SeededRandom(1));
   const key: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: { s: "x" }, policies: ["limits"], isDisabled: true };
   await expect(failingAfter(metastore, count, () => records.add(key))).rejects.toThrow("full");
   expect(records.all()).toEqual([]);
   await records.add(key);
-  await expect(failingAfter(metastore, count, () => records.remove(key))).rejects.toThrow("full");
+  await expect(failingAfter(metastore, count, () => records.remove(key, 0))).rejects.toThrow("full");
   expect(records.all()).toEqual(count === 0 ? [key] : []);
 });

@@ -58,7 +58,11 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
   const [time, set, log] = [{ ms: 0 }, jest.fn(), spyLog()];
   const declared = new DeclaredBuckets(
     stub({
-      config: { CASK_BUCKETS: [], CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })) },
+      config: {
+        CASK_BUCKETS: [],
+        CASK_INITIAL_PUBLIC_FOLDERS: [],
+        CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })),
+      },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
       replicator: { isComplete, read: async (query: () => unknown) => query() },

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { putAs } from "../../access/add-only.ts";
-import { restorable } from "../../access/copies.ts";
 import { loginCookie } from "../../access/logins.ts";
 import { queryIn } from "../../access/route-questions.ts";
 import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
@@ -18,9 +17,15 @@ import type { StoredObject } from "../../objects/uploads.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
-import { publicObject } from "../../serving/authorize.ts";
+import { checkExpiring, publicObject } from "../../serving/authorize.ts";
 import type { FileExchange, FilesContext } from "../../serving/context.ts";
-import { checkRestoring, isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
+import {
+  admitRestoring,
+  checkRestoring,
+  isCopiedWhole,
+  restoreEarlier,
+  restoreInParts,
+} from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket } from "./list-files.ts";
@@ -136,6 +141,7 @@ export function sendFileWith(
 
 async function putFile({ context, req, res }: FileExchange, place: Place): Promise<void> {
   const { headers } = req;
+  if (headers["x-cask-expires"] !== undefined) checkExpiring({ context, req }, place);
   const body = rawUpload(req, context);
   const file = {
     ...place,
@@ -186,11 +192,7 @@ async function undelete({ context, req, res }: FileExchange, { bucket, name }: P
   checkRestoring({ context, req }, { bucket, name });
   const signal = closeSignal(res);
   await checkNow(context.objects, { bucket, name }, req.headers);
-  const deleted = restorable(
-    context.access,
-    context.access.callerOf(req),
-    await context.objects.findDeleted(bucket, name),
-  );
+  const deleted = await admitRestoring({ context, req }, await context.objects.findDeleted(bucket, name));
   const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
   if (isCopiedWhole(context, deleted)) answerStored(res, await context.objects.copy(deleted, to, signal));
   else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });

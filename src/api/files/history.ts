@@ -11,7 +11,7 @@ import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
 import { admitList } from "../../serving/authorize.ts";
 import type { FileExchange } from "../../serving/context.ts";
-import { timeIn } from "../../serving/earlier-files.ts";
+import { ofDeletedBucket, timeIn } from "../../serving/earlier-files.ts";
 
 export function asksForHistory(query: URLSearchParams): boolean {
   return query.has(VERSION_ID) || query.has(AS_OF);
@@ -29,6 +29,7 @@ export async function findEarlier(
   const found = await (id === null
     ? history.findAt(bucket, name, timeIn(query))
     : history.findKept({ bucket, name, id }));
+  if (!context.access.history.mayRead(context.access.callerOf(req), found)) throw ofDeletedBucket();
   return { ...found, expiresMs: null };
 }
 

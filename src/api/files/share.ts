@@ -1,10 +1,9 @@
-import { createHmac } from "node:crypto";
 import { noteVerdict } from "../../access/caller.ts";
-import { isEqualSecret } from "../../access/secret-check.ts";
-import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
+import { ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { damagedPolicy } from "../../iam/stored-keys.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { SharedLink } from "../../protocol/files.ts";
 import { pathOfFile } from "../../protocol/routes.ts";
@@ -27,7 +26,11 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
   const isPublic = access.isOpenBucket(bucket) || objects.buckets.isPublic({ ...file, acl: file.details.acl });
   res.setHeader("cache-control", "no-store");
   if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
-  const signed = new URLSearchParams({ by: key.name, until: `${until}`, signature: sign(key, file, `${until}`) });
+  const signed = new URLSearchParams({
+    by: key.name,
+    until: `${until}`,
+    signature: access.sign(key, signedText(file, `${until}`)),
+  });
   const expires = new Date(1_000 * until).toISOString();
   sendJson(res, 200, { path: `${pathOfFile(file)}?${signed}`, expires } satisfies SharedLink);
 }
@@ -42,10 +45,11 @@ export function checkLink(
   const key = access.keyOf(query.get("by") ?? "");
   const until = query.get("until") ?? "";
   const isSigned =
-    key && key.name !== ANONYMOUS && isEqualSecret(sign(key, place, until), query.get("signature") ?? "");
+    key && key.name !== ANONYMOUS && access.verify(key, signedText(place, until), query.get("signature") ?? "");
   const [caller, action] = [{ key, conditionValues: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
   const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
   if (decision) noteVerdict(req, { ...decision, caller, action, bucket: place.bucket, scope: place.name }, true);
+  if (decision?.statement?.isUnknown) throw damagedPolicy();
   if (!decision?.isAllowed) {
     throw new CaskError("FORBIDDEN", "the link is incomplete, or its access key was removed: ask for a new link");
   }
@@ -53,10 +57,8 @@ export function checkLink(
     throw new CaskError("FORBIDDEN", "the link has expired: ask for a new one");
 }
 
-function sign({ secret }: AccessKey, { bucket, name }: Place, until: string): string {
-  return createHmac("sha256", secret)
-    .update(JSON.stringify(["cask link", bucket, name, until]))
-    .digest("hex");
+function signedText({ bucket, name }: Place, until: string): string {
+  return JSON.stringify(["cask link", bucket, name, until]);
 }
 
 /** Reads the parameter `for`. Throws BAD_REQUEST. */

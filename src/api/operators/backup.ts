@@ -157,6 +157,10 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
       const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
       const restoring = { objects, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
       const file = fileIn(given["file"]);
+      if (!file.encryption && objects.keyring.isEmpty && objects.buckets.encrypts(file.bucket)) {
+        const advice = "set CASK_ENCRYPTION_KEYS to any key on all nodes, and repeat the restore";
+        throw new CaskError("BAD_REQUEST", `its bucket has default encryption: ${advice}`);
+      }
       if (given["version"] === undefined) await restoreObject(file, body, restoring);
       else await restoreVersion(file, versionIn(given["version"]), body, restoring);
     }

@@ -1,10 +1,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
+import { accessSettingsOf, hasRestrictions, haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
+import { statementsIn } from "../../iam/policy/statement-json.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
+
+const STRICTER = "gets the stricter of its present and its saved access settings";
 
 interface Bucket {
   settings: BucketSettings;
@@ -17,6 +21,8 @@ interface Bucket {
 
 export interface Choice {
   readonly replace: boolean;
+  /** Only a prefix or one object is restored, so the bucket gets only the saved restrictions. */
+  readonly isPartial?: boolean;
   readonly nowMs: number;
   readonly onNote: (text: string) => void;
 }
@@ -52,45 +58,60 @@ export class CurrentSettings {
     if (expiresMs === null && isOldest) bucket.oldest = { name, modifiedMs: details.modifiedMs };
   }
 
-  /** Returns the settings that the bucket must get, or null. They never delete files of the cluster at once. */
-  choose(saved: SavedBucket, { replace, nowMs, onNote }: Choice): BucketSettings | null {
+  /**
+   * Returns the settings that the bucket must get, or null. They never delete files of the cluster at once. Throws
+   * BAD_REQUEST if the two bucket policies can't be combined.
+   */
+  choose(saved: SavedBucket, choice: Choice): BucketSettings | null {
+    const { replace, isPartial, onNote } = choice;
     const bucket = this.of(saved.bucket);
-    const { settings: now, oldest } = bucket;
+    const now = bucket.settings;
     const next = withHistoryOf(now, { ...DEFAULTS, ...saved.settings });
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
-    if (!replace && isOnlyCreatedAgain(now, next)) {
-      // The files of a new bucket must not become public because a former bucket of that name was.
-      if (bucket.hasVersions || !hasStatementsOf(next.policy, now.policy)) {
-        const differs = (next.policy !== null && next.policy !== now.policy) || next.acl !== now.acl;
-        if (differs) onNote(`${saved.bucket} keeps its policy and ACL; --replace replaces them`);
-        Object.assign(next, policyOf(now), { acl: now.acl });
-      }
-    } else if (bucket.hasSettings && !replace) {
-      onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
-      return null;
+    if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, choice);
+    const isAnother = !bucket.hasSettings || now.createdMs !== next.createdMs;
+    if (!isPartial && isBare(now) && (isAnother || hasOnlyRestrictionsOf(saved.bucket, now, next))) {
+      // The objects of a new bucket must not become public because a former bucket of that name was.
+      const own = bucket.hasVersions ? now : withGrantsOf(next, now);
+      const access = strictest(saved.bucket, next, own);
+      if (!haveSameAccess(access, next)) onNote(`${saved.bucket} ${STRICTER}; --replace restores the saved ones`);
+      return this.withoutDeletions(saved.bucket, { ...next, ...access }, choice);
     }
+    if (!isPartial)
+      onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
+    const access = isAnother ? strictest(saved.bucket, now, next) : now;
+    if (haveSameAccess(access, now)) return null;
+    onNote(`${saved.bucket} ${STRICTER}`);
+    return { ...now, ...access };
+  }
+
+  /** Notes that the cluster has stored what `choose` returned. */
+  set(bucket: string, settings: BucketSettings): void {
+    this.of(bucket).settings = settings;
+  }
+
+  get(bucket: string): BucketSettings {
+    return this.of(bucket).settings;
+  }
+
+  private withoutDeletions(name: string, wanted: BucketSettings, { nowMs, onNote }: Choice): BucketSettings {
+    const [bucket, next] = [this.of(name), { ...wanted }];
+    const { settings: now, oldest } = bucket;
     const { ttlSeconds, maxBytes } = next;
     if (ttlSeconds && ttlSeconds !== now.ttlSeconds && oldest && oldest.modifiedMs + 1_000 * ttlSeconds <= nowMs) {
-      onNote(
-        `${saved.bucket}: ttl ${ttlSeconds} would delete files such as ${oldest.name}; to confirm that, set it yourself`,
-      );
+      onNote(`${name}: ttl ${ttlSeconds} would delete files such as ${oldest.name}; to confirm that, set it yourself`);
       next.ttlSeconds = now.ttlSeconds;
     }
     if (maxBytes && maxBytes !== now.maxBytes && bucket.bytes > maxBytes) {
-      onNote(`${saved.bucket}: max_bytes ${maxBytes} would delete files; to confirm that, set it yourself`);
+      onNote(`${name}: max_bytes ${maxBytes} would delete files; to confirm that, set it yourself`);
       next.maxBytes = now.maxBytes;
     }
     if (next.lifecycle && bucket.hasVersions && !isDeepStrictEqual(next.lifecycle, now.lifecycle)) {
-      onNote(`${saved.bucket}: the saved lifecycle rules could delete files; to confirm that, set them yourself`);
+      onNote(`${name}: the saved lifecycle rules could delete files; to confirm that, set them yourself`);
       next.lifecycle = now.lifecycle;
     }
-    bucket.settings = next;
     return next;
-  }
-
-  history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle"> {
-    return this.of(bucket).settings;
   }
 
   /** Infinite for a file that stays. */
@@ -124,17 +145,18 @@ function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: Bucket
 }
 
 /** After the loss of a cluster, CASK_BUCKETS or a script creates the bucket before a restore can. */
-function isOnlyCreatedAgain(now: BucketSettings, saved: BucketSettings): boolean {
-  const { createdMs, quotaBytes } = now;
-  const bare = { ...DEFAULTS, createdMs, quotaBytes, ...policyOf(now) };
-  return createdMs !== null && createdMs !== saved.createdMs && isDeepStrictEqual({ ...bare, ...now }, bare);
+function isBare(now: BucketSettings): boolean {
+  const { createdMs, quotaBytes, keep } = now;
+  const bare = { ...DEFAULTS, createdMs, quotaBytes, keep, ...accessSettingsOf(now) };
+  return isDeepStrictEqual({ ...bare, ...now }, bare);
 }
 
-function policyOf({ policy, publicPrefixes, publicLists }: BucketSettings) {
-  return { policy, publicPrefixes, publicLists };
+/** Recognizes a bucket that the restore of a prefix has created, if the saved one has no creation time either. */
+function hasOnlyRestrictionsOf(bucket: string, now: BucketSettings, saved: BucketSettings): boolean {
+  return now.createdMs === null && hasRestrictions(now) && haveSameAccess(now, strictest(bucket, DEFAULTS, saved));
 }
 
-function hasStatementsOf(policy: string | null, other: string | null): boolean {
-  const statementsIn = (text: string | null): unknown[] => [JSON.parse(text ?? "{}").Statement ?? []].flat();
-  return statementsIn(other).every((wanted) => statementsIn(policy).some((each) => isDeepStrictEqual(each, wanted)));
+function withGrantsOf({ policy, acl }: BucketSettings, settings: BucketSettings): BucketSettings {
+  const Statement = [...statementsIn(policy), ...statementsIn(settings.policy)];
+  return { ...settings, acl, policy: JSON.stringify({ Statement }) };
 }

@@ -47,8 +47,8 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
     /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : "none",
   CASK_BUCKETS: ({ minio, folder, warn }) =>
     [...bucketsIn(folder, warn), ...defaultBuckets(minio).map((entry) => entry.split(":")[0])].join(),
-  CASK_PUBLIC_FOLDERS: ({ minio }) =>
-    defaultBuckets(minio)
+  CASK_INITIAL_PUBLIC_FOLDERS: ({ minio, env }) =>
+    (isSet(env, "CASK_PUBLIC_FOLDERS") ? [] : defaultBuckets(minio))
       .filter((entry) => /:(?!(none|private|)$)/.test(entry))
       .join(),
   CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),

@@ -64,7 +64,7 @@ export async function deleteBucket({ context, req, res }: FileExchange, bucket: 
   if (files.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
   await context.multipart.abortAll(bucket);
-  await context.objects.bucketRequests.remove(bucket);
+  await context.objects.bucketRequests.remove(bucket, context.access.history.readersOf(bucket));
   redirect(res, pathTo("buckets"));
 }
 

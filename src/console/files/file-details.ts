@@ -1,5 +1,5 @@
 import { copyAs } from "../../access/add-only.ts";
-import { withConditions } from "../../access/caller.ts";
+import { type Caller, withConditions } from "../../access/caller.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
@@ -15,6 +15,7 @@ import { checkObjectKey } from "../../metadata/object-key.ts";
 import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
+import { checkExpiring } from "../../serving/authorize.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
@@ -84,7 +85,7 @@ async function show(
   const may = (action: Action) =>
     access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
   const history = may("s3:ListBucketVersions")
-    ? await historyOf(context, { bucket, name })
+    ? await historyOf(context, caller, { bucket, name })
     : { versions: [], hasMore: false };
   const mayWrite = access.may(caller, { action: "s3:PutObject", bucket, scope: name });
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
@@ -117,8 +118,18 @@ async function show(
   sendPage(context, res, { ...page, body, scripts: ["details.js"] });
 }
 
-async function historyOf({ objects }: FileExchange["context"], { bucket, name }: Place): Promise<FileHistory> {
-  const page = await objects.history.list(bucket, { prefix: name, withEnded: true, limit: VERSIONS_MAX_COUNT + 1 });
+async function historyOf(
+  { objects, access }: FileExchange["context"],
+  caller: Caller,
+  { bucket, name }: Place,
+): Promise<FileHistory> {
+  const isHidden = access.history.hiddenFrom(withConditions(caller, { prefix: name }));
+  const page = await objects.history.list(bucket, {
+    prefix: name,
+    isHidden,
+    withEnded: true,
+    limit: VERSIONS_MAX_COUNT + 1,
+  });
   const versions = page.files.filter((version) => version.name === name);
   return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
 }
@@ -157,6 +168,8 @@ async function copy({ context, req, res }: FileExchange, from: Place, to: Place,
     isMove && mayPublish(access, caller, to) && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
   const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
   const expiresMs = objects.ownExpiryMs(source);
+  if (expiresMs !== null) checkExpiring({ context, req }, to);
+  access.check(req, { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true }); // it may create the bucket
   const file = { ...to, expected: "absent", uploader: caller.key?.name };
   const version = {
     ...source,

@@ -19,6 +19,8 @@ const MULTIPART_PARTS_MAX_COUNT = 100;
 /** Boundaries and headers of a usual form are shorter. */
 const FORM_HEAD_MAX_BYTES = 4_096;
 
+const FIELDS_MAX_BYTES = 2 ** 20;
+
 export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "complete">;
 
 /** The first file named `file`. Small forms are parsed as a whole, which is much faster. */
@@ -59,7 +61,18 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
     const before = name.startsWith("x-amz-meta-") ? fields.get(name) : undefined; // as repeated headers
     fields.set(name, before === undefined ? value : `${before},${value}`);
   };
-  const { chunks, complete, ...file } = await streamedFile(req.headers, receivedChunks(req, timing), note);
+  // The signature is among the fields, so anybody can send this much. The parser reports a long field only at its end.
+  let allowedBytes = FIELDS_MAX_BYTES;
+  async function* limited() {
+    for await (const chunk of receivedChunks(req, timing)) {
+      if (allowedBytes < 0)
+        throw new CaskError("BAD_REQUEST", `the fields before the file have more than ${FIELDS_MAX_BYTES} bytes`);
+      allowedBytes -= chunk.length;
+      yield chunk;
+    }
+  }
+  const { chunks, complete, ...file } = await streamedFile(req.headers, limited(), note);
+  allowedBytes = Number.POSITIVE_INFINITY;
   const upload = { sizeBytes: undefined, expected: undefined, chunks: inBuffers(chunks), complete };
   return { fields, upload, ...file };
 }

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { ACTIONS, type Action, groupOf } from "./actions.ts";
 import { denyAll, readPolicy } from "./document.ts";
@@ -85,12 +86,26 @@ function listedBy({ actions, conditions: [condition, ...more] = [] }: Statement)
   return condition.values.every(({ cost }) => cost === 0) ? condition.values.map(({ head }) => head) : null;
 }
 
+/** Settings are read again after a change of any record, which must not mean parsing every policy again. */
+const parsed = new LRUCache<string, readonly Statement[]>({
+  maxSize: 2 ** 21,
+  sizeCalculation: (_, key) => key.length,
+});
+
+function readStored(policy: string | null, bucket: string): readonly Statement[] {
+  if (policy === null) return [];
+  const key = `${bucket}/${policy}`;
+  const statements = parsed.get(key) ?? parseStored(policy, bucket);
+  parsed.set(key, statements);
+  return statements;
+}
+
 /** Older versions of cask accepted some texts that this one refuses, but none with a Deny. */
-function readStored(policy: string | null, bucket: string): Statement[] {
+function parseStored(policy: string, bucket: string): Statement[] {
   try {
-    return policy === null ? [] : readBucketPolicy(policy, bucket);
+    return readBucketPolicy(policy, bucket);
   } catch (error) {
-    return policy?.includes('"Deny"')
+    return policy.includes('"Deny"')
       ? [denyAll(`the policy of ${bucket}, which can't be read (${messageOf(error)})`)]
       : [];
   }

@@ -92,9 +92,9 @@ function statementOf({ Effect, Action, Resource, Condition = {}, ...others }: Fi
   const named = all.filter((name) => !isSkipped(name));
   if (named.length === 0) return null;
   const actions = new Set(named.flatMap((name) => actionsOf(name, denies)));
-  const isOfSkipped = (arn: string) => all.some((name) => isSkipped(name) && name.startsWith(`${arn.split(":")[2]}:`));
+  const skippedServices = new Set(all.filter(isSkipped).map((name) => name.split(":")[0]));
   const resources = textsOf(Resource, "Resource")
-    .filter((arn) => !isOfSkipped(arn))
+    .filter((arn) => !skippedServices.has(arn.split(":")[2]))
     .map(resourceOf);
   const conditions = Object.entries(fieldsOf(Condition, "Condition")).flatMap(([operator, given]) => {
     const keys = Object.entries(fieldsOf(given, shown(operator)));

@@ -153,11 +153,13 @@ export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id
   publish(db, id);
 }
 
-/** Publishes a record or its delete marker, and drops the corrupt rows that it replaces. */
-export function putRecord(db: SqliteFile, row: NewVersion, corruptIds: readonly string[] = []): void {
+/** Publishes records or their delete markers, and drops the corrupt rows that they replace. */
+export function putRecord(db: SqliteFile, rows: NewVersion | NewVersion[], corruptIds: readonly string[] = []): void {
   if (corruptIds.length > 0) dropCorrupt(db, corruptIds);
-  begin(db, row);
-  publish(db, row.id);
+  for (const row of [rows].flat()) {
+    begin(db, row);
+    publish(db, row.id);
+  }
 }
 
 /** SQLite deletes a row only if it can compute and find all its index entries, so the indexes are rebuilt. */

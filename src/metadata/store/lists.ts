@@ -28,6 +28,8 @@ export interface ListOptions {
   readonly withParts?: boolean;
   /** Such objects are left out. It is only called for objects with an expiry, unless `hasRule` is true. */
   readonly isExpired?: (object: ObjectVersion) => boolean;
+  /** Listings of the past leave such versions out. */
+  readonly isHidden?: ((version: ObjectVersion) => boolean) | undefined;
   /** Whether the bucket has a TTL. */
   readonly hasRule?: boolean;
   /** Stop early after a few milliseconds of work, which many expired objects or parts can take. */

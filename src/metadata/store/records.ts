@@ -22,6 +22,13 @@ interface Store {
   write<K extends "putRecord" | "remove">(name: K, ...args: Parameters<MetadataTable[K]>): Promise<unknown>;
 }
 
+export interface RecordBatch {
+  /** Also replaces a corrupt record. With `yields`, any value that only other nodes know wins against this one. */
+  put<T extends object>(kind: Collection<T>, key: string, value: NoInfer<T>, yields?: boolean): void;
+  /** Writes a delete marker, which also supersedes earlier values that only unreachable nodes know. */
+  delete(kind: Collection<unknown>, key: string): void;
+}
+
 /**
  * Typed access to what cask stores about itself, such as bucket settings, access keys and policies. Reads and writes are
  * local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster.
@@ -52,15 +59,27 @@ export class Records {
     return [...latest].filter(([, { state }]) => state !== "absent");
   }
 
-  /** Also replaces a corrupt record. With `yields`, any value that only other nodes know wins against this one. */
   put<T extends object>(kind: Collection<T>, key: string, value: NoInfer<T>, yields = false): Promise<void> {
-    const id = this.store.newId();
-    return this.write(encodeRecord(id, kind.prefix + key, value, yields ? { order: [0, id, 0] } : {}));
+    return this.atomically((batch) => batch.put(kind, key, value, yields));
   }
 
-  /** Writes a delete marker, which also supersedes earlier values that only unreachable nodes know. */
   delete(kind: Collection<unknown>, key: string): Promise<void> {
-    return this.write(markerOf({ id: this.store.newId(), ...locationOf(kind, key) }));
+    return this.atomically((batch) => batch.delete(kind, key));
+  }
+
+  /** Writes several records in one transaction. */
+  async atomically(fill: (batch: RecordBatch) => void): Promise<void> {
+    const rows: NewVersion[] = [];
+    fill({
+      put: (kind, key, value, yields) => {
+        const id = this.store.newId();
+        rows.push(encodeRecord(id, kind.prefix + key, value, yields ? { order: [0, id, 0] } : {}));
+      },
+      delete: (kind, key) => rows.push(markerOf({ id: this.store.newId(), ...locationOf(kind, key) })),
+    });
+    const replaced = rows.flatMap(({ name }) => this.entries(name, `${name}\0`));
+    const corruptIds = replaced.flatMap(({ id, row }) => (row ? [] : id));
+    if (rows.length > 0) await this.store.write("putRecord", rows, corruptIds);
   }
 
   /** Deletes only the value that this node knows, so a concurrent write through another node survives. */
@@ -128,11 +147,6 @@ export class Records {
     }
     const sorted = this.damage?.entries ?? [];
     return sorted.slice(lowerBound(sorted, from), lowerBound(sorted, end));
-  }
-
-  private async write(row: NewVersion): Promise<void> {
-    const corruptIds = this.entries(row.name, `${row.name}\0`).flatMap((entry) => (entry.row ? [] : entry.id));
-    await this.store.write("putRecord", row, corruptIds);
   }
 }
 

@@ -106,7 +106,7 @@ export const deleteBucket: Answer = async (exchange) => {
   const { files: some } = await objects.history.list(bucket, { limit: 1 });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
   await multipart.abortAll(bucket);
-  await objects.bucketRequests.remove(bucket);
+  await objects.bucketRequests.remove(bucket, exchange.context.access.history.readersOf(bucket));
   sendEmpty(exchange, 204);
 };
 

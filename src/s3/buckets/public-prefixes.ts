@@ -1,14 +1,7 @@
-import { isDeepStrictEqual } from "node:util";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import type { PublicFolder } from "../../config/public-folders.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
-
-interface Statement {
-  readonly Effect: string;
-  readonly Action: string | readonly string[];
-  readonly Resource: string | readonly string[];
-  readonly Condition?: unknown;
-}
+import { isCovered, type StatementJson, statementsIn } from "../../iam/policy/statement-json.ts";
 
 const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
 
@@ -18,8 +11,8 @@ export function withPublicPrefixes(
   policy: string | null,
   prefixes: readonly PublicFolder[],
 ): Partial<BucketSettings> | null {
-  const document = JSON.parse(policy ?? '{"Version":"2012-10-17"}') as { Statement?: Statement | Statement[] };
-  const statements = [document.Statement ?? []].flat();
+  const document = JSON.parse(policy ?? '{"Version":"2012-10-17"}') as object;
+  const statements = statementsIn(policy);
   const formerCount = statements.length;
   for (const wanted of prefixes.flatMap(statementsFor)) if (!isCovered(wanted, statements)) statements.push(wanted);
   if (statements.length === formerCount) return null;
@@ -27,7 +20,7 @@ export function withPublicPrefixes(
 }
 
 /** These are the actions by which `mc anonymous get` recognises each mode. */
-function statementsFor({ bucket, prefix, mode }: PublicFolder): Statement[] {
+function statementsFor({ bucket, prefix, mode }: PublicFolder): StatementJson[] {
   const allow = (path: string, Action: readonly string[], more = {}) => {
     return { Effect: "Allow", Principal: { AWS: ["*"] }, Action, Resource: [`arn:aws:s3:::${path}`], ...more };
   };
@@ -40,14 +33,4 @@ function statementsFor({ bucket, prefix, mode }: PublicFolder): Statement[] {
     ...(reads ? [allow(bucket, ["s3:ListBucket"], below)] : []),
     allow(objects, [...(reads ? ["s3:GetObject"] : []), ...(writes ? WRITING : [])]),
   ];
-}
-
-/** Compares single actions, because clients merge the statements of a policy when they change it. */
-function isCovered({ Action, Resource, Condition }: Statement, statements: readonly Statement[]): boolean {
-  const actions = statements
-    .filter((each) => each.Effect === "Allow")
-    .filter((each) => [Resource].flat().every((resource) => [each.Resource].flat().includes(resource)))
-    .filter((each) => each.Condition === undefined || isDeepStrictEqual(each.Condition, Condition))
-    .flatMap((each) => each.Action);
-  return [Action].flat().every((action) => actions.includes(action));
 }

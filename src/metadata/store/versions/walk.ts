@@ -45,7 +45,16 @@ export function listKeys<T extends ObjectVersion>(
   db: SqliteFile,
   bucket: string,
   sets: readonly string[],
-  { prefix = "", delimiter = "", from = "", limit, withParts = false, inSteps = true, mustPause }: ListOptions,
+  {
+    prefix = "",
+    delimiter = "",
+    from = "",
+    limit,
+    withParts = false,
+    inSteps = true,
+    mustPause,
+    isHidden,
+  }: ListOptions,
   entriesOf: (name: string, parse: Parse) => Iterable<T>,
 ): Listing<T> {
   const range = "bucket = :bucket AND name >= :from AND name < :end ORDER BY name LIMIT 1";
@@ -64,6 +73,7 @@ export function listKeys<T extends ObjectVersion>(
   const add = (name: string): string | null => {
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
     for (const entry of entriesOf(name, parse)) {
+      if (isHidden?.(entry)) continue;
       if (isFull()) return name;
       page.last = at < 0 ? name : name.slice(0, at + delimiter.length);
       if (at < 0) page.files.push(entry);

@@ -1,0 +1,95 @@
+import * as v from "valibot";
+import { hasCode } from "../core/errors.ts";
+import { text } from "../core/json.ts";
+import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
+import { isDeleteMarker, type ObjectVersion } from "../metadata/object-version.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { idAt, publishedMsOf } from "../metadata/store/order.ts";
+import type { RecordBatch } from "../metadata/store/records.ts";
+import { type AccessSettings, accessSettingsOf, strictest } from "./restrictions.ts";
+import { DEFAULTS } from "./settings.ts";
+
+/** Per name. Beyond that, the oldest two are merged. */
+const REMEMBERED_MAX_COUNT = 4;
+
+/** What remains of a bucket after its deletion. It protects the bucket's history. */
+export interface DeletedBucket {
+  /** Greater than the ids of all its versions, and less than those of the next bucket of this name. */
+  readonly id: string;
+  readonly settings: AccessSettings;
+  /** Fingerprints of the access keys that could read its history. */
+  readonly readers: readonly string[];
+}
+
+const SHAPE = v.array(v.object({ id: text, settings: v.object({ acl: text }), readers: v.array(text) }));
+const DELETED = collection("deleted-buckets/", { buckets: json<DeletedBucket[]>(SHAPE) });
+const INHERITED = collection("inherited-restrictions/", { after: text });
+
+/** The earlier buckets of each name, as this node knows them. */
+export class DeletedBuckets {
+  private readonly metastore: MetadataStore;
+  private readonly read;
+
+  constructor(metastore: MetadataStore) {
+    this.metastore = metastore;
+    this.read = metastore.records.cached((name) => metastore.records.get(DELETED, name));
+  }
+
+  /** The oldest comes first. Throws DONT_KNOW if the record is corrupt. */
+  named(name: string): readonly DeletedBucket[] {
+    const record = this.read(name);
+    if (isCorrupt(record)) throw corruptRecord(DELETED.prefix + name);
+    return record.state === "present" ? record.value.buckets : [];
+  }
+
+  /** Returns the deleted bucket in which a version was stored, if any. Throws as `named` does. */
+  ownerOf(version: ObjectVersion): DeletedBucket | undefined {
+    if (version.state === "live" && !isDeleteMarker(version)) return undefined;
+    // A restored version keeps its id, and the id of an expiry's delete marker has no time.
+    const storedMs = version.details.restoredMs?.[0] ?? (version.id < idAt(1) ? publishedMsOf(version) : 0);
+    return this.named(version.bucket).find(({ id }) => version.id < id && idAt(storedMs) < id);
+  }
+
+  /** Whether the bucket was deleted after this upload began. */
+  isOrphaned({ bucket, id }: Pick<ObjectVersion, "bucket" | "id">): boolean {
+    const record = this.read(bucket);
+    return record.state === "present" && record.value.buckets.some((deleted) => id < deleted.id);
+  }
+
+  /** `settings` is null if they are unknown. */
+  add(batch: RecordBatch, name: string, settings: AccessSettings | null, readers: readonly string[]): void {
+    const id = this.metastore.newId();
+    const all: DeletedBucket[] = isCorrupt(this.read(name))
+      ? [{ id, settings: unreadable(name), readers: [] }]
+      : [...this.named(name), { id, settings: accessSettingsOf(settings ?? unreadable(name)), readers }];
+    const [first, second, ...rest] = all;
+    const kept = first && second && all.length > REMEMBERED_MAX_COUNT ? [merged(name, first, second), ...rest] : all;
+    batch.put(DELETED, name, { buckets: kept });
+  }
+
+  /** Whether the present bucket has taken over the restrictions, so that any later change of them is deliberate. */
+  isInherited(name: string, { id }: DeletedBucket): boolean {
+    const record = this.metastore.records.get(INHERITED, `${name}/${id}`);
+    return record.state === "present" && record.value.after === this.named(name).at(-1)?.id;
+  }
+
+  markInherited(name: string, { id }: DeletedBucket): Promise<void> {
+    return this.metastore.records.put(INHERITED, `${name}/${id}`, { after: this.named(name).at(-1)?.id ?? id });
+  }
+}
+
+function merged(name: string, older: DeletedBucket, newer: DeletedBucket): DeletedBucket {
+  const readers = newer.readers.filter((reader) => older.readers.includes(reader));
+  try {
+    return { id: newer.id, readers, settings: strictest(name, newer.settings, older.settings) };
+  } catch (error) {
+    if (!hasCode(error, "BAD_REQUEST")) throw error;
+    return { id: newer.id, readers: [], settings: unreadable(name) };
+  }
+}
+
+/** Stands in for restrictions that can't be kept. */
+function unreadable(name: string): AccessSettings {
+  const Statement = [{ Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: `arn:aws:s3:::${name}/*` }];
+  return accessSettingsOf({ ...DEFAULTS, policy: JSON.stringify({ Version: "2012-10-17", Statement }) });
+}

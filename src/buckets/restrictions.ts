@@ -1,0 +1,49 @@
+/** Combines the access settings of two buckets, for objects that move from a deleted or saved one into the present one. */
+import { isDeepStrictEqual } from "node:util";
+import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
+import { isCovered, statementsIn } from "../iam/policy/statement-json.ts";
+import { BLOCKS, type BucketSettings, type PublicAccessBlock } from "./settings.ts";
+
+/** The settings that decide who may use a bucket's objects. They are always written and carried along together. */
+export type AccessSettings = Pick<
+  BucketSettings,
+  "acl" | "policy" | "publicPrefixes" | "publicLists" | "publicAccessBlock" | "ownership"
+>;
+
+export function accessSettingsOf(settings: AccessSettings): AccessSettings {
+  const { acl, policy, publicPrefixes, publicLists, publicAccessBlock, ownership } = settings;
+  return { acl, policy, publicPrefixes, publicLists, publicAccessBlock, ownership };
+}
+
+export function haveSameAccess(a: AccessSettings, b: AccessSettings): boolean {
+  return isDeepStrictEqual(accessSettingsOf(a), accessSettingsOf(b));
+}
+
+/**
+ * Returns settings with the restrictions of both, and only the grants that both have. Where `own` is strict enough, it
+ * is unchanged. Throws BAD_REQUEST if the combined policy exceeds a limit.
+ */
+export function strictest(bucket: string, own: AccessSettings, other: AccessSettings): AccessSettings {
+  const blocks = BLOCKS.map((name) => [name, [own, other].some((each) => each.publicAccessBlock?.[name])]);
+  return {
+    ...accessSettingsOf({ ...own, ...strictestPolicy(bucket, own.policy, other.policy) }),
+    acl: other.acl === "private" ? other.acl : own.acl,
+    ...(other.publicAccessBlock && { publicAccessBlock: Object.fromEntries(blocks) as PublicAccessBlock }),
+    ...(other.ownership === "BucketOwnerEnforced" && { ownership: other.ownership }),
+  };
+}
+
+export function hasRestrictions({ policy, publicAccessBlock, ownership }: AccessSettings): boolean {
+  const denies = statementsIn(policy).some(({ Effect }) => Effect === "Deny");
+  return denies || publicAccessBlock !== undefined || ownership === "BucketOwnerEnforced";
+}
+
+function strictestPolicy(bucket: string, ownText: string | null, otherText: string | null): Partial<AccessSettings> {
+  const [own, other] = [statementsIn(ownText), statementsIn(otherText)];
+  const kept = own.filter((each) => each.Effect === "Deny" || isCovered(each, other));
+  const added = other.filter((each) => (each.Effect === "Deny" || isCovered(each, own)) && !isCovered(each, kept));
+  if (kept.length === own.length && added.length === 0) return {};
+  const Statement = [...kept, ...added];
+  if (Statement.length === 0) return { policy: null, publicPrefixes: [], publicLists: undefined };
+  return settingsOfPolicy(JSON.stringify({ Version: "2012-10-17", Statement }), bucket);
+}
