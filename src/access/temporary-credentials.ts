@@ -27,7 +27,7 @@ const CLAIMS = v.strictObject({
   endsMs: integer,
   /** The name of the parent access key, or the OIDC subject. */
   name: text,
-  /** A digest of the parent's id and secret, or of the OIDC settings and the policy generations. */
+  /** A digest of the parent's id and secret, or of the OIDC settings and the policy ids. */
   origin: text,
   /** Only for a web identity. */
   policies: v.optional(v.array(text)),
@@ -50,7 +50,7 @@ export interface Credentials {
 
 export interface TemporaryOptions {
   readonly access: Pick<Access, "keyOf">;
-  readonly stored: Pick<StoredKeys, "seals" | "idOf" | "generationOf" | "isCertain">;
+  readonly stored: Pick<StoredKeys, "seals" | "idOf" | "policyIdOf" | "isCertain">;
   /** `WebIdentities.digest`, if OIDC is configured. */
   readonly webDigest: string | undefined;
   readonly clock: Pick<Clock, "wallMs">;
@@ -120,7 +120,7 @@ export class TemporaryCredentials {
   /** A removed policy ends its sessions for good, even if a built-in or a new policy takes its name. */
   private webOriginOf(policies: readonly string[]): string | undefined {
     const { webDigest, stored } = this.options;
-    return webDigest && webDigest + policies.map((name) => stored.generationOf(name)).join("");
+    return webDigest && webDigest + policies.map((name) => stored.policyIdOf(name)).join("");
   }
 
   private open(token: string): Opened | null {

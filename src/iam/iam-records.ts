@@ -13,7 +13,7 @@ const KEYS = collection("keys/", { value: json<Omit<SealedKey, "name" | "sealed"
 const SECRETS = collection("key-secrets/", { value: text });
 const ATTACHED = collection("key-policies/", { value: text, generation: v.optional(text) });
 const DISABLED = collection("key-disabled/", { value: text });
-export const POLICIES = collection("policies/", { value: text });
+export const POLICIES = collection("policies/", { value: text, id: v.optional(text) });
 
 /** These two outlive what they name, so that the next owner of a name inherits nothing that was issued before. */
 const KEY_REVOCATIONS = collection("key-revocations/", { ms: json<number>(v.number()), rekeyedId: v.optional(text) });
@@ -141,15 +141,20 @@ export class IamRecords {
 
   /** Returns the policy documents by name, with null for a corrupt one. */
   policies(): Map<string, string | null> {
-    const unknown = [...this.generations()].filter(([, generation]) => generation === null);
+    const unknown = [...this.texts(POLICY_GENERATIONS)].filter(([, generation]) => generation === null);
     return new Map([...this.texts(POLICIES), ...unknown]);
   }
 
-  /** A policy name gets a new generation whenever its policy is removed. Null: corrupt. */
-  generations(): Map<string, string | null> {
-    return this.texts(POLICY_GENERATIONS);
+  /** Returns a value for each name that changes when its policy is created or removed, but not edited. Null: corrupt. */
+  policyIds(): Map<string, string | null> {
+    const ids = this.texts(POLICY_GENERATIONS);
+    for (const [name, record] of this.records.list(POLICIES)) {
+      ids.set(name, record.state === "present" ? (record.value.id ?? this.generationOf(name)) : null);
+    }
+    return ids;
   }
 
+  /** A policy name gets a new generation whenever its policy is removed. Null: corrupt. */
   private generationOf(policy: string): string | null {
     const record = this.records.get(POLICY_GENERATIONS, policy);
     return record.state === "present" ? record.value.value : record.state === "absent" ? "" : null;
@@ -157,19 +162,21 @@ export class IamRecords {
 
   /** A null text removes the policy. */
   setPolicy(name: string, text: string | null): Promise<void> {
+    const former = this.records.get(POLICIES, name);
+    const id = former.state === "present" ? former.value.id : this.random.hex(GENERATION_BYTES);
     return this.records.atomically((batch) => {
       if (text === null || isCorrupt(this.records.get(POLICY_GENERATIONS, name)))
         batch.put(POLICY_GENERATIONS, name, { value: this.random.hex(GENERATION_BYTES) });
       if (text === null) batch.delete(POLICIES, name);
-      else batch.put(POLICIES, name, { value: text });
+      else batch.put(POLICIES, name, { value: text, id });
     });
   }
 
-  private set(kind: typeof POLICIES, key: string, value: string | null): Promise<void> {
+  private set(kind: typeof SECRETS, key: string, value: string | null): Promise<void> {
     return value === null ? this.records.deleteObserved(kind, key) : this.records.put(kind, key, { value });
   }
 
-  private texts(kind: typeof POLICIES, below = ""): Map<string, string | null> {
+  private texts(kind: typeof SECRETS, below = ""): Map<string, string | null> {
     const records = this.records.list(kind, below);
     return new Map(records.map(([key, record]) => [key, record.state === "present" ? record.value.value : null]));
   }

@@ -53,7 +53,7 @@ interface Snapshot {
   /** Indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly valid: ReadonlyMap<string, StoredKey>;
-  readonly generations: ReadonlyMap<string, string | null>;
+  readonly policyIds: ReadonlyMap<string, string | null>;
   readonly policies: ReadonlyMap<string, string | null>;
 }
 
@@ -75,7 +75,7 @@ export class StoredKeys {
     byName: new Map(),
     bySecret: new Map(),
     valid: new Map(),
-    generations: new Map(),
+    policyIds: new Map(),
     policies: new Map(),
   };
 
@@ -155,11 +155,11 @@ export class StoredKeys {
     return row && `${row.id}${row.revokedMs ?? ""}`;
   }
 
-  /** Changes whenever the policy of this name is removed. Empty until then. */
-  generationOf(policy: string): string {
-    const generation = this.known.generations.get(policy);
-    if (generation === null) throw damagedPolicy();
-    return generation ?? "";
+  /** See `IamRecords.policyIds`. Empty for a built-in policy, and for one that an older release has stored. */
+  policyIdOf(policy: string): string {
+    const id = this.known.policyIds.get(policy);
+    if (id === null) throw damagedPolicy();
+    return id ?? "";
   }
 
   /**
@@ -397,7 +397,7 @@ export class StoredKeys {
       const keys = valid.flatMap((row) => this.open(row) ?? []);
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
-      const [policies, generations] = [this.rows.policies(), this.rows.generations()];
+      const [policies, policyIds] = [this.rows.policies(), this.rows.policyIds()];
       const byName = new Map(keys.map((key) => [key.name, key]));
       this.known = {
         asOf,
@@ -405,7 +405,7 @@ export class StoredKeys {
         rows,
         bySecret,
         policies,
-        generations,
+        policyIds,
         byName,
         valid: new Map(valid.map((row) => [row.name, row])),
       };

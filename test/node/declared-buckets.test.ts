@@ -41,6 +41,21 @@ test("a start creates what is missing, opens only the declared folders, and dele
   }
 });
 
+test("an initially public bucket that was made private stays so after a restart", async () => {
+  const [folder, settings] = [await folders.make(), { CASK_INITIAL_PUBLIC_FOLDERS: "assets:download" }];
+  let node = await start(folder, settings);
+  try {
+    await node.send("PUT", "/assets/a");
+    expect(await node.statusesOf("/assets/a")).toEqual([200]);
+    await node.send("DELETE", "/assets?policy");
+    await node.stop();
+    node = await start(folder, settings);
+    expect(await node.statusesOf("/assets/a")).toEqual([403]);
+  } finally {
+    await node.stop();
+  }
+});
+
 test("each node of a cluster has the buckets when it is ready", async () => {
   const nodes = await startNodes(3, { CASK_BUCKETS: "declared", CASK_S3_API_PORT: "0" });
   try {

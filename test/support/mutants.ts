@@ -1,3 +1,4 @@
+import { ACCESS_MUTANTS } from "./sim/access/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
@@ -18,7 +19,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events";
+  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access";
   /** The test file that must find the defect, if no simulator has the situation. */
   readonly test?: string;
 }
@@ -440,6 +441,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...PROTOCOL_MUTANTS,
   ...PAST_MUTANTS,
+  ...ACCESS_MUTANTS,
   ...EVENT_MUTANTS,
 ];
 

@@ -23,7 +23,7 @@ export function recordsOf(steps: Steps) {
     list: () => [],
     cached: (read: unknown) => read,
   };
-  return { ...reads, ...steps.slow({ put: null, delete: null, deleteObserved: null }) };
+  return { ...reads, ...steps.slow({ put: null, atomically: null, delete: null, deleteObserved: null }) };
 }
 
 /** Runs `work` on a store whose disk is full for one write, after `count` have succeeded. */

@@ -1,0 +1,72 @@
+type Edit = readonly [file: string, from: string, to: string];
+
+const NO_GUARD: Edit = [
+  "backup/restoring/access-guard.ts",
+  "if (haveSameAccess(saved, present)) return;",
+  "if (saved) return;",
+];
+
+const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
+  [
+    "restore-keeps-deny",
+    "a bucket that got an object before the restore keeps its own policy",
+    [
+      "backup/restoring/current-settings.ts",
+      "strictest(saved.bucket, next, own)",
+      "accessSettingsOf(bucket.hasVersions ? now : next)",
+    ],
+    NO_GUARD,
+  ],
+  [
+    "prefix-keeps-block",
+    "the restore of a prefix ignores the saved restrictions",
+    ["backup/restore.ts", "if (enclosing) await this.restoreSettings(enclosing, true);", ""],
+  ],
+  ["restore-guard", "a restore into a bucket that was opened up publishes objects", NO_GUARD],
+  [
+    "history-keeps-deny",
+    "the history of a deleted bucket has no Deny",
+    ["access/history-access.ts", "statementsOfPolicy(settings, question.bucket)", "[]"],
+  ],
+  [
+    "history-not-inherited",
+    "the next owner of a bucket name reads the history",
+    ["access/history-access.ts", "readers.includes(this.fingerprintOf(caller.key))", "readers"],
+  ],
+  [
+    "rollback-keeps-restrictions",
+    "a deleted bucket's objects return without its restrictions",
+    ["buckets/bucket-requests.ts", "await this.set(bucket, needed);", ""],
+  ],
+  [
+    "refill-obeys-block",
+    "a node that is refilling its metadata ignores the public access block",
+    ["buckets/bucket-statements.ts", "ignoresAcls: ignoresPublicAcls(settings)", "ignoresAcls: false"],
+  ],
+  [
+    "policy-identity",
+    "sessions of a removed policy get the built-in one",
+    ["access/temporary-credentials.ts", "stored.policyIdOf(name)", '""'],
+  ],
+  [
+    "user-identity",
+    "cookies and links revive with a user that is added again",
+    ["iam/stored-keys.ts", "JSON.stringify([name, validSinceMs(row), secret])", "JSON.stringify([name, secret])"],
+  ],
+  [
+    "password-keeps-deny",
+    "a new password drops a policy that is attached at the same moment",
+    [
+      "iam/stored-keys.ts",
+      "await rows.rekey(former, this.seals.encrypt(secret, contextOf(key)), nowMs);",
+      "await this.addRow({ ...key, secret }, nowMs, []);",
+    ],
+  ],
+];
+
+export const ACCESS_MUTANTS = RULES.map(([name, what, ...edits]) => ({
+  name,
+  what,
+  edits: edits.map(([file, from, to]) => ({ file: `src/${file}`, from, to })),
+  hunter: "access" as const,
+}));

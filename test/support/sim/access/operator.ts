@@ -1,0 +1,139 @@
+import { Readable } from "node:stream";
+import { Restore } from "../../../../src/backup/restore.ts";
+import { CurrentFiles, savedFormOf } from "../../../../src/backup/restoring/current-files.ts";
+import { CurrentSettings } from "../../../../src/backup/restoring/current-settings.ts";
+import { BLOCKS, type BucketSettings, type PublicAccessBlock } from "../../../../src/buckets/settings.ts";
+import { CaskError } from "../../../../src/core/errors.ts";
+import { settingsOfPolicy } from "../../../../src/iam/policy/bucket-policy.ts";
+import { restoreObject } from "../../../../src/objects/restore.ts";
+import type { BackupLine } from "../../../../src/protocol/backup.ts";
+import { settingsIn } from "../../../../src/protocol/restore-line.ts";
+import { allow, deny, forEverybody } from "../../access/policies.ts";
+import { AS_BOSS } from "./front.ts";
+import type { Ledger, Rules } from "./ledger.ts";
+import { BUCKETS, NAMES, type Site } from "./site.ts";
+
+const BLOCK = Object.fromEntries(BLOCKS.map((name) => [name, true])) as PublicAccessBlock;
+const NO_BODY = { take: () => Readable.from([]), end: async () => undefined };
+
+/** Uploads, configures, deletes, rolls back and restores, and tells the judge what that grants. */
+export class Operator {
+  readonly uploads: { bucket: string; path: string; content: string; id: string; atMs: number }[] = [];
+  private readonly site: Site;
+  private readonly backups = new Map<string, ReturnType<Ledger["save"]> & { lines: BackupLine[] }>();
+
+  constructor(site: Site) {
+    this.site = site;
+  }
+
+  async upload(bucket: string): Promise<void> {
+    const { site } = this;
+    const [name, acl] = [site.machines.pick(NAMES), site.machines.chance(0.4) ? ("public-read" as const) : undefined];
+    const content = site.ledger.upload(bucket, name, acl !== undefined);
+    site.note("upload", `${content} as ${bucket}/${name} ${acl ?? ""}`);
+    const object = { bucket, name, acl, type: null, headers: {}, metadata: { content }, expiresMs: null };
+    const { version } = await site.must(({ objects }) => objects.put(object, {} as never));
+    this.uploads.push({ bucket, path: `/files/${bucket}/${name}`, content, id: version.id, atMs: site.machines.nowMs });
+  }
+
+  async setPolicy(bucket: string): Promise<void> {
+    const [isPublic, deniesPay] = [this.site.machines.chance(0.4), this.site.machines.chance(0.6)];
+    const statements = [
+      ...(isPublic ? [allow("GetObject", `${bucket}/*`)] : []),
+      ...(deniesPay ? [deny("GetObject DeleteObject", `${bucket}/pay/*`)] : []),
+    ];
+    const none = { policy: null, publicPrefixes: [] };
+    await this.set(
+      bucket,
+      { isPublic, deniesPay },
+      statements.length > 0 ? settingsOfPolicy(forEverybody(...statements), bucket) : none,
+    );
+  }
+
+  async setBlock(bucket: string): Promise<void> {
+    const isOn = this.site.machines.chance(0.7);
+    if (this.site.machines.chance(0.5))
+      await this.set(bucket, { isBlocked: isOn }, { publicAccessBlock: isOn ? BLOCK : undefined });
+    else await this.set(bucket, { enforcesOwner: isOn }, { ownership: isOn ? "BucketOwnerEnforced" : undefined });
+  }
+
+  private async set(bucket: string, rules: Partial<Rules>, settings: Partial<BucketSettings>): Promise<void> {
+    this.site.note("settings", `${bucket} ${JSON.stringify(rules)}`);
+    await this.site.must(({ objects }) => objects.bucketRequests.set(bucket, settings));
+    this.site.ledger.set(bucket, rules);
+  }
+
+  async create(bucket: string): Promise<void> {
+    if (this.site.machines.chance(0.8))
+      await this.site.must(({ objects }) => objects.bucketRequests.create(bucket, {}));
+    if (this.site.machines.chance(0.7)) await this.setPolicy(bucket);
+    if (this.site.machines.chance(0.3)) await this.setBlock(bucket);
+  }
+
+  /** As a lifecycle rule does, which no policy limits. */
+  async empty(bucket: string): Promise<void> {
+    this.site.note("emptied", bucket);
+    for (const name of NAMES) await this.site.must(({ objects }) => objects.remove(bucket, name));
+  }
+
+  async deleteBucket(bucket: string): Promise<void> {
+    await this.empty(bucket);
+    this.site.note("bucket deleted", bucket);
+    await this.site.must(({ send }) => send(`POST /files/${bucket}/?delete`, AS_BOSS));
+    this.site.ledger.deleteBucket(bucket);
+    if (this.site.machines.chance(0.6)) await this.create(bucket);
+  }
+
+  async rollBack(): Promise<void> {
+    const { bucket, path, id, content } = this.site.machines.pick(this.uploads);
+    const result = await this.site.operate(({ send }) => send(`POST ${path}?restore=${id}`, AS_BOSS));
+    this.site.note(result instanceof CaskError ? "rollback refused" : "rollback", content);
+    this.site.ledger.rollBack(bucket, content, !(result instanceof CaskError));
+  }
+
+  async backUp(): Promise<void> {
+    this.site.note("backup");
+    for (const bucket of BUCKETS)
+      this.backups.set(bucket, { ...this.site.ledger.save(bucket), lines: await this.linesOf(bucket) });
+  }
+
+  /** Runs the code of `cask restore`, for a whole bucket or a prefix. */
+  async restore(bucket: string): Promise<void> {
+    const [{ site }, saved, lines] = [this, this.backups.get(bucket), await this.linesOf(bucket)];
+    if (!saved) return;
+    const prefix = site.machines.pick(["", "", "pay/", "logo"]);
+    site.note("restore", `${bucket}/${prefix}`);
+    if (prefix === "" && !lines.some((line) => "file" in line) && saved.rules.isPublic)
+      site.ledger.set(bucket, { isPublic: true });
+    const store = async (body: AsyncGenerator<Buffer>) => {
+      const { settings, file, expected } = JSON.parse(String((await body.next()).value));
+      if (settings) return site.must(({ objects }) => objects.bucketRequests.set(bucket, settingsIn(settings)));
+      site.note("object restored", `${file.metadata.content} ${file.acl ?? ""}`);
+      site.ledger.place(bucket, saved.placements, file.metadata.content);
+      await site.operate(({ objects }) => restoreObject(file, NO_BODY, { objects, expected } as never));
+    };
+    let earlier = Promise.resolve();
+    const send = (_path: string, { body }: { body: () => AsyncGenerator<Buffer> }) => {
+      earlier = earlier.then(() => store(body()));
+      return earlier;
+    };
+    const clock = site.frontOf(site.healthy).clock;
+    const onProblem = (text: string) => site.note("object left out", text);
+    const options = { cask: { requests: { send } }, place: `${bucket}/${prefix}`, bytesPerSecond: 1, clock, onProblem };
+    const settings = await CurrentSettings.read(Readable.from(lines));
+    const current = { settings, files: new CurrentFiles(Readable.from(lines)), lost: { count: 0, has: () => false } };
+    const snapshot = saved.lines.map((line) =>
+      "file" in line ? { file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
+    );
+    await new Restore(options as never, current as never).run(Readable.from(snapshot));
+  }
+
+  private linesOf(bucket: string): Promise<BackupLine[]> {
+    return this.site.must(async ({ objects }) => {
+      const files = [...(await objects.listAll())].filter((file) => file.bucket === bucket).map((file) => ({ file }));
+      const { buckets } = objects;
+      const settings = { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket) };
+      return JSON.parse(JSON.stringify(buckets.exists(bucket) ? [settings, ...files] : []));
+    });
+  }
+}
