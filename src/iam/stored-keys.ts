@@ -157,7 +157,7 @@ export class StoredKeys {
 
   /** See `IamRecords.policyIds`. Empty for a built-in policy, and for one that an older release has stored. */
   policyIdOf(policy: string): string {
-    const id = this.known.policyIds.get(policy);
+    const id = this.refresh() ? this.known.policyIds.get(policy) : null;
     if (id === null) throw damagedPolicy();
     return id ?? "";
   }
