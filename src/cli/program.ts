@@ -60,6 +60,10 @@ export function program(env: Environment = environment()): Command {
     .command("server <folder>")
     .description("start one node with the command line and the variables of MinIO")
     .action(() => cask.error("cask: write `server` before all options"));
+  cask
+    .command("secret <folder>")
+    .description("print the cluster secret that `cask server` stores on a drive (CASK_ENCRYPTION_KEYS)")
+    .action(async (folder) => (await import("./secret.ts")).showSecret(terminal(), folder, env));
   const config = cask.command("config").description("settings of nodes");
   config
     .command("check [file]")

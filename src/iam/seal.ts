@@ -4,6 +4,14 @@ import type { Random } from "../core/random.ts";
 const CIPHER = "aes-256-gcm";
 const [KEY_BYTES, ID_BYTES, NONCE_BYTES, TAG_BYTES] = [32, 8, 12, 16];
 
+/** One of OWASP's settings for scrypt: 32 MiB of memory. All machines of a cluster must use the same. */
+const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 2 ** 26 };
+
+/** Slow on purpose: whoever captures a message between nodes can test guesses of the password against it. */
+export function deriveSecret(rootKey: string): string {
+  return scryptSync(rootKey, "cask cluster secret v1", 24, SCRYPT).toString("hex");
+}
+
 /** Encrypts texts with one cluster secret. */
 export class Seal {
   private readonly secret: string;

@@ -235,7 +235,8 @@ export class StoredKeys {
   async restore(row: SealedKey): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret !== null) return this.store({ ...keyIn(row), secret }, row.createdMs, false);
-    throw new CaskError("BAD_REQUEST", OTHER_SECRET);
+    const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
+    throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
   }
 
   /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */

@@ -1,10 +1,12 @@
-import type { Config } from "../config/config.ts";
-import { isSet, type Start } from "../config/minio/translation.ts";
+import { type Config, type Environment, loadConfig } from "../config/config.ts";
+import { isSet, readLine, type Start, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import type { Random } from "../core/random.ts";
+import { Keyring } from "../encryption/keyring.ts";
+import { deriveSecret } from "../iam/seal.ts";
 import type { Drive } from "./layout/drive.ts";
 import type { MachineLayout } from "./layout/machine-layout.ts";
-import { damagedSecret, deriveSecret, joinSecrets, saveSecrets } from "./layout/secrets.ts";
+import { damagedSecret, joinSecrets, lockedSecret, openSecrets, saveSecrets, setAside } from "./layout/secrets.ts";
 
 interface Choice {
   readonly start: Start;
@@ -26,22 +28,61 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
     );
   }
   const derived = root && deriveSecret(`${root.name}:${root.secret}`);
-  const stored = joinSecrets(
-    drives.flatMap(({ secrets }) => secrets ?? []),
-    derived,
-  );
+  const keys = new DriveKeys(config.CASK_ENCRYPTION_KEYS);
+  const copies = drives.map(({ folder, secrets }) => ({ folder, ...openSecrets(secrets, keys.keyring) }));
+  const stored = joinSecrets(copies, derived);
+  const save = (folder: string) => saveSecrets(folder, stored, keys.keyring, random);
   let current = given ?? derived ?? stored.generated;
+  const locked = copies.find(({ lockedBy }) => lockedBy.length > 0);
+  // A start without any master key would store the secret in the clear.
+  if (locked && !given && (current === undefined || keys.keyring.isEmpty)) {
+    const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
+    throw cannotStart(
+      `${lockedSecret(locked.folder, locked.lockedBy)}. If it is lost, add ${lost} instead. Stored access keys may then stop working`,
+    );
+  }
   if (current === undefined) {
-    const damaged = drives.find(({ secrets }) => secrets?.isDamaged);
+    const damaged = copies.find(({ isDamaged }) => isDamaged);
     if (damaged) throw damagedSecret(damaged.folder);
     const hasNeighbors = isSet(start.env, "CASK_NEIGHBORS");
     if (hasNeighbors && (derives || start.folders.length > 1))
       throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
+    for (const { folder, files } of copies) {
+      const [lostKey] = files.generated.lockedBy;
+      if (lostKey) await setAside(folder, lostKey);
+    }
     current = stored.generated = random.hex(24);
     // The operator must copy it to the machines for which this one is about to wait.
-    if (hasNeighbors) await saveSecrets(start.folders[0], stored);
+    if (hasNeighbors) await save(start.folders[0]);
   }
-  return { ...stored, current, former: [...stored.variants, ...stored.derived].filter((secret) => secret !== current) };
+  const former = [...stored.variants, ...stored.derived].filter((secret) => secret !== current);
+  return { current, former, isGenerated: !given && !derived, keys, save };
+}
+
+/** The master keys with which a machine encrypts the secrets on its drives. */
+class DriveKeys {
+  keyring: Keyring;
+  private entries: readonly string[];
+
+  constructor(entries: readonly string[]) {
+    [this.entries, this.keyring] = [entries, new Keyring(entries)];
+  }
+
+  /** Entries that have none of the former keys are probably a mistake, so the former keys stay valid beside them. */
+  renew(entries: readonly string[]): void {
+    const former = new Keyring(this.entries);
+    if (former.isEmpty || new Keyring(entries).ids.some((id) => former.ids.includes(id))) this.entries = entries;
+    this.keyring = new Keyring([...entries, ...this.entries]);
+  }
+}
+
+/** Reads the master keys as `cask server` does, from cask's variables or MinIO's. Throws BAD_CONFIG. */
+export function masterKeysIn(env: Environment): readonly string[] {
+  const file = env["CASK_ENCRYPTION_KEYS_FILE"]?.trim();
+  const given = file
+    ? { CASK_ENCRYPTION_KEYS_FILE: file }
+    : { CASK_ENCRYPTION_KEYS: settingOf(readLine([], env), "CASK_ENCRYPTION_KEYS") };
+  return loadConfig(given).config.CASK_ENCRYPTION_KEYS;
 }
 
 /** Without a record, that is assumed unless the drives show a lone server with a secret of its own. */
@@ -50,5 +91,5 @@ function hadGivenSecret(drives: readonly Drive[]): boolean {
   const { record, secrets, known } = drives[0];
   if (record) return record.layout.isSecretGiven;
   const wasAlone = known?.members.every(({ uuid }) => drives.some(({ node }) => node === uuid));
-  return !secrets?.derived.length && !(secrets?.generated && wasAlone);
+  return !secrets?.derived && !(secrets?.generated && wasAlone);
 }

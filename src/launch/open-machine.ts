@@ -8,7 +8,7 @@ import { cannotStart } from "../config/minio/variables.ts";
 import type { Random } from "../core/random.ts";
 import type { DriveAttributes } from "../node/own-drive.ts";
 import { baseUrlOf } from "../peer/protocol.ts";
-import { chooseSecrets } from "./cluster-secret.ts";
+import { chooseSecrets, masterKeysIn } from "./cluster-secret.ts";
 import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
 import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
@@ -37,6 +37,8 @@ export interface OpenMachine {
   /** Rejects with the reason while the drive can't be used. */
   prepare(index: number): Promise<DriveStart>;
   noteClusterId(id: string): Promise<void>;
+  /** Reads the master keys again, and encrypts the secrets on the drives with them. Rejects with BAD_CONFIG. */
+  reloadKeys(): Promise<void>;
 }
 
 /** What the steps of `openMachine` share. */
@@ -77,12 +79,16 @@ export async function openMachine(
     isSecretGiven: isSet(env, "CASK_CLUSTER_SECRET"),
   };
   const fixedName = folders.length === 1 ? config.CASK_UUID : undefined;
-  const verdicts = await layout.enroll({ fresh, newName, fixedName, cluster: found?.known, secrets });
+  const verdicts = await layout.enroll({ fresh, newName, fixedName, cluster: found?.known, saveSecrets: secrets.save });
   if (verdicts.every(({ problem }) => problem)) throw cannotStart(verdicts.map(({ problem }) => problem).join("\n"));
   return {
     folders,
     config,
     noteClusterId: (id) => layout.noteClusterId(id),
+    async reloadKeys() {
+      secrets.keys.renew(masterKeysIn(env));
+      if (!secrets.keys.keyring.isEmpty) await layout.refresh();
+    },
     async prepare(index) {
       const { node, layout: recorded, mountDepth } = await layout.prepare(index);
       const { machine, cluster, quorums } = recorded;
@@ -91,7 +97,13 @@ export async function openMachine(
       return {
         words: [...flagWords(start.flags), folders[index] as string],
         env: { ...withDefaults(nodes[index] as Environment, defaults), CASK_UUID: node },
-        drive: { machine, mountDepth, layout: announced, formerSecrets: secrets.former },
+        drive: {
+          machine,
+          mountDepth,
+          layout: announced,
+          formerSecrets: secrets.former,
+          isSecretGenerated: secrets.isGenerated,
+        },
       };
     },
   };

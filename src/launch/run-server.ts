@@ -2,6 +2,7 @@ import { type Environment, setDiskThreads } from "../config/config.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
+import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
@@ -38,6 +39,11 @@ export async function runServer(words: readonly string[], env: Environment, log:
   );
   for (const name of STOP_SIGNALS) process.off(name, stop);
   if (!machine || signal.aborted) return;
+  process.on("SIGHUP", () =>
+    machine.reloadKeys().catch((error: unknown) => {
+      log.error({ err: error }, `the secrets on the drives keep their former master keys: ${messageOf(error)}`);
+    }),
+  );
   if (machine.folders.length > 1) return supervise(machine, services);
   // The only node runs in this process, which saves the memory and the start of a second one.
   const only = await machine.prepare(0);

@@ -9,6 +9,7 @@ import { BucketStatements } from "../buckets/bucket-statements.ts";
 import { Worker } from "../core/async/worker.ts";
 import { LEASE_MS, StoredKeys } from "../iam/stored-keys.ts";
 import { StoredPolicies } from "../iam/stored-policies.ts";
+import { BackupSeals } from "../serving/backup-seals.ts";
 import { secretsOf } from "./members.ts";
 import type { NodeParts } from "./parts.ts";
 
@@ -62,6 +63,13 @@ export function buildAccess(parts: NodeParts) {
     sessions,
     browsers,
     storedKeys: stored,
+    backupSeals: new BackupSeals({
+      ...services,
+      stored,
+      keyring: objectLayer.objects.keyring,
+      configured: keys,
+      isSecretGenerated: machine.drive?.attributes.isSecretGenerated === true,
+    }),
     policies,
     webIdentities,
     temporary: new TemporaryCredentials({ ...services, access, stored, webDigest: webIdentities?.digest }),

@@ -100,7 +100,7 @@ export function mainPortContexts(
     },
     operators: {
       ...status,
-      ...pick(guards, "secrets", "sessions", "storedKeys", "policies"),
+      ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       settings: config.shown,
       localPeer: replicas.localPeer,

@@ -7,6 +7,8 @@ export interface DriveAttributes {
   readonly layout: NonNullable<NodeInfo["layout"]>;
   /** Cluster secrets that this machine used before. They decrypt stored access keys, and authenticate nobody. */
   readonly formerSecrets: readonly string[];
+  /** Whether the cluster secret exists only on the drives, and so is lost with them. */
+  readonly isSecretGenerated?: boolean;
 }
 
 /** The drive of a node that `cask server` has started. */

@@ -11,7 +11,7 @@ import { secretsOf } from "./members.ts";
  */
 export function settingsRenewal(parts: Parts, onChange: () => void) {
   const { config, antiEntropy, members, objectLayer, log } = parts;
-  const { access, storedKeys, keysWorker, secrets, sessions } = parts.guards;
+  const { access, storedKeys, backupSeals, keysWorker, secrets, sessions } = parts.guards;
   let inUse = valuesOf(config);
   return (read: () => Config): void => {
     try {
@@ -34,6 +34,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       secrets.renew(secretsOf(now));
       access.renew(now.CASK_ACCESS_KEYS);
       storedKeys.renew({ configured: now.CASK_ACCESS_KEYS, secrets: secretsOf(now) });
+      backupSeals.renew(now.CASK_ACCESS_KEYS);
       keysWorker.wake();
       sessions.end();
       onChange();

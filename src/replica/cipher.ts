@@ -18,7 +18,7 @@ const NONCE_BYTES = 12;
 const PLAIN_BYTES = SEGMENT_BYTES - TAG_BYTES;
 
 /** The associated data, so that one kind of message is never taken for the other. */
-export type Purpose = "cask content" | "cask hashes";
+export type Purpose = "cask content" | "cask hashes" | "cask secrets";
 
 type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 

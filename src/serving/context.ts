@@ -49,6 +49,7 @@ import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import type { S3Figures } from "../storage/s3/usage.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
+import type { BackupSeals } from "./backup-seals.ts";
 
 /** One request for objects on the main port or the Cockatiel port. */
 export interface FileExchange {
@@ -169,6 +170,7 @@ export interface PeerContext extends BaseContext {
 export interface OperatorContext extends PageContext, StatusContext {
   readonly secrets: SecretCheck;
   readonly sessions: AdminSessions;
+  readonly backupSeals: BackupSeals;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly heartbeat: Pick<Heartbeat, "receive">;

@@ -1,7 +1,7 @@
 import type { Environment } from "../../src/config/config.ts";
 import { readLine } from "../../src/config/minio/translation.ts";
+import { deriveSecret } from "../../src/iam/seal.ts";
 import { ownPartOf } from "../../src/launch/distributed-line.ts";
-import { deriveSecret } from "../../src/launch/layout/secrets.ts";
 import { surroundings } from "../support/machines/opened.ts";
 
 const NAMED: Record<string, string> = { localhost: "127.0.0.1", debian: "127.0.1.1" };

@@ -36,6 +36,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: "test/blobs/replicate.test.ts",
   },
   {
+    name: "plaintext-secret",
+    what: "each drive holds the cluster secret in the clear, although there is a master key",
+    edits: [
+      { file: "src/launch/layout/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" },
+    ],
+    test: "test/launch/secrets.test.ts",
+  },
+  {
+    name: "backup-needs-drive",
+    what: "only the generated cluster secret decrypts the access keys and policies in a backup",
+    edits: [
+      { file: "src/launch/cluster-secret.ts", from: "isGenerated: !given && !derived", to: "isGenerated: false" },
+    ],
+    test: "test/launch/secrets.test.ts",
+  },
+  {
     name: "blob not synced",
     what: "a blob's file is not synced before it gets its name",
     edits: [

@@ -72,11 +72,14 @@ async function* toTheEnd({ log, clock }: OperatorContext, lines: Iterable<Backup
   }
 }
 
-async function names({ objects, storedKeys, policies }: OperatorContext, query: object): Promise<Iterable<BackupLine>> {
+async function names(
+  { objects, storedKeys, policies, backupSeals }: OperatorContext,
+  query: object,
+): Promise<Iterable<BackupLine>> {
   const all = await objects.listAll("versions" in query);
   function* lines(): Generator<BackupLine> {
-    for (const accessPolicy of policies.sealed()) yield { accessPolicy };
-    for (const accessKey of storedKeys.sealed()) yield { accessKey };
+    for (const policy of policies.sealed()) yield { accessPolicy: backupSeals.toBackup(policy) };
+    for (const key of storedKeys.sealed()) yield { accessKey: backupSeals.toBackup(key) };
     for (const bucket of objects.buckets.listWithQuotas()) {
       objects.buckets.assertIntact(bucket);
       yield { bucket, settings: objects.buckets.settings(bucket), hasSettings: objects.buckets.hasSettings(bucket) };
@@ -144,9 +147,9 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
     if (given["settings"] !== undefined) {
       await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
     } else if (given["accessKey"] !== undefined) {
-      await context.storedKeys.restore(sealedKeyIn(given["accessKey"]));
+      await context.storedKeys.restore(context.backupSeals.fromBackup(sealedKeyIn(given["accessKey"])));
     } else if (given["accessPolicy"] !== undefined) {
-      await context.policies.restore(sealedPolicyIn(given["accessPolicy"]));
+      await context.policies.restore(context.backupSeals.fromBackup(sealedPolicyIn(given["accessPolicy"])));
     } else if (given["lost"] !== undefined) {
       await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
       await body.end();

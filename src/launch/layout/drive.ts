@@ -7,7 +7,7 @@ import { fieldsOf } from "../../peer/protocol.ts";
 import { StateFile } from "../../storage/fs/state-file.ts";
 import { type Mount, mountOf } from "./mount.ts";
 import { type LayoutRecord, readRecord } from "./record.ts";
-import { readSecrets, type StoredSecrets } from "./secrets.ts";
+import { readSecrets, type SecretFiles } from "./secrets.ts";
 
 /** With this file, an operator says that an empty folder is meant to replace a drive. */
 export const REBUILD_MARKER = "cask-rebuild";
@@ -37,7 +37,7 @@ export interface Drive extends Place {
   /** Its volume id, once its node has run. */
   readonly store?: string | undefined;
   readonly known?: KnownCluster | undefined;
-  readonly secrets?: StoredSecrets;
+  readonly secrets?: SecretFiles;
 }
 
 /** Changes nothing, and never rejects. */

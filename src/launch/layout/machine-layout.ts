@@ -13,7 +13,6 @@ import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import { type Arrangement, arrange, ownDrives, type Situation, type Verdict } from "./arrange.ts";
 import { cannotUse, type Drive, inspectDrive, type Place, REBUILD_MARKER } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
-import { type StoredSecrets, saveSecrets } from "./secrets.ts";
 
 /** A drive that takes longer is left out until it answers. */
 const DRIVE_WAIT_MS = 10_000;
@@ -22,7 +21,7 @@ const DRIVE_WAIT_MS = 10_000;
 export interface Enrollment extends Pick<Situation, "fresh" | "newName"> {
   /** The cluster as other machines know it now. Undefined if none was asked, or none answers. */
   readonly cluster: KnownCluster | undefined;
-  readonly secrets: StoredSecrets;
+  readonly saveSecrets: (folder: string) => Promise<void>;
   /** CASK_UUID on a machine with one drive. */
   readonly fixedName?: string | undefined;
 }
@@ -89,7 +88,12 @@ export class MachineLayout {
   async noteClusterId(id: string): Promise<void> {
     if (id >= (this.clusterId ?? "")) return;
     this.clusterId = id;
-    await this.mutex.run("", () => this.update(() => false));
+    await this.refresh();
+  }
+
+  /** Brings the record and the secrets of each drive up to date. */
+  refresh(): Promise<void> {
+    return this.mutex.run("", () => this.update(() => false));
   }
 
   /** Two servers that start at once would give the same empty drives different names and secrets. */
@@ -160,7 +164,7 @@ export class MachineLayout {
         // A full drive must still serve what it has.
         this.services.log.warn(
           { err: error },
-          `could not update the layout record of ${drive.folder}: ${messageOf(error)}`,
+          `could not update the layout record and the secrets of ${drive.folder}: ${messageOf(error)}`,
         );
       }
       return verdict;
@@ -181,7 +185,7 @@ export class MachineLayout {
       // Before the record: a node that knows these members can never found another cluster with other empty nodes.
       if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);
     }
-    await saveSecrets(folder, (this.enrollment as Enrollment).secrets);
+    await (this.enrollment as Enrollment).saveSecrets(folder);
     if (!isDeepStrictEqual(record, drive.record)) await writeRecord(stateFolder, record);
     if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
   }

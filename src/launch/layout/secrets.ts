@@ -1,42 +1,53 @@
-import { scryptSync } from "node:crypto";
-import { mkdir, readFile } from "node:fs/promises";
+import { rename } from "node:fs/promises";
 import path from "node:path";
 import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
-import { systemCode } from "../../core/errors.ts";
-import { replaceFile, systemFiles } from "../../storage/fs/file-system.ts";
+import type { Random } from "../../core/random.ts";
+import type { Keyring } from "../../encryption/keyring.ts";
+import { openSecretFile, readSecretFile, writeSecretFile } from "./secret-file.ts";
 
 const [GENERATED_FILE, DERIVED_FILE] = ["cluster-secret", "derived-secrets"];
 
 /** Stored access keys are re-encrypted within seconds of a change, so few former secrets are ever needed. */
 const DERIVED_MAX_COUNT = 8;
 
-/** One of OWASP's settings for scrypt: 32 MiB of memory. All machines of a cluster must use the same. */
-const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 2 ** 26 };
-
 /** The cluster secrets that no operator has set. Each drive keeps them, because stored access keys need them. */
 export interface StoredSecrets {
   /** The random secret of a server that began alone. */
   readonly generated: string | undefined;
-  /** The file of `generated` exists, but holds no secret. */
-  readonly isDamaged?: boolean;
   /** The secrets that were derived from root credentials, the latest first. */
   readonly derived: readonly string[];
 }
 
-/** Slow on purpose: whoever captures a message between nodes can test guesses of the password against it. */
-export function deriveSecret(rootKey: string): string {
-  return scryptSync(rootKey, "cask cluster secret v1", 24, SCRYPT).toString("hex");
+/** The contents of a drive's two files, which may be encrypted. */
+export type SecretFiles = { readonly [kind in keyof StoredSecrets]?: string | undefined };
+
+const fileIn = (folder: string, name: string) => path.join(folder, OWN_FOLDER, name);
+
+export async function readSecrets(folder: string): Promise<SecretFiles> {
+  const [generated, derived] = await Promise.all(
+    [GENERATED_FILE, DERIVED_FILE].map((name) => readSecretFile(fileIn(folder, name))),
+  );
+  return { generated, derived };
 }
 
-export async function readSecrets(folder: string): Promise<StoredSecrets> {
-  const read = (name: string) =>
-    readFile(path.join(folder, OWN_FOLDER, name), "utf8").catch((error) =>
-      systemCode(error) === "ENOENT" ? undefined : "",
-    );
-  const [text, derived] = await Promise.all([read(GENERATED_FILE), read(DERIVED_FILE)]);
-  const generated = /^[^\p{Cc}\uFFFD]{8,}$/u.exec(text?.trim() ?? "")?.[0];
-  return { generated, isDamaged: text !== undefined && !generated, derived: derived?.match(/^[0-9a-f]{48}$/gm) ?? [] };
+export function openSecrets(contents: SecretFiles | undefined, keyring: Keyring) {
+  const files = {
+    generated: openSecretFile(contents?.generated, keyring),
+    derived: openSecretFile(contents?.derived, keyring),
+  };
+  const generated = /^[^\p{Cc}\uFFFD]{8,}$/u.exec(files.generated.text?.trim() ?? "")?.[0];
+  const derived: readonly string[] = files.derived.text?.match(/^[0-9a-f]{48}$/gm) ?? [];
+  const lacking = [...new Set([...files.generated.lockedBy, ...files.derived.lockedBy])];
+  return {
+    files,
+    generated,
+    derived,
+    /** The file of `generated` exists, but holds no secret. */
+    isDamaged: files.generated.text !== undefined && !generated && files.generated.lockedBy.length === 0,
+    /** The master keys of locked files, unless the operator has declared them lost. */
+    lockedBy: lacking.filter((id) => keyring.stateOf(id) === "missing"),
+  };
 }
 
 /** Joins the copies of several drives. `variants` has each value of `generated`, the most frequent first. */
@@ -51,26 +62,35 @@ export function joinSecrets(copies: readonly StoredSecrets[], current?: string) 
 }
 
 export function damagedSecret(folder: string): Error {
-  const file = path.join(folder, OWN_FOLDER, GENERATED_FILE);
+  const file = fileIn(folder, GENERATED_FILE);
   return cannotStart(
     `${file} is empty, damaged or unreadable. Restore it, or delete it and add the stored access keys again`,
   );
 }
 
-/** Writes what the drive lacks. A differing generated secret stays, because it may be the undamaged one. */
-export async function saveSecrets(folder: string, wanted: StoredSecrets): Promise<void> {
-  const found = await readSecrets(folder);
-  if (wanted.generated && !found.generated) await write(folder, GENERATED_FILE, wanted.generated);
-  if (wanted.derived.some((secret) => !found.derived.includes(secret))) {
-    await write(folder, DERIVED_FILE, wanted.derived.join("\n"));
-  }
+export function lockedSecret(folder: string, ids: readonly string[]): string {
+  return `the cluster secret in ${folder} is encrypted with the key ${ids.join(" or ")}. Add that key to CASK_ENCRYPTION_KEYS`;
 }
 
-async function write(folder: string, name: string, text: string): Promise<void> {
-  await mkdir(path.join(folder, OWN_FOLDER), { recursive: true });
-  const files = {
-    ...systemFiles,
-    open: (file, flags) => systemFiles.open(file, flags, 0o600),
-  } satisfies typeof systemFiles;
-  await replaceFile(files, path.join(folder, OWN_FOLDER, name), (handle) => handle.writeFile(`${text}\n`));
+/** Keeps a generated secret whose master key is lost, because the key may be found again. */
+export function setAside(folder: string, keyId: string): Promise<void> {
+  return rename(fileIn(folder, GENERATED_FILE), fileIn(folder, `${GENERATED_FILE}.lost-${keyId}`));
+}
+
+/**
+ * Writes what the drive lacks, or has for other master keys. A differing generated secret stays, because it may be the
+ * undamaged one.
+ */
+export async function saveSecrets(
+  folder: string,
+  wanted: StoredSecrets,
+  keyring: Keyring,
+  random: Random,
+): Promise<void> {
+  const { files, ...found } = openSecrets(await readSecrets(folder), keyring);
+  const write = (name: string, text: string) => writeSecretFile(fileIn(folder, name), text, keyring, random);
+  const generated = found.generated ?? wanted.generated;
+  if (generated && !(found.generated && files.generated.isCurrent)) await write(GENERATED_FILE, generated);
+  const derived = joinSecrets([wanted, found]).derived.join("\n");
+  if (derived && !(derived === found.derived.join("\n") && files.derived.isCurrent)) await write(DERIVED_FILE, derived);
 }

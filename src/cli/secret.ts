@@ -1,0 +1,16 @@
+import type { Environment } from "../config/config.ts";
+import { CaskError } from "../core/errors.ts";
+import { Keyring } from "../encryption/keyring.ts";
+import { masterKeysIn } from "../launch/cluster-secret.ts";
+import { lockedSecret, openSecrets, readSecrets } from "../launch/layout/secrets.ts";
+import type { Terminal } from "./terminal.ts";
+
+/** Prints the cluster secret that a drive of `cask server` stores. The server need not run. */
+export async function showSecret(terminal: Terminal, folder: string, env: Environment): Promise<void> {
+  const { generated, derived, lockedBy } = openSecrets(await readSecrets(folder), new Keyring(masterKeysIn(env)));
+  const secret = derived[0] ?? generated;
+  if (secret !== undefined) return terminal.result({ secret, generated, derived }, secret);
+  if (lockedBy.length > 0) throw new CaskError("BAD_CONFIG", lockedSecret(folder, lockedBy));
+  const advice = "Name a drive of `cask server`, and run this as its user. No drive stores CASK_CLUSTER_SECRET";
+  throw new CaskError("NOT_FOUND", `${folder} has no readable cluster secret. ${advice}`);
+}
