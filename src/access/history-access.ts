@@ -36,7 +36,8 @@ export class HistoryAccess {
     const reads = (key: AccessKey) => {
       const sources = { key: statementsOf(key), anonymous: [], bucket: [] };
       return READING.some(
-        (action) => evaluate(sources, { action, bucket, scope: ANY_PREFIX }, { isSecure: true }).isAllowed,
+        (action) =>
+          evaluate(sources, { action, bucket, scope: ANY_PREFIX }, { isSecure: true, client: "some" }).isAllowed,
       );
     };
     return [...configured(), ...stored.usable].filter(reads).map((key) => this.fingerprintOf(key));

@@ -31,6 +31,7 @@ const CLAIMS = v.strictObject({
   origin: text,
   /** Only for a web identity. */
   policies: v.optional(v.array(text)),
+  jwt: v.optional(v.record(text, text)),
 });
 
 interface Opened {
@@ -79,7 +80,12 @@ export class TemporaryCredentials {
     const own = { id: `ASIA${random.hex(8).toUpperCase()}`, secret: random.hex(20), endsMs };
     const from = isKey
       ? { name: parent.name, origin: this.originOf(parent) }
-      : { name: parent.subject, origin: this.webOriginOf(parent.policies), policies: parent.policies };
+      : {
+          name: parent.subject,
+          origin: this.webOriginOf(parent.policies),
+          policies: parent.policies,
+          jwt: parent.claims,
+        };
     const sealed = seal.encrypt(`${JSON.stringify({ ...own, ...from })}\n${policy ?? ""}`, CONTEXT, random);
     if (sealed.length > TOKEN_MAX_CHARS) throw new CaskError("TOO_LARGE", "the policies are too large for a token");
     return { ...own, token: Buffer.from(sealed, "base64").toString("base64url") };
@@ -142,6 +148,7 @@ export class TemporaryCredentials {
       right: "read",
       buckets: [],
       policies,
+      claims: { sub: name, ...claims.jwt },
     };
     this.opened.set(token, { claims, session, seals, key });
     return { claims, session, seals, key };

@@ -34,14 +34,18 @@ export interface WebIdentitySettings {
 
 export interface WebIdentitiesOptions extends Services {
   readonly settings: WebIdentitySettings;
+  /** CASK_OPENID_ACCEPT_AZP. */
+  readonly acceptsAzp?: boolean;
   readonly stored: Pick<StoredKeys, "isCertain">;
-  readonly policies: Pick<StoredPolicies, "has">;
+  readonly policies: Pick<StoredPolicies, "has" | "claimsOf">;
 }
 
 export interface Identity {
   readonly subject: string;
   readonly policies: readonly string[];
   readonly expiresMs: number;
+  /** See `AccessKey.claims`. */
+  readonly claims?: Readonly<Record<string, string>> | undefined;
 }
 
 interface Issuer {
@@ -73,7 +77,15 @@ export class WebIdentities {
       throw new CaskError("UNAUTHORIZED", `sub: expected 1 to ${SUBJECT_MAX_CHARS} characters`);
     }
     if (1_000 * exp <= this.options.clock.wallMs()) throw new CaskError("UNAUTHORIZED", "the token has expired");
-    return { subject, policies: this.policiesOf(subject, claims), expiresMs: 1_000 * exp };
+    const { settings, acceptsAzp } = this.options;
+    if (![claims.aud, acceptsAzp && claims["azp"]].flat().includes(settings.audience))
+      throw new CaskError("UNAUTHORIZED", 'unexpected "aud" claim value');
+    const policies = this.policiesOf(subject, claims);
+    const textOf = ([first]: unknown[]) => (["string", "number"].includes(typeof first) ? String(first) : "");
+    const used = policies
+      .flatMap((name) => this.options.policies.claimsOf(name))
+      .map((name) => [name, textOf([claims[name]].flat())]);
+    return { subject, policies, expiresMs: 1_000 * exp, ...(used.length > 0 && { claims: Object.fromEntries(used) }) };
   }
 
   private policiesOf(subject: string, claims: JWTPayload): string[] {
@@ -97,12 +109,11 @@ export class WebIdentities {
 
   private async claimsOf(token: string): Promise<JWTPayload> {
     const { jwtVerify, errors } = await import("jose");
-    const { clock, settings } = this.options;
+    const { clock } = this.options;
     const verify = async ({ name: issuer, keys }: Issuer) => {
       const time = { currentDate: new Date(clock.wallMs()), clockTolerance: EARLY_MAX_SECONDS };
       const required = {
         issuer,
-        audience: settings.audience,
         algorithms: ["RS256", "ES256"],
         requiredClaims: ["sub", "exp"],
       };

@@ -123,11 +123,14 @@ export class Buckets {
     if (kind) throw corruptRecord(kind.prefix + bucket);
   }
 
-  /** Whether anonymous clients may read the object. */
-  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">): boolean {
+  /** Whether anonymous clients may read the object. A policy may admit only some, by their address or headers. */
+  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">, clients: "some" | "all" = "some"): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
-    return evaluate(sources, { action: "s3:GetObject", bucket, scope: name, file: { acl } }, { isSecure: true })
-      .isAllowed;
+    return evaluate(
+      sources,
+      { action: "s3:GetObject", bucket, scope: name, file: { acl } },
+      { isSecure: true, client: clients === "some" ? clients : undefined },
+    ).isAllowed;
   }
 
   /** What the bucket's policy and ACL allow and deny. Cached, because every request needs it. */

@@ -38,6 +38,11 @@ export const SETTINGS = {
     example: "true",
     desc: "All clients come through a proxy, whose `X-Forwarded-Proto` decides `aws:SecureTransport`",
   }),
+  CASK_TRUSTED_PROXIES: v.networks({
+    default: "",
+    example: "10.0.0.5,172.16.0.0/12",
+    desc: "Addresses or networks of the proxies whose `X-Forwarded-For` decides `aws:SourceIp`",
+  }),
   CASK_PUBLIC_METRICS: v.choice(
     "main",
     "all",
@@ -343,6 +348,11 @@ export const SETTINGS = {
   CASK_OPENID_AUDIENCE: v.text({
     example: "cask",
     desc: "What these tokens must have in `aud`; required with CASK_OPENID_URL",
+  }),
+  CASK_OPENID_ACCEPT_AZP: v.flag({
+    default: "false",
+    example: "true",
+    desc: "Also accept tokens that have `CASK_OPENID_AUDIENCE` only in the claim `azp`, as MinIO does",
   }),
   CASK_OPENID_CLAIM: v.text({
     default: "policy",

@@ -5,6 +5,7 @@ import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-ad
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
+import { inNetworks } from "../core/networks.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
@@ -194,6 +195,11 @@ function entriesOf(text: string): string[] {
 }
 
 export const publicFolders = validator((text) => entriesOf(text).map(readPublicFolder));
+
+export const networks = validator((text): readonly string[] => {
+  inNetworks(entriesOf(text));
+  return entriesOf(text);
+});
 
 export const documentUrl = validator((text) => {
   const given = URL.parse(text);

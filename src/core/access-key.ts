@@ -19,6 +19,20 @@ export interface AccessKey extends Rights {
   readonly isDisabled?: true | undefined;
   /** Made by `mc admin`. Scripts give several users one password, so it is no bearer token. */
   readonly isUser?: true | undefined;
+  readonly account?: ServiceAccount | undefined;
+  /** Only for a web identity: the claims that its policies referred to when it logged in. Empty if the token lacked one. */
+  readonly claims?: Readonly<Record<string, string>> | undefined;
+}
+
+/** What makes an access key a service account. It has the permissions of its parent, as long as that is valid. */
+export interface ServiceAccount {
+  readonly parent: string;
+  /** The parent's id; in a backup, its creation time. Empty for a key of CASK_ACCESS_KEYS. */
+  readonly parentId: string;
+  /** If there is one, both it and the parent must allow a request. */
+  readonly policy?: string | undefined;
+  readonly label?: string | undefined;
+  readonly description?: string | undefined;
 }
 
 /** Requests without credentials have the rights of the key with this name. */

@@ -20,7 +20,7 @@ const KEY_REVOCATIONS = collection("key-revocations/", { ms: json<number>(v.numb
 const POLICY_GENERATIONS = collection("policy-generations/", { value: text });
 
 /** An access key as the metadata and backups store it. */
-export interface SealedKey extends Omit<AccessKey, "secret"> {
+export interface SealedKey extends Omit<AccessKey, "secret" | "claims"> {
   /** Random, because a name can be used again. */
   readonly id: string;
   readonly createdMs: number;

@@ -1,9 +1,13 @@
-import { administersAll } from "../core/access-key.ts";
+import { isDeepStrictEqual } from "node:util";
+import { LRUCache } from "lru-cache";
+import { type AccessKey, administersAll } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { corruptRecord } from "../metadata/collection.ts";
 import { POLICIES, type SealedPolicy } from "./iam-records.ts";
 import { denyAll, readPolicy } from "./policy/document.ts";
 import type { Statement } from "./policy/evaluate.ts";
+import { markedForMinio, unmarked } from "./policy/minio.ts";
+import { claimsIn, variablesOf } from "./policy/variables.ts";
 import type { StoredKeys } from "./stored-keys.ts";
 
 const POLICIES_MAX_COUNT = 1_000;
@@ -23,10 +27,18 @@ const BUILT_IN = new Map(
   ]),
 );
 
+type Principal = Pick<AccessKey, "name" | "account" | "claims">;
+
+/** For checks that hold for every principal. */
+const SOMEBODY: Principal = { name: "somebody" };
+
 /** Named IAM policies and their attachments to access keys. The lease of `StoredKeys` covers them too. */
 export class StoredPolicies {
   private readonly keys: StoredKeys;
-  private readonly compiled = new Map<string, { readonly text: string; readonly statements: readonly Statement[] }>();
+  private readonly compiled = new LRUCache<
+    string,
+    { readonly text: string; readonly statements: readonly Statement[] }
+  >({ max: 2 * POLICIES_MAX_COUNT });
 
   constructor(keys: StoredKeys) {
     this.keys = keys;
@@ -38,14 +50,22 @@ export class StoredPolicies {
   }
 
   /** A policy that is missing denies everything. */
-  statementsOf(name: string): readonly Statement[] {
-    const [text, known] = [this.textOf(name), this.compiled.get(name)];
+  statementsOf(name: string, principal = SOMEBODY): readonly Statement[] {
+    const text = this.textOf(name);
     if (text === undefined) return [denyAll(`the missing policy ${name}`)];
     if (text === null) return [unknownPolicy(POLICIES.prefix + name)];
-    const statements = known?.text === text ? known.statements : compile(name, text);
-    if (this.compiled.size > 2 * POLICIES_MAX_COUNT) this.compiled.clear();
-    this.compiled.set(name, { text, statements }); // the same string is compared faster than an equal one
+    const id = text.includes("${")
+      ? JSON.stringify([name, principal.account?.parent ?? principal.name, principal.claims])
+      : name;
+    const known = this.compiled.get(id);
+    const statements = known?.text === text ? known.statements : compile(name, text, principal);
+    this.compiled.set(id, { text, statements }); // the same string is compared faster than an equal one
     return statements;
+  }
+
+  /** The JWT claims that a policy refers to. */
+  claimsOf(name: string): string[] {
+    return claimsIn(this.textOf(name) ?? "");
   }
 
   /** Returns the policy documents by name. Rejects with DONT_KNOW. */
@@ -119,9 +139,10 @@ export class StoredPolicies {
         "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD",
       );
     await this.keys.current();
-    if ((this.keys.policyTexts.get(name) ?? text) !== text)
+    const present = this.keys.policyTexts.get(name) ?? text;
+    if (!isDeepStrictEqual(unmarked(present), unmarked(text)))
       throw new CaskError("PRECONDITION_FAILED", `there is another policy ${name} already`);
-    await this.put(name, text);
+    await this.put(name, present);
   }
 
   private intactTexts(): [name: string, text: string][] {
@@ -150,12 +171,19 @@ export function noSuchPolicy(name: string): CaskError {
 function checkPolicy(name: string, text: string): void {
   if (!/^\w[\w+=.@:-]{0,127}$/.test(name))
     throw new CaskError("BAD_REQUEST", "name: expected up to 128 letters, digits and signs of _+=.@:-");
-  readPolicy(text, name);
+  readPolicy(text, name, { variables: variablesOf(SOMEBODY) });
 }
 
-function compile(name: string, text: string): readonly Statement[] {
+/** Returns what is stored for a policy that arrives through MinIO's admin API. Throws BAD_REQUEST. */
+export function fromMinio(text: string): string {
+  readPolicy(text, "the policy", { variables: variablesOf(SOMEBODY), isForMinio: true });
+  return markedForMinio(text);
+}
+
+/** A policy that can't be read denies everything. */
+export function compile(name: string, text: string, principal: Principal): readonly Statement[] {
   try {
-    return readPolicy(text, `the policy ${name}`);
+    return readPolicy(text, `the policy ${name}`, { variables: variablesOf(principal) });
   } catch (error) {
     return [denyAll(`the policy ${name}, which can't be read (${messageOf(error)})`)];
   }

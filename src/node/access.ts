@@ -43,13 +43,20 @@ export function buildAccess(parts: NodeParts) {
   } = config;
   const webIdentities =
     url && audience
-      ? new WebIdentities({ ...services, stored, policies, settings: { url, audience, claim, rules } })
+      ? new WebIdentities({
+          ...services,
+          stored,
+          policies,
+          acceptsAzp: config.CASK_OPENID_ACCEPT_AZP,
+          settings: { url, audience, claim, rules },
+        })
       : null;
   const access = new Access({
     policies,
     buckets,
     deleted: objectLayer.objects.buckets.deleted,
     hasTlsProxy: config.CASK_TLS_PROXY,
+    trustedProxies: config.CASK_TRUSTED_PROXIES,
     keys,
     stored,
     cacheSpaces,

@@ -129,6 +129,15 @@ const SEALED_KEY = fields<SealedKey>({
   policies: optional(array(text)),
   isDisabled: optional(v.literal(true)),
   isUser: optional(v.literal(true)),
+  account: optional(
+    fields({
+      parent: text,
+      parentId: text,
+      policy: optional(text),
+      label: optional(text),
+      description: optional(text),
+    }),
+  ),
   createdMs: time,
   sealed: mapOf(text),
 });

@@ -17,7 +17,7 @@ import {
   SOURCE_KEY_HEADERS,
   unlocked,
 } from "./attributes/encryption.ts";
-import { checkAccess } from "./auth/check-access.ts";
+import { admitRead } from "./auth/admit-read.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
@@ -58,16 +58,18 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
   const action = withVersion("s3:GetObject", versionId);
   // The headers describe the copy, not its source.
-  const reading = { ...exchange, action, conditionValues: { isSecure: exchange.conditionValues.isSecure === true } };
+  const { isSecure, client } = exchange.conditionValues;
+  const reading = { ...exchange, action, conditionValues: { isSecure, client } };
   await context.access.prepare(bucket);
-  checkAccess(reading, { action, bucket, scope: name }, "GET");
-  const version = await findVersion(reading, { bucket, name }, versionId).catch(async (error: unknown) => {
+  const find = async (key: string) =>
+    (await admitRead(reading, { action: "s3:GetObject", bucket, name: key, versionId }, "GET")) ??
+    findVersion(reading, { bucket, name: key }, versionId);
+  const version = await find(name).catch(async (error: unknown) => {
     if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
     // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
     const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
     if (spaced === name) throw error;
-    checkAccess(reading, { action, bucket, scope: spaced }, "GET");
-    return findVersion(reading, { bucket, name: spaced }, versionId);
+    return find(spaced);
   });
   setVersionHeader(exchange, version, `${SOURCE}-version-id`);
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [

@@ -1,18 +1,17 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { PAST } from "../access/route-questions.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
-import { type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
-import { publicObject } from "../serving/authorize.ts";
 import type { S3Context } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
 import { answerSts, asksForSts } from "./admin/sts.ts";
 import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
 import { auditRequest } from "./audit.ts";
+import { admitRead } from "./auth/admit-read.ts";
 import { senderOf } from "./auth/authenticate.ts";
 import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
 import { redirectToConsole } from "./browser-redirect.ts";
@@ -129,22 +128,15 @@ async function carryOut(exchange: S3Exchange, operation: Operation): Promise<voi
   await operation.answer(object ? { ...exchange, publicObject: object } : exchange);
 }
 
-/** Authorizes the request. Resolves with an object version if it is public and the caller may read nothing else. */
-async function admit(exchange: S3Exchange, { upload, name }: Operation): Promise<ObjectVersion | undefined> {
-  const { context, request, action } = exchange;
-  const { bucket, key, query, http: req } = request;
-  if (name === "DeleteObjects") return void admitDeletions(exchange);
-  try {
-    const isNew = upload !== undefined || action === "s3:CreateBucket";
-    checkAccess(exchange, { action, bucket: bucket || null, scope: key || undefined, isNew });
-    return undefined;
-  } catch (refusal) {
-    if (!PUBLIC_READS.has(action)) throw refusal;
-    const object = await publicObject(context, { req, caller: exchange, action, bucket, scope: key }, refusal, "s3");
-    if ([undefined, versionIdOf(object)].includes(query.get("versionId"))) return object;
-    checkAccess(exchange, { action, bucket, scope: key, ...PAST });
-    return undefined;
-  }
+/** Authorizes the request. Resolves with an object version if the caller may read nothing else. */
+function admit(exchange: S3Exchange, operation: Operation): Promise<ObjectVersion | undefined> | undefined {
+  const { request, action } = exchange;
+  const { bucket, key, query } = request;
+  if (operation.name === "DeleteObjects") return void admitDeletions(exchange);
+  if (PUBLIC_READS.has(operation.action))
+    return admitRead(exchange, { action: operation.action, bucket, name: key, versionId: query.get("versionId") });
+  const isNew = operation.upload !== undefined || action === "s3:CreateBucket";
+  return void checkAccess(exchange, { action, bucket: bucket || null, scope: key || undefined, isNew });
 }
 
 function checkHeaders({ rawHeaders }: IncomingMessage): void {

@@ -22,8 +22,6 @@ export const METADATA_PREFIX = "x-amz-meta-";
 const OVERRIDES =
   /^response-(content-type|content-language|expires|cache-control|content-disposition|content-encoding)$/;
 
-const NO_OVERRIDES = "Request specific response headers cannot be used for anonymous GET requests";
-
 /** GetObject and HeadObject. Both support ranges and part numbers. */
 export const getObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;
@@ -106,7 +104,8 @@ function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   for (const [key, value] of request.query) {
     const header = OVERRIDES.exec(key)?.[1];
     if (header === undefined) continue;
-    if (publicObject) throw new S3Error(400, "InvalidRequest", NO_OVERRIDES);
+    // Anybody can write such a link, so it must not turn an upload into a page with scripts. A sandbox would block PDFs.
+    if (publicObject && header === "content-type" && value !== "application/pdf") Object.assign(headers, SANDBOXED);
     headers[header] = overrideOf(key, value);
   }
   return headers;

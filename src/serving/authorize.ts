@@ -49,7 +49,11 @@ export async function publicObject(
   const { bucket, scope: name } = question;
   if (!lacksPermission(refusal) || bucket === "" || name === "") throw refusal;
   const file = await objects.find(bucket, name, api).catch((error: unknown) => {
-    throw hasCode(error, "DONT_KNOW") ? error : refusal;
+    // As in S3, only those who may list the object learn that it is missing.
+    const mayKnow = () =>
+      access.may(caller, { ...question, file: {} }) &&
+      access.listFilter(withConditions(caller, { prefix: name }), { action: "s3:ListBucket", bucket }).has(name);
+    throw hasCode(error, "DONT_KNOW") || (api === "s3" && hasCode(error, "NOT_FOUND") && mayKnow()) ? error : refusal;
   });
   const { acl } = file.details;
   // While a peer answers, only the object's own ACL can make it public: the bucket's grants are unknown.

@@ -23,7 +23,7 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
   const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
   const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
   const file = await objects.find(bucket, name);
-  const isPublic = access.isOpenBucket(bucket) || objects.buckets.isPublic({ ...file, acl: file.details.acl });
+  const isPublic = access.isOpenBucket(bucket) || objects.buckets.isPublic({ ...file, acl: file.details.acl }, "all");
   res.setHeader("cache-control", "no-store");
   if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
   const signed = new URLSearchParams({
@@ -46,7 +46,7 @@ export function checkLink(
   const until = query.get("until") ?? "";
   const isSigned =
     key && key.name !== ANONYMOUS && access.verify(key, signedText(place, until), query.get("signature") ?? "");
-  const [caller, action] = [{ key, conditionValues: { isSecure: access.isSecure(req) } }, "s3:GetObject"] as const;
+  const [caller, action] = [{ ...access.callerOf(req), key }, "s3:GetObject"] as const;
   const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
   if (decision) noteVerdict(req, { ...decision, caller, action, bucket: place.bucket, scope: place.name }, true);
   if (decision?.statement?.isUnknown) throw damagedPolicy();

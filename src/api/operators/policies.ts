@@ -93,7 +93,10 @@ async function explain({ access, storedKeys, objects }: OperatorContext, given: 
     isNew: action === "s3:PutObject" && !current,
     file: { acl: current?.details.acl },
   };
-  const caller = { key, conditionValues: { isSecure: given["tls"] !== "false", prefix: rest } };
+  const caller = {
+    key,
+    conditionValues: { isSecure: given["tls"] !== "false", prefix: rest, client: "some" as const },
+  };
   const decision = access.decide(caller, { ...question, isWhole: action === "s3:CreateBucket" });
   const visible = decision.isAllowed && LISTS.has(action) ? access.listFilter(caller, question) : null;
   if (!visible || visible.has(rest)) return answer(decision.isAllowed, reasonOf(decision));

@@ -29,20 +29,25 @@ export class AccessGuard {
     const { bucket, name: scope } = object;
     const { saved, present } = this.buckets.get(bucket) ?? {};
     if (!saved || !present) return object;
-    const decide = (statements: readonly Statement[], action: (typeof PROTECTED)[number] = "s3:GetObject") =>
-      evaluate(
-        { key: [], anonymous: [], bucket: statements },
-        { action, bucket, scope, file: object },
-        { isSecure: true },
-      );
-    const lifted = PROTECTED.find(
-      (action) => decide(saved, action).statement?.denies && !decide(present, action).statement?.denies,
+    // Conditions on the sender are tried both ways.
+    const decisions = (action: (typeof PROTECTED)[number]) =>
+      (["some", undefined] as const).map((client) => {
+        const decide = (statements: readonly Statement[]) =>
+          evaluate(
+            { key: [], anonymous: [], bucket: statements },
+            { action, bucket, scope, file: object },
+            { isSecure: true, client },
+          );
+        return { before: decide(saved), after: decide(present) };
+      });
+    const lifted = PROTECTED.find((action) =>
+      decisions(action).some(({ before, after }) => before.statement?.denies && !after.statement?.denies),
     );
     if (lifted) {
       const advice = "add that Deny again, or restore the whole bucket with --replace";
       throw new CaskError("BAD_REQUEST", `left out, because only the saved bucket policy denies ${lifted}: ${advice}`);
     }
-    if (decide(saved).isAllowed || !decide(present).isAllowed) return object;
+    if (decisions("s3:GetObject").every(({ before, after }) => before.isAllowed || !after.isAllowed)) return object;
     if (!this.noted.has(bucket))
       this.onNote(`${bucket}: objects that were not public, such as ${scope}, get the ACL private`);
     this.noted.add(bucket);

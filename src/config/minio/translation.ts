@@ -53,6 +53,8 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
       .join(),
   CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),
   CASK_OPENID_AUDIENCE: ({ minio }) => openId(minio, "CLIENT_ID"),
+  CASK_OPENID_ACCEPT_AZP: ({ minio, env }) =>
+    isSet(env, "CASK_OPENID_AUDIENCE") ? undefined : openId(minio, "CLIENT_ID") && "true",
   CASK_OPENID_CLAIM: ({ minio }) => openId(minio, "CLAIM_NAME"),
   CASK_ENCRYPTION_KEYS: ({ minio }) => minio.secret("MINIO_KMS_SECRET_KEY"),
   CASK_ENCRYPT_ALL: ({ minio }) =>

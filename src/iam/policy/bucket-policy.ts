@@ -33,18 +33,24 @@ export interface StoredPolicy {
 
 /** Throws BAD_REQUEST. */
 export function readBucketPolicy(text: string, bucket: string): Statement[] {
-  const statements = readPolicy(text, `the policy of the bucket ${bucket}`, ({ actions, resources, denies }) => {
+  const ofBucket = (statement: Statement, named: readonly string[]) => {
+    const { resources, denies } = statement;
     const isForObjects = (resource: Pattern) => resource.matchesSomeAfter(`${bucket}/`);
     const isForBucket = (resource: Pattern) => resource.matches(bucket);
     if (!resources.every((each) => isForObjects(each) || isForBucket(each)))
       throw new Error(`a resource is not in ${bucket}`);
     const fits = (action: Action) => resources.some(groupOf(action).on === "file" ? isForObjects : isForBucket);
+    // In an Allow, a wildcard such as `s3:*` stands for what everybody can be allowed.
+    const isMeant = (action: Action) => denies || named.includes(action) || (FOR_EVERYBODY.has(action) && fits(action));
+    const actions = new Set([...statement.actions].filter(isMeant));
     const other = [...actions].find((action) => !denies && !FOR_EVERYBODY.has(action));
     if (other) throw new Error(`everybody can only read, write and list files and their tags, not ${other}`);
     if (![...actions].some(fits)) throw new Error("it has no known action that applies to its resources");
     const unfit = [...actions].find((action) => !denies && !fits(action));
     if (unfit) throw new Error(`${unfit} applies to none of its resources`);
-  });
+    return { ...statement, actions };
+  };
+  const statements = readPolicy(text, `the policy of the bucket ${bucket}`, { ofBucket });
   const allowing = (action: Action) => statements.find(({ denies, actions }) => !denies && actions.has(action));
   const ofVersions = !allowing("s3:GetObject") && allowing("s3:GetObjectVersion");
   if (!ofVersions) return statements;
@@ -114,7 +120,11 @@ function parseStored(policy: string, bucket: string): Statement[] {
 /** Compiles the policy of a bucket. */
 export function statementsOfPolicy(stored: StoredPolicy, bucket: string): Statement[] {
   const statements = readStored(stored.policy, bucket);
-  if (statements.length > 0) return statements.flatMap((each) => (each.denies ? each : forEverybody(each)));
+  // An old release granted only the prefixes, whatever else the text says.
+  const isOutdated =
+    hasPrefixes(stored) && statements.some(({ actions }) => [...actions].some((each) => !PLAIN.test(each)));
+  if (statements.length > 0 && !isOutdated)
+    return statements.flatMap((each) => (each.denies ? each : forEverybody(each)));
   const label = `the policy of the bucket ${bucket}`;
   const list: Statement = { label, actions: new Set(["s3:ListBucket"]), resources: [Pattern.exact(bucket)] };
   return [

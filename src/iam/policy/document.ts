@@ -1,8 +1,12 @@
 /** Parses IAM policy documents. Nothing that could restrict a request is ignored. */
+
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { inNetworks } from "../../core/networks.ts";
 import { ACTIONS, type Action, includedIn } from "./actions.ts";
 import type { Condition, Statement } from "./evaluate.ts";
+import { MINIO_ID, translated } from "./minio.ts";
 import { Pattern } from "./pattern.ts";
+import type { Variables } from "./variables.ts";
 
 /** Amazon S3's limit for bucket policies. */
 export const POLICY_MAX_BYTES = 20_480;
@@ -15,45 +19,78 @@ const OF_S3 = ACTIONS.filter((action) => action.startsWith("s3:"));
 /** No policy allows anything of these services, so their Deny changes nothing. Any other may be a mistyped `s3:`. */
 const OTHER_SERVICE = /^(kms|admin|iam):/i;
 
-const STRING_CONDITION_KEYS = new Map<string, Condition["conditionKey"]>([
-  ["s3:prefix", "prefix"],
-  ["s3:delimiter", "delimiter"],
-  ["s3:x-amz-acl", "acl"],
-  ["s3:x-amz-server-side-encryption", "encryption"],
-  ["s3:x-amz-server-side-encryption-customer-algorithm", "customerAlgorithm"],
+/** Actions of S3 or MinIO for features that cask lacks, so their Deny changes nothing either. */
+const OF_ABSENT_FEATURES =
+  /^s3:(Replicate(Object|Delete|Tags)|PutReplicationConfiguration|ResetBucketReplicationState|GetObjectVersionForReplication|RestoreObject|PutObjectFanOut|ListenNotification|(Put|Delete)BucketWebsite|PutBucketLogging)$/i;
+
+const S3_HEADERS = [
+  "copy-source",
+  "metadata-directive",
+  "storage-class",
+  "content-sha256",
+  "server-side-encryption-aws-kms-key-id",
+  "grant-read",
+  "grant-write",
+  "grant-read-acp",
+  "grant-write-acp",
+  "grant-full-control",
+].map((name) => `x-amz-${name}`);
+
+const STRING_CONDITION_KEYS = new Map<string, Pick<Condition, "conditionKey" | "header">>([
+  ["s3:prefix", { conditionKey: "prefix" }],
+  ["s3:delimiter", { conditionKey: "delimiter" }],
+  ["s3:x-amz-acl", { conditionKey: "acl" }],
+  ["s3:x-amz-server-side-encryption", { conditionKey: "encryption" }],
+  ["s3:x-amz-server-side-encryption-customer-algorithm", { conditionKey: "customerAlgorithm" }],
+  ["aws:referer", { conditionKey: "client", header: "referer" }],
+  ["aws:useragent", { conditionKey: "client", header: "user-agent" }],
+  ...S3_HEADERS.map((header) => [`s3:${header}`, { conditionKey: "s3Headers", header }] as const),
 ]);
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/**
- * Throws BAD_REQUEST, naming what is not understood. `source` is for labels: "the policy x". With `checkOfBucket`, the
- * text is a bucket policy, whose statements have a principal.
- */
-export function readPolicy(text: string, source: string, checkOfBucket?: (statement: Statement) => void): Statement[] {
-  if (Buffer.byteLength(text) > POLICY_MAX_BYTES) throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);
-  const { Version = "2012-10-17", Id: _id, Statement: given = [], ...others } = fieldsOf(parsed(text), "the policy");
+export interface PolicyOptions {
+  /** Makes it a bucket policy. `named` are the actions that the statement names without a wildcard. */
+  readonly ofBucket?: (statement: Statement, named: readonly string[]) => Statement;
+  readonly variables?: Variables;
+  /** Default: whether a user policy has `MINIO_ID`. */
+  readonly isForMinio?: boolean;
+}
+
+/** Throws BAD_REQUEST, naming what is not understood. `source` is for labels: "the policy x". */
+export function readPolicy(text: string, source: string, options: PolicyOptions = {}): Statement[] {
+  if (Buffer.byteLength(text.replace(`"Id":"${MINIO_ID}",`, "")) > POLICY_MAX_BYTES)
+    throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);
+  const {
+    Version = "2012-10-17",
+    Id,
+    ID: _id,
+    Statement: given = [],
+    ...others
+  } = fieldsOf(parsed(text), "the policy");
+  const { ofBucket, isForMinio = !ofBucket && Id === MINIO_ID } = options;
   assertNone(others);
   // Stored bucket policies may have any Version.
-  if (!checkOfBucket && Version !== "2012-10-17" && Version !== "2008-10-17")
+  if (!ofBucket && Version !== "2012-10-17" && Version !== "2008-10-17" && !(isForMinio && Version === ""))
     throw refusal("Version: expected 2012-10-17");
   const listed: unknown[] = [given].flat();
   if (listed.length === 0) throw refusal("the policy has no statements");
-  const statements = listed.flatMap((each, i) => {
-    const { Sid, ...fields } = fieldsOf(each, "Statement");
+  const statements = listed.map((each, i) => {
+    const { Sid, Principal, ...fields } = fieldsOf(each, "Statement");
     const name = `the statement ${Sid ? shown(Sid) : i + 1}`;
     try {
-      const statement = statementOf(checkOfBucket ? withoutPrincipal(fields) : fields, `${name} of ${source}`);
-      if (statement) checkOfBucket?.(statement);
-      return statement ?? [];
+      // MinIO ignores the principal of a user policy.
+      if (ofBucket || (Principal !== undefined && !isForMinio)) checkPrincipal(Principal, fields);
+      return statementsOf(fields, `${name} of ${source}`, { ...options, isForMinio });
     } catch (error) {
       throw refusal(`${name}: ${messageOf(error)}`);
     }
   });
-  const patterns = statements.flatMap((each) => [
-    ...each.resources,
-    ...(each.conditions ?? []).flatMap(({ values }) => values),
+  const patterns = statements.flatMap(([own]) => [
+    ...(own?.resources ?? []),
+    ...(own?.conditions ?? []).flatMap(({ values }) => values),
   ]);
-  if (patterns.reduce((sum, { cost }) => sum + cost, 0) <= COST_MAX) return statements;
+  if (patterns.reduce((sum, { cost }) => sum + cost, 0) <= COST_MAX) return statements.flat();
   throw refusal(
     `a policy has at most ${COST_MAX} patterns with ? or an inner *; each further 32 characters count as another`,
   );
@@ -76,61 +113,87 @@ function parsed(text: string): unknown {
   throw refusal("an object of the policy has the same field twice");
 }
 
-function withoutPrincipal({ Principal, ...fields }: Fields): Fields {
+function checkPrincipal(Principal: unknown, fields: Fields): void {
   if ("NotPrincipal" in fields) throw refusal('the field "NotPrincipal" is not supported');
-  if ([(Principal as Fields | undefined)?.["AWS"] ?? Principal].flat().includes("*")) return fields;
+  if ([(Principal as Fields | undefined)?.["AWS"] ?? Principal].flat().includes("*")) return;
   throw refusal('its Principal is not "*". For single users, attach a policy to their access keys');
 }
 
-/** Returns null for a statement that is only for other services. */
-function statementOf({ Effect, Action, Resource, Condition = {}, ...others }: Fields, label: string): Statement | null {
+/** Returns nothing for a statement that is only for other services. */
+function statementsOf(
+  { Effect, Action, Resource, Condition = {}, ...others }: Fields,
+  label: string,
+  { ofBucket, variables, isForMinio }: PolicyOptions,
+): Statement[] {
   assertNone(others);
   if (Effect !== "Allow" && Effect !== "Deny") throw refusal('Effect: expected "Allow" or "Deny"');
   const denies = Effect === "Deny";
   const isSkipped = (name: string) => (denies ? OTHER_SERVICE : /^(?!s3:)[\w-]+:/i).test(name);
   const all = textsOf(Action, "Action");
   const named = all.filter((name) => !isSkipped(name));
-  if (named.length === 0) return null;
+  if (named.length === 0) return [];
   const actions = new Set(named.flatMap((name) => actionsOf(name, denies)));
   const skippedServices = new Set(all.filter(isSkipped).map((name) => name.split(":")[0]));
-  const resources = textsOf(Resource, "Resource")
-    .filter((arn) => !skippedServices.has(arn.split(":")[2]))
-    .map(resourceOf);
+  const arns = textsOf(Resource, "Resource").filter((arn) => !skippedServices.has(arn.split(":")[2]));
+  const read = (arn: string) => resourceOf(arn, variables);
+  const resources = arns.map(read);
   const conditions = Object.entries(fieldsOf(Condition, "Condition")).flatMap(([operator, given]) => {
     const keys = Object.entries(fieldsOf(given, shown(operator)));
     if (keys.length === 0) throw refusal(`the condition ${shown(operator)} is empty`);
-    return keys.map(([key, values]) => conditionOf(operator, key, values));
+    return keys.map(([key, values]) => conditionOf(operator, key, values, variables));
   });
-  return { label, denies, actions, resources, conditions };
+  const statement = { label, denies, actions, resources, conditions };
+  if (ofBucket)
+    return [
+      ofBucket(
+        statement,
+        named.flatMap((name) => (/[*?]/.test(name) ? [] : actionsOf(name, denies))),
+      ),
+    ];
+  return isForMinio ? translated(statement, arns, read) : [statement];
 }
 
 function actionsOf(name: string, denies: boolean): Action[] {
   const pattern = Pattern.read(name.toLowerCase());
   const found = OF_S3.filter((action) => pattern.matches(action.toLowerCase()));
-  if (denies && found.length === 0) throw refusal(`the action ${shown(name)} is unknown`);
+  if (denies && found.length === 0 && !OF_ABSENT_FEATURES.test(name))
+    throw refusal(`the action ${shown(name)} is unknown`);
   return found.flatMap((action) => includedIn(action, denies));
 }
 
-function resourceOf(arn: string): Pattern {
+function resourceOf(arn: string, variables?: Variables): Pattern {
   const path = arn === "*" ? arn : /^arn:aws[\w-]*:s3:::([^/].*)$/s.exec(arn)?.[1];
   if (path === undefined) throw refusal(`the resource ${shown(arn)} does not begin with arn:aws:s3:::BUCKET`);
-  return Pattern.read(path);
+  return Pattern.read(path, true, variables);
 }
 
-function conditionOf(operator: string, key: string, given: unknown): Condition {
-  const [known, not, kind] = /^(?:String(Not)?(Equals|Like)|Null|Bool)$/.exec(operator) ?? [];
-  if (!known) throw refusal(`the condition ${shown(operator)} is not supported`);
+function conditionOf(operator: string, key: string, given: unknown, variables?: Variables): Condition {
   const name = key.toLowerCase();
-  const conditionKey =
-    operator === "Bool" ? name === "aws:securetransport" && "isSecure" : STRING_CONDITION_KEYS.get(name);
-  if (!conditionKey) throw refusal(`the condition ${operator} on ${shown(key)} is not supported`);
+  if (name === "aws:sourceip" && /^(Not)?IpAddress$/.test(operator)) {
+    const values = [{ matches: inNetworks(textsOf(given, key)), cost: 0, head: "" }];
+    return { conditionKey: "client", test: operator === "IpAddress" ? "matches" : "differs", values };
+  }
+  const [known, not, kind, ifExists] = /^(?:String(Not)?(Equals|Like)(IfExists)?|Null|Bool)$/.exec(operator) ?? [];
+  if (!known) throw refusal(`the condition ${shown(operator)} is not supported`);
+  const subject =
+    operator === "Bool"
+      ? name === "aws:securetransport" && { conditionKey: "isSecure" as const }
+      : STRING_CONDITION_KEYS.get(name);
+  if (!subject) throw refusal(`the condition ${operator} on ${shown(key)} is not supported`);
   const texts = textsOf(
     [given].flat().map((each) => (typeof each === "object" ? each : String(each))),
     key,
   );
   if (!kind && !texts.every((each) => /^(true|false)$/i.test(each))) throw refusal(`${key}: expected true or false`);
-  const values = texts.map((each) => (kind ? Pattern.read(each, kind === "Like") : Pattern.exact(each.toLowerCase())));
-  return { conditionKey, test: operator === "Null" ? "absent" : not ? "differs" : "matches", values };
+  const values = texts.map((each) =>
+    kind ? Pattern.read(each, kind === "Like", variables) : Pattern.exact(each.toLowerCase()),
+  );
+  return {
+    ...subject,
+    ...(ifExists && { ifExists: true }),
+    test: operator === "Null" ? "absent" : not ? "differs" : "matches",
+    values,
+  };
 }
 
 function fieldsOf(value: unknown, what: string): Fields {

@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from "node:http";
 import { ANY_PREFIX, isBelow, type Scope } from "../../core/grants.ts";
 import { type Action, groupOf, LISTS } from "./actions.ts";
 import type { Pattern } from "./pattern.ts";
@@ -5,9 +6,19 @@ import type { Pattern } from "./pattern.ts";
 /** Longer than any object key or valid condition value. The limit bounds the time of a match. */
 const TEXT_MAX_CHARS = 1_100;
 
+export interface Client {
+  /** Undefined if it is unknown. */
+  readonly address: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+}
+
 /** A request's values for the supported condition keys. */
 export interface ConditionValues {
-  readonly isSecure?: boolean;
+  readonly isSecure?: boolean | undefined;
+  /** Without it, conditions on the sender decide against the request. With `some`, they decide for it. */
+  readonly client?: Client | "some" | undefined;
+  /** Only in the S3 API, because the others ignore these headers. */
+  readonly s3Headers?: IncomingHttpHeaders;
   readonly prefix?: string | undefined;
   readonly delimiter?: string | undefined;
   readonly acl?: string | undefined;
@@ -19,9 +30,13 @@ export interface ConditionValues {
 
 export interface Condition {
   readonly conditionKey: Exclude<keyof ConditionValues, "isContinued">;
+  /** For `client` and `s3Headers`. Without it, the client's address is tested. */
+  readonly header?: string | undefined;
+  /** The condition also holds if the request lacks the value. */
+  readonly ifExists?: boolean;
   /** `absent` compares "true" or "false" with the values. */
   readonly test: "matches" | "differs" | "absent";
-  readonly values: readonly Pattern[];
+  readonly values: readonly Pick<Pattern, "matches" | "cost" | "head">[];
 }
 
 export interface Statement {
@@ -98,7 +113,11 @@ function applies(statement: Statement, question: Question, context: ConditionVal
   if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
     return false;
   if (!hasResource(statement, question)) return false;
-  return conditions?.every((condition) => holds(condition, question, context) ?? !statement.denies) ?? true;
+  const isMet = (condition: Condition) => {
+    const result = holds(condition, question, context);
+    return result === "unknown" ? statement.denies === true : (result ?? !statement.denies);
+  };
+  return conditions?.every(isMet) ?? true;
 }
 
 function hasResource(
@@ -123,15 +142,27 @@ function hasResource(
 
 /** Returns undefined if the condition is left to another authorization check of the same request or upload. */
 function holds(
-  { conditionKey, test, values }: Condition,
+  condition: Condition,
   { action, scope }: Question,
   context: ConditionValues,
-): boolean | undefined {
+): boolean | "unknown" | undefined {
+  const [{ conditionKey, header, values }, { client }] = [condition, context];
+  if (conditionKey === "client") {
+    if (client === "some") return undefined;
+    const given = header ? client?.headers[header]?.toString() : client?.address;
+    return !client || (!header && !given) ? "unknown" : passes(condition, given);
+  }
   if (conditionKey === "isSecure") return values.some((each) => each.matches(String(context.isSecure === true)));
   const isOfList = conditionKey === "prefix" || conditionKey === "delimiter";
   if (scope === ANY_PREFIX || (context.isContinued && !isOfList)) return undefined;
+  if (conditionKey === "s3Headers") return passes(condition, context.s3Headers?.[header as string]?.toString());
   // A list without a prefix is the same as one with an empty prefix.
   const given = isOfList ? (LISTS.has(action) ? (context[conditionKey] ?? "") : undefined) : context[conditionKey];
+  return passes(condition, given);
+}
+
+function passes({ test, values, ifExists }: Condition, given: string | undefined): boolean {
+  if (ifExists && given === undefined) return true;
   const text = test === "absent" ? String(!given) : given?.slice(0, TEXT_MAX_CHARS);
   return (text !== undefined && values.some((each) => each.matches(text))) !== (test === "differs");
 }

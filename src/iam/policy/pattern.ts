@@ -1,4 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
+import type { Variables } from "./variables.ts";
 
 /** Tokens are code points, or one of these wildcards. */
 const [ANY_TEXT, ANY_CHAR] = [-1, -2];
@@ -30,17 +31,17 @@ export class Pattern {
     return new Pattern(text, [ANY_TEXT]);
   }
 
-  /** Knows the three escapes of IAM. Throws BAD_REQUEST for other variables. */
-  static read(text: string, hasWildcards = true): Pattern {
+  /** Knows the three escapes of IAM. The value of a variable has no wildcards. Throws BAD_REQUEST for an unknown one. */
+  static read(text: string, hasWildcards = true, variables?: Variables): Pattern {
     let head = "";
     const rest: number[] = [];
-    for (const [part, escaped] of text.matchAll(/\$\{([*?$])\}|\$\{[^}]{0,100}\}?|./gsu)) {
-      if (!escaped && part.startsWith("${"))
-        throw new CaskError("BAD_REQUEST", `the variable ${part} is not supported`);
+    for (const [part, escaped, name] of text.matchAll(/\$\{([*?$])\}|\$\{([^}]{0,100})\}|\$\{|./gsu)) {
+      const literal = escaped ?? (part.startsWith("${") ? variables?.(name ?? "") : part);
+      if (literal === undefined) throw new CaskError("BAD_REQUEST", `the variable ${part} is not supported`);
       if (hasWildcards && part === "?") rest.push(ANY_CHAR);
       else if (hasWildcards && part === "*") rest.push(...(rest.at(-1) === ANY_TEXT ? [] : [ANY_TEXT]));
-      else if (rest.length === 0) head += escaped ?? part;
-      else rest.push((escaped ?? part).codePointAt(0) as number);
+      else if (rest.length === 0) head += literal;
+      else rest.push(...[...literal].map((char) => char.codePointAt(0) as number));
     }
     return new Pattern(head, rest);
   }

@@ -1,8 +1,9 @@
 import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
+import { unmarked } from "../../iam/policy/minio.ts";
 import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
-import { noSuchPolicy } from "../../iam/stored-policies.ts";
+import { fromMinio, noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
 
@@ -47,20 +48,18 @@ export const COMMANDS: Readonly<Record<string, Command | undefined>> = {
     },
   },
   "GET list-users": { isEncrypted: true, run: async (context) => Object.fromEntries(await usersOf(context)) },
-  "PUT add-canned-policy": { run: ({ policies }, given, body) => policies.put(given("name"), body) },
+  "PUT add-canned-policy": { run: ({ policies }, given, body) => policies.put(given("name"), fromMinio(body)) },
   "DELETE remove-canned-policy": { run: async ({ policies }, given) => void (await policies.remove(given("name"))) },
   "GET info-canned-policy": {
     async run({ policies }, given) {
       const found = (await policies.list()).get(given("name"));
       if (found === undefined) throw noSuchPolicy(given("name"));
-      return given("v") === "2"
-        ? { PolicyName: given("name"), Policy: parseJsonObject(found) }
-        : parseJsonObject(found);
+      return given("v") === "2" ? { PolicyName: given("name"), Policy: unmarked(found) } : unmarked(found);
     },
   },
   "GET list-canned-policies": {
     run: async ({ policies }) =>
-      Object.fromEntries([...(await policies.list())].map(([name, each]) => [name, parseJsonObject(each)])),
+      Object.fromEntries([...(await policies.list())].map(([name, each]) => [name, unmarked(each)])),
   },
   "POST idp/builtin/policy/attach": attaching("attach", "policiesAttached"),
   "POST idp/builtin/policy/detach": attaching("detach", "policiesDetached"),

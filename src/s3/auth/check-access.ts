@@ -28,6 +28,8 @@ export function conditionValuesOf({ access }: S3Context, { http, query, headers,
   const isPublic = method !== "GET" && asksForGroups({ headers });
   return {
     isSecure: access.isSecure(http),
+    client: access.clientOf(http),
+    s3Headers: headers,
     prefix: query.get("prefix"),
     delimiter: query.get("delimiter"),
     acl: headers["x-amz-acl"]?.toString() ?? (isPublic ? "public-read" : undefined),

@@ -1,0 +1,47 @@
+/** What a user policy means on MinIO, where that differs from IAM. */
+import { type Action, groupOf, withVersion } from "./actions.ts";
+import type { Statement } from "./evaluate.ts";
+import type { Pattern } from "./pattern.ts";
+
+/**
+ * The `Id` of a stored policy that has MinIO's meaning. The statements stay as they were sent, so clients read back
+ * what they wrote, and older releases can still parse them.
+ */
+export const MINIO_ID = "cask:written-for-minio";
+
+const ALSO_ALLOWS: Partial<Record<Action, Action>> = { "s3:ListBucket": "s3:ListBucketVersions" };
+
+/** `text` must be a JSON object. */
+export function markedForMinio(text: string): string {
+  const { Id, ...fields } = JSON.parse(text);
+  return JSON.stringify({ Id: MINIO_ID, ...(Id !== MINIO_ID && { ID: Id }), ...fields });
+}
+
+/** Returns a stored policy as its author sent it. */
+export function unmarked(text: string): Record<string, unknown> {
+  const { Id, ...fields } = JSON.parse(text);
+  return Id === MINIO_ID || Id === undefined ? fields : { Id, ...fields };
+}
+
+/**
+ * Returns IAM statements with the same effect. On MinIO, an action on objects includes their versions, and the resource
+ * `BUCKET/*` includes the bucket.
+ */
+export function translated(
+  statement: Statement,
+  arns: readonly string[],
+  resourceOf: (arn: string) => Pattern,
+): Statement[] {
+  const actions = [...statement.actions].flatMap((action): Action[] => [
+    action,
+    withVersion(action, ""),
+    ALSO_ALLOWS[action] ?? action,
+  ]);
+  if (statement.actions.has("s3:GetObjectVersion")) actions.push("s3:GetObject");
+  const buckets = arns.flatMap((arn) => /^([^/]+)\/\**$/.exec(arn)?.[1] ?? []);
+  const onBuckets = actions.filter((action) => groupOf(action).on !== "file");
+  return [
+    { ...statement, actions: new Set(actions) },
+    { ...statement, actions: new Set(onBuckets), resources: buckets.map(resourceOf) },
+  ];
+}
