@@ -1,16 +1,16 @@
 import { createHmac } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { BucketStatements } from "../buckets/bucket-statements.ts";
-import { type AccessKey, ANONYMOUS, administersAll } from "../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
 import { inNetworks } from "../core/networks.ts";
 import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
-import { statementsOfPermissions } from "../iam/policy/permissions.ts";
+import { LIST_BUCKETS, statementsOfPermissions } from "../iam/policy/permissions.ts";
 import { damagedPolicy, STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
-import type { StoredPolicies } from "../iam/stored-policies.ts";
+import { compile, type StoredPolicies } from "../iam/stored-policies.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
@@ -72,7 +72,7 @@ export class Access {
   private readonly options: AccessOptions;
   private readonly isProxy: (address: string) => boolean;
   private keys: readonly AccessKey[];
-  private readonly compiled = new WeakMap<AccessKey, readonly Statement[]>();
+  private readonly compiled = new WeakMap<AccessKey | ServiceAccount, readonly Statement[]>();
 
   constructor(options: AccessOptions) {
     this.options = options;
@@ -156,7 +156,7 @@ export class Access {
   private admitWithCreation(req: Head, asked: Asked): void {
     const [caller, { action, bucket }] = [this.callerOf(req), asked];
     this.admit(req, caller, asked);
-    if (!caller.key?.policies || !bucket || !action.startsWith("s3:Put")) return;
+    if (!(caller.key?.policies || caller.key?.account) || !bucket || !action.startsWith("s3:Put")) return;
     const creation = { action: "s3:CreateBucket", bucket, unlessDenied: true } as const;
     if (!this.may(caller, creation) && !this.options.buckets.exists(bucket)) this.admit(req, caller, creation);
   }
@@ -227,13 +227,28 @@ export class Access {
   /** The policies that apply to a request. A valid access key also has the permissions of `anonymous`. */
   private sourcesOf({ key, session }: Caller, { action, bucket }: Question): Sources {
     const own = key?.name === ANONYMOUS ? null : key;
-    const isExempt = CORRECTING.has(action) && own?.right === "admin" && (own.buckets?.includes(bucket ?? "") ?? true);
+    const isExempt =
+      CORRECTING.has(action) &&
+      own?.right === "admin" &&
+      !own.account?.policy &&
+      (own.buckets?.includes(bucket ?? "") ?? true);
     return {
       key: this.statementsOf(own),
-      session: session?.statements,
+      session: session?.statements ?? this.limitOf(own),
       anonymous: this.statementsOf(key && this.anonymousKey),
       bucket: bucket && !isExempt ? this.options.buckets.statements(bucket) : NONE,
     };
+  }
+
+  /** A service account's own policy acts as a session policy. Such an account can't have sessions. */
+  private limitOf(key: AccessKey | null): readonly Statement[] | undefined {
+    if (key?.account?.policy === undefined) return undefined;
+    const statements = this.compiled.get(key.account) ?? [
+      ...compile(`of ${key.name}`, key.account.policy, key),
+      LIST_BUCKETS,
+    ];
+    this.compiled.set(key.account, statements);
+    return statements;
   }
 
   private statementsOf(key: AccessKey | null): readonly Statement[] {

@@ -87,10 +87,11 @@ export class HistoryAccess {
     const { stored } = this.options;
     const policies = key.policies?.map((name) => [name, stored.policyTexts.get(name)]);
     const grants = grantsOf(key).map(({ bucket, prefix, right }) => [bucket, prefix, right]);
-    return hash("sha256", JSON.stringify([key.name, stored.idOf(key.name), grants, policies]), "base64url").slice(
-      0,
-      FINGERPRINT_CHARS,
-    );
+    return hash(
+      "sha256",
+      JSON.stringify([key.name, stored.idOf(key.name), grants, policies, key.account?.policy]),
+      "base64url",
+    ).slice(0, FINGERPRINT_CHARS);
   }
 }
 

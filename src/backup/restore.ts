@@ -196,9 +196,9 @@ export class Restore {
       enclosing = undefined;
       if ("settings" in saved)
         await this.restoreSettings(saved); // before its files
-      else if ("accessKey" in saved) yield { run: () => this.restoreKey(saved) };
-      else if ("accessPolicy" in saved) {
-        const outcome = await this.restorePolicy(saved); // before its access keys
+      else if ("accessKey" in saved || "accessPolicy" in saved) {
+        // One at a time: policies precede their users, and users their service accounts.
+        const outcome = await ("accessKey" in saved ? this.restoreKey(saved) : this.restorePolicy(saved));
         yield { run: async () => outcome };
       } else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
       else if ("lines" in saved) yield await this.stepOf(saved);
@@ -269,6 +269,7 @@ export class Restore {
       key.createdMs,
       key.policies,
       key.isDisabled,
+      key.account?.policy,
     ];
     if (current && isDeepStrictEqual(compared(current), compared(saved.accessKey))) return null;
     const policy = saved.accessKey.policies?.find((each) => this.unrestoredPolicies.has(each));

@@ -108,6 +108,6 @@ function readAccessKey(entry: string): AccessKey {
 }
 
 /** Whether the key may operate the cluster. */
-export function administersAll({ name, right, buckets }: Omit<AccessKey, "secret">): boolean {
-  return right === "admin" && buckets === null && name !== ANONYMOUS;
+export function administersAll({ name, right, buckets, account }: Omit<AccessKey, "secret">): boolean {
+  return right === "admin" && buckets === null && name !== ANONYMOUS && account?.policy === undefined;
 }

@@ -28,6 +28,8 @@ export interface SealedKey extends Omit<AccessKey, "secret" | "claims"> {
   readonly sealed: Sealed;
 }
 
+export type KeyChanges = Pick<SealedKey, "isUser" | "account" | "endsMs">;
+
 export interface StoredKey extends SealedKey {
   /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
   readonly isCorrupt?: true;
@@ -49,7 +51,7 @@ export interface SealedPolicy {
 }
 
 /**
- * The records of access keys and policies. A key's main record is written once; its encrypted secrets, status and
+ * The records of access keys and policies. A key's main record rarely changes; its encrypted secrets, status and
  * attached policies have their own. So concurrent changes both take effect, and none brings back a removed key.
  */
 export class IamRecords {
@@ -104,17 +106,21 @@ export class IamRecords {
     return this.set(SECRETS, `${id}/${sealId}`, value);
   }
 
-  /** Gives a key a new secret and makes it a user. It keeps its id, so concurrent changes of its policies hold. */
-  rekey(former: StoredKey, sealed: Sealed, nowMs: number): Promise<void> {
+  /**
+   * Changes a key and its secret. It keeps its id, so concurrent changes of its policies hold. `revokedMs`: the time, if
+   * the secret is a new one.
+   */
+  update(former: StoredKey, changes: KeyChanges, sealed: Sealed, revokedMs?: number): Promise<void> {
     const { id, name } = former;
     return this.records.atomically((batch) => {
       const main = this.records.get(KEYS, name);
-      if (main.state === "present" && !former.isUser)
-        batch.put(KEYS, name, { value: { ...main.value.value, isUser: true } });
+      if (main.state === "present" && Object.keys(changes).length > 0)
+        batch.put(KEYS, name, { value: { ...main.value.value, ...changes } });
       for (const sealId of Object.keys(former.sealed))
         if (!(sealId in sealed)) batch.delete(SECRETS, `${id}/${sealId}`);
       for (const [sealId, value] of Object.entries(sealed)) batch.put(SECRETS, `${id}/${sealId}`, { value });
-      batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(former) + 1), rekeyedId: id });
+      if (revokedMs !== undefined)
+        batch.put(KEY_REVOCATIONS, name, { ms: Math.max(revokedMs, validSinceMs(former) + 1), rekeyedId: id });
     });
   }
 

@@ -10,10 +10,10 @@ const SECRET_MAX_CHARS = 128;
 
 export type NewKey = Omit<AccessKey, "secret">;
 
-export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, isDisabled }: NewKey): NewKey {
+export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, isDisabled, account }: NewKey): NewKey {
   const limits = { ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
   const state = { ...(policies && { policies }), ...(isDisabled && { isDisabled }) };
-  return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state };
+  return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state, ...(account && { account }) };
 }
 
 /** Whether an access key's permissions also depend on its status or policy records. */
@@ -26,9 +26,10 @@ export function hasState({ policies, isDisabled }: NewKey): boolean {
  * `isRestricted`: the key has or had policies, or was disabled.
  */
 export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
-  const { name, right, buckets, grants, endsMs, isUser } = key;
+  const { name, right, buckets, grants, endsMs, isUser, account } = key;
   const limits = [grants?.map((grant) => [grant.bucket, grant.prefix, grant.right]), endsMs];
   const context = JSON.stringify([name, right, buckets, ...(grants || endsMs !== undefined ? limits : [])]);
+  if (account) return context + JSON.stringify([account.parent, account.parentId, account.policy]);
   return context + (isUser ? " user" : isRestricted ? " restricted" : "");
 }
 

@@ -4,7 +4,8 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
-import { IamRecords, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
+import { parentOf, withParents } from "./account-parents.ts";
+import { IamRecords, type KeyChanges, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { type Seal, Seals } from "./seal.ts";
 
@@ -199,7 +200,9 @@ export class StoredKeys {
 
   /** Lists the stored access keys and those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
   async list(): Promise<ListedKey[]> {
-    const stored = (await this.current()).map((row) => {
+    const rows = await this.current();
+    this.refresh();
+    const stored = rows.map((row) => {
       return { ...keyIn(row), createdMs: row.createdMs, problem: this.problemOf(row) };
     });
     return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
@@ -212,31 +215,51 @@ export class StoredKeys {
     return this.rows.all().some(({ sealed }) => old.id in sealed && !(own.id in sealed));
   }
 
-  /** Returns the access keys with their secrets encrypted for a backup. */
+  /** Returns the access keys with their secrets encrypted for a backup. Service accounts follow their parents. */
   sealed(): SealedKey[] {
-    return this.rows
+    const rows = this.rows
       .all()
       .map(intact)
-      .map(({ revokedMs: _revoked, removedPolicy: _removed, ...row }) => {
-        const key = (hasState(row) || this.seals.decrypt(row.sealed, contextOf(row)) === null) && this.open(row);
-        return key ? { ...row, sealed: this.seals.encrypt(key.secret, contextInBackup(row)) } : row;
-      });
+      .sort((a, b) => Number(Boolean(a.account)) - Number(Boolean(b.account)));
+    return rows.flatMap(({ revokedMs: _revoked, removedPolicy: _removed, ...row }) => {
+      const parent = parentOf(row, rows);
+      if (row.account?.parentId && !parent) return [];
+      // A restore gives the parent a new id.
+      const saved =
+        parent && row.account ? { ...row, account: { ...row.account, parentId: `${parent.createdMs}` } } : row;
+      const key = this.seals.decrypt(row.sealed, contextInBackup(saved)) === null && this.open(row);
+      return key ? { ...saved, sealed: this.seals.encrypt(key.secret, contextInBackup(saved)) } : row;
+    });
   }
 
   /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
   async add(key: NewKey, secret?: string): Promise<AccessKey> {
     const { random, metastore } = this.options;
     const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
-    await this.store(made, metastore.clock.wallMs(), !key.policies);
+    await this.store(made, metastore.clock.wallMs(), !key.policies && !key.account);
     return made;
   }
 
   /** Like `add`, for a key from a backup. */
   async restore(row: SealedKey): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
-    if (secret !== null) return this.store({ ...keyIn(row), secret }, row.createdMs, false);
+    if (secret !== null)
+      return this.store({ ...keyIn(await this.withPresentParent(row)), secret }, row.createdMs, false);
     const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
     throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
+  }
+
+  private async withPresentParent(saved: SealedKey): Promise<SealedKey> {
+    const { account } = saved;
+    if (!account?.parentId) return saved;
+    const parent = (await this.current()).find(
+      ({ name, createdMs }) => name === account.parent && `${createdMs}` === account.parentId,
+    );
+    if (parent) return { ...saved, account: { ...account, parentId: parent.id } };
+    throw new CaskError(
+      "BAD_REQUEST",
+      `its parent ${account.parent} is not the saved one: remove that user, and repeat this`,
+    );
   }
 
   /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
@@ -249,6 +272,8 @@ export class StoredKeys {
     else if (this.isConfigured(name)) {
       throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
     }
+    for (const child of this.rows.all().filter(({ account }) => account?.parent === name))
+      await this.rows.remove(child, clock.wallMs());
     const copies = await this.acknowledged("Other nodes may still accept the key: repeat this when they are back");
     if (!isCurrent) throw uncertainKeys();
     if (copies < view().nodes.length) await clock.sleep(LEASE_MS);
@@ -260,6 +285,7 @@ export class StoredKeys {
     return this.change(async (rows) => {
       const all = rows.all();
       const former = all.find((row) => row.name === name);
+      if (former?.account) throw new CaskError("BAD_REQUEST", `${name} is a service account: choose another name`);
       if (former && this.open(intact(former))?.secret === secret && !this.isConfigured(name)) {
         if (isDisabled) await this.hideFromOlderNodes(former);
         return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
@@ -270,11 +296,20 @@ export class StoredKeys {
       checkSecret(secret, key);
       const nowMs = this.options.metastore.clock.wallMs();
       if (!former || this.isConfigured(name)) return void (await this.addRow({ ...key, secret }, nowMs, all));
-      this.checkUnused({ ...key, secret }, all);
       if (isDisabled) await rows.setDisabled(former.id, true);
-      await rows.rekey(former, this.seals.encrypt(secret, contextOf(key)), nowMs);
+      await this.update(former, former.isUser ? {} : { isUser: true }, secret);
       if (former.isDisabled && !isDisabled) await rows.setDisabled(former.id, false);
     });
+  }
+
+  /** Changes an access key, and optionally its secret. Call it within `change`. */
+  async update(former: StoredKey, changes: KeyChanges, newSecret?: string): Promise<void> {
+    const [key, secret] = [keyIn({ ...former, ...changes }), newSecret ?? this.open(intact(former))?.secret];
+    if (secret === undefined) throw new CaskError("BAD_REQUEST", OTHER_SECRET);
+    checkSecret(secret, key);
+    this.checkUnused({ ...key, secret }, []);
+    const revokedMs = newSecret === undefined ? undefined : this.options.metastore.clock.wallMs();
+    await this.rows.update(former, changes, this.seals.encrypt(secret, contextOf(key)), revokedMs);
   }
 
   setDisabled(name: string, isDisabled: boolean): Promise<void> {
@@ -395,7 +430,11 @@ export class StoredKeys {
     try {
       const rows = this.rows.all();
       const valid = rows.filter((row) => !this.isConfigured(row.name) && !this.isOver(endOf(row)) && !row.isDisabled);
-      const keys = valid.flatMap((row) => this.open(row) ?? []);
+      const keys = withParents(
+        valid.flatMap((row) => this.open(row) ?? []),
+        valid,
+        this.configured,
+      );
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
       const [policies, policyIds] = [this.rows.policies(), this.rows.policyIds()];
@@ -429,6 +468,8 @@ export class StoredKeys {
   private problemOf(row: StoredKey): string | null {
     if (row.isCorrupt) return CORRUPT_KEY;
     if (this.isConfigured(row.name)) return "CASK_ACCESS_KEYS has a key with this name, which is used instead";
+    if (row.account && !this.known.byName.has(row.account.parent) && !this.isConfigured(row.account.parent))
+      return `its parent ${row.account.parent} is disabled or gone`;
     if (row.removedPolicy) return `its policy ${row.removedPolicy} was removed, so it allows nothing: detach that`;
     if (this.isOver(endOf(row))) return "the key has ended: remove it";
     return this.open(row) ? null : OTHER_SECRET;
@@ -438,7 +479,7 @@ export class StoredKeys {
     return Number.isFinite(endMs) && endMs <= this.options.metastore.clock.wallMs();
   }
 
-  private isConfigured(name: string): boolean {
+  isConfigured(name: string): boolean {
     return this.configured.some((key) => key.name === name);
   }
 }

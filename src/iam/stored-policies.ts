@@ -114,6 +114,8 @@ export class StoredPolicies {
 
   /** Throws BAD_REQUEST. */
   checkAttachable(key: Parameters<typeof administersAll>[0], names: readonly string[], keptCount = 0): void {
+    if (key.account)
+      throw new CaskError("BAD_REQUEST", `${key.name} is a service account, and has the policies of its parent`);
     const unknown = names.find((name) => !this.has(name));
     if (unknown !== undefined) throw noSuchPolicy(unknown);
     if (names.length + keptCount > ATTACHED_MAX_COUNT)
@@ -126,17 +128,17 @@ export class StoredPolicies {
   sealed(): SealedPolicy[] {
     return this.intactTexts().map(([name, text]) => ({
       name,
-      sealed: this.keys.seals.encrypt(text, `policy ${name}`),
+      sealed: this.keys.seals.encrypt(text, contextOfPolicy(name)),
     }));
   }
 
   /** Rejects with PRECONDITION_FAILED if another policy has this name. */
   async restore({ name, sealed }: SealedPolicy): Promise<void> {
-    const text = this.keys.seals.decrypt(sealed, `policy ${name}`);
+    const text = this.keys.seals.decrypt(sealed, contextOfPolicy(name));
     if (text === null)
       throw new CaskError(
         "BAD_REQUEST",
-        "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD",
+        "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD, or start `cask server` with the root credentials and master keys that it had at the backup",
       );
     await this.keys.current();
     const present = this.keys.policyTexts.get(name) ?? text;
@@ -162,6 +164,11 @@ export class StoredPolicies {
 /** Stands in for a corrupt policy, which may have denied anything. Requests that it refuses get 503. */
 export function unknownPolicy(record: string): Statement {
   return { ...denyAll(`the damaged record ${record}`), isUnknown: true };
+}
+
+/** The associated data with which a backup encrypts a policy. */
+export function contextOfPolicy(name: string): string {
+  return `policy ${name}`;
 }
 
 export function noSuchPolicy(name: string): CaskError {

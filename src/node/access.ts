@@ -4,7 +4,7 @@ import { BrowserCheck } from "../access/browser-check.ts";
 import { Logins } from "../access/logins.ts";
 import { SecretCheck } from "../access/secret-check.ts";
 import { TemporaryCredentials } from "../access/temporary-credentials.ts";
-import { WebIdentities } from "../access/web-identity.ts";
+import { WebIdentities, type WebIdentitiesOptions } from "../access/web-identity.ts";
 import { BucketStatements } from "../buckets/bucket-statements.ts";
 import { Worker } from "../core/async/worker.ts";
 import { LEASE_MS, StoredKeys } from "../iam/stored-keys.ts";
@@ -35,22 +35,7 @@ export function buildAccess(parts: NodeParts) {
   replicator.exchange.onSettings = () => stored.renewIfEnded();
   const buckets = new BucketStatements({ ...services, buckets: objectLayer.objects.buckets, replicator });
   const policies = new StoredPolicies(stored);
-  const {
-    CASK_OPENID_URL: url,
-    CASK_OPENID_AUDIENCE: audience,
-    CASK_OPENID_CLAIM: claim,
-    CASK_OPENID_RULES: rules,
-  } = config;
-  const webIdentities =
-    url && audience
-      ? new WebIdentities({
-          ...services,
-          stored,
-          policies,
-          acceptsAzp: config.CASK_OPENID_ACCEPT_AZP,
-          settings: { url, audience, claim, rules },
-        })
-      : null;
+  const webIdentities = webIdentitiesOf(config, { ...services, stored, policies });
   const access = new Access({
     policies,
     buckets,
@@ -84,4 +69,11 @@ export function buildAccess(parts: NodeParts) {
     access,
     logins: new Logins({ access, random, clock }),
   };
+}
+
+function webIdentitiesOf(config: NodeParts["config"], parts: Omit<WebIdentitiesOptions, "settings">) {
+  const { CASK_OPENID_URL: url, CASK_OPENID_AUDIENCE: audience, CASK_OPENID_ACCEPT_AZP: acceptsAzp } = config;
+  if (!url || !audience) return null;
+  const settings = { url, audience, claim: config.CASK_OPENID_CLAIM, rules: config.CASK_OPENID_RULES };
+  return new WebIdentities({ ...parts, acceptsAzp, settings });
 }

@@ -61,6 +61,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     ...pick(parts, "targets", "random"),
     ...pick(objectLayer, "multipart", "accessTimes"),
     ...pick(guards, "browsers", "storedKeys", "policies", "temporary", "webIdentities"),
+    view: () => status.cluster.view(),
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],

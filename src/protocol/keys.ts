@@ -37,6 +37,7 @@ export interface KeyDecision {
 export function permissionsOf(
   key: KeyList["keys"][number],
 ): ReadonlyArray<readonly [kind: string, names: readonly string[]]> {
+  if (key.account) return [[key.account.policy ? "part of parent" : "as parent", [key.account.parent]]];
   const all = [...placesByRight(key), ...(key.policies ? [["policy", key.policies] as const] : [])];
   return all.length > 0 ? all : [["none", []]];
 }

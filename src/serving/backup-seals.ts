@@ -5,6 +5,7 @@ import type { Keyring } from "../encryption/keyring.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import { contextInBackup } from "../iam/key-validation.ts";
 import { deriveSecret, Seals } from "../iam/seal.ts";
+import { contextOfPolicy } from "../iam/stored-policies.ts";
 
 /** Everybody knows it, so it would protect no backup. */
 const DEFAULT_PASSWORD = "minioadmin";
@@ -81,5 +82,5 @@ export class BackupSeals {
 }
 
 function contextOf(entry: Entry): string {
-  return "right" in entry ? contextInBackup(entry) : `policy ${entry.name}`;
+  return "right" in entry ? contextInBackup(entry) : contextOfPolicy(entry.name);
 }

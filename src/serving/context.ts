@@ -97,6 +97,7 @@ export interface S3Context extends BaseContext {
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly temporary: TemporaryCredentials;
+  readonly view: Cluster["view"];
   /** Null without CASK_OPENID_URL. */
   readonly webIdentities: WebIdentities | null;
   readonly targets: Pick<Targets, "names" | "test">;

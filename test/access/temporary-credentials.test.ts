@@ -9,6 +9,7 @@ import {
   allow,
   BOSS,
   credentialsIn,
+  deny,
   FORM,
   type PolicyNode,
   policy,
@@ -131,7 +132,24 @@ describe("AssumeRoleWithWebIdentity", () => {
     expect(await outcome(byClaim)).toBe("AccessDenied");
   });
 
+  test("puts claims into policy variables as text, and grants nothing by a claim that it has not seen", async () => {
+    const store = (...statements: object[]) =>
+      node.operate("/policies/", { name: "home", policy: policy(...statements) });
+    const prefix = (claim: string) => `docs/\${jwt:${claim}}/*`;
+    await store(allow("PutObject", prefix("preferred_username")));
+    const sessions = await Promise.all(
+      ["a", "*", undefined].map(async (name) =>
+        credentialsIn(await exchange({ policy: "home", preferred_username: name })),
+      ),
+    );
+    const outcomes = () => Promise.all(sessions.map((each) => outcome(each, "PUT /docs/a/own")));
+    expect(await outcomes()).toEqual(["ok", "AccessDenied", "AccessDenied"]);
+    await store(ALL, deny("*", prefix("email")));
+    expect(await outcomes()).toEqual(sessions.map(() => "AccessDenied"));
+  });
+
   test.each([
+    [{ aud: "other", azp: "cask" }, 400],
     [{ iss: "them" }, 400],
     [{ aud: "other" }, 400],
     [{ exp: undefined }, 400],

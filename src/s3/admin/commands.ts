@@ -6,13 +6,9 @@ import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { fromMinio, noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
-
-export interface Command {
-  /** The request and response bodies are encrypted (`envelope.ts`). */
-  readonly isEncrypted?: true;
-  /** `given` returns a query parameter, or "". The result is sent as JSON. */
-  readonly run: (context: S3Context, given: (name: string) => string, body: string) => Promise<unknown>;
-}
+import type { Command, Commands } from "./command.ts";
+import { SERVER_COMMANDS } from "./server.ts";
+import { ACCOUNT_COMMANDS } from "./service-accounts.ts";
 
 const STATUS = v.picklist(["enabled", "disabled"]);
 const explain = (field: string, why: string) => `${field || "status"}: ${why}`;
@@ -26,8 +22,10 @@ const attachmentIn = parserOf(
   explain,
 );
 
-/** The supported routes of MinIO's admin API. All are idempotent. */
-export const COMMANDS: Readonly<Record<string, Command | undefined>> = {
+/** The supported routes of MinIO's admin API. Those for users and policies are idempotent. */
+export const COMMANDS: Commands = {
+  ...ACCOUNT_COMMANDS,
+  ...SERVER_COMMANDS,
   "PUT add-user": {
     isEncrypted: true,
     run({ storedKeys }, given, body) {
@@ -93,7 +91,9 @@ async function usersOf({ storedKeys }: S3Context) {
     updatedAt: new Date(createdMs ?? 0).toISOString(),
   });
   return new Map(
-    (await storedKeys.list()).filter(({ createdMs }) => createdMs !== null).map((key) => [key.name, userInfo(key)]),
+    (await storedKeys.list())
+      .filter(({ createdMs, account }) => createdMs !== null && !account)
+      .map((key) => [key.name, userInfo(key)]),
   );
 }
 

@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import type { ServerResponse } from "node:http";
+import { administersAll } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
@@ -14,6 +15,7 @@ import { asS3Error, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { COMMANDS } from "./commands.ts";
 import { openEnvelope, sealEnvelope } from "./envelope.ts";
+import { mayManageOwnAccounts } from "./service-accounts.ts";
 
 const PATH = /^admin\/v[34]\//;
 
@@ -35,7 +37,10 @@ export async function answerAdmin(context: S3Context, request: S3Request, respon
   try {
     const body = await carryOut(context, request);
     response
-      .writeHead(200, { "content-type": "application/json", "content-length": Buffer.byteLength(body) })
+      .writeHead(COMMANDS[nameOf(request)]?.status ?? 200, {
+        "content-type": "application/json",
+        "content-length": Buffer.byteLength(body),
+      })
       .end(body);
   } catch (error) {
     const { status, code, message, advice } = asS3Error(error);
@@ -56,29 +61,33 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   if (!key?.secret || session || !signature?.chunks || query.has("X-Amz-Signature")) {
     throw new CaskError("FORBIDDEN", "sign this request in its headers, with a key that administers all buckets");
   }
+  const name = nameOf(request);
+  const command = COMMANDS[name];
+  const unlessDenied =
+    command?.isForUsers === true && !administersAll(key) && (await mayManageOwnAccounts(context, key));
   context.access.admit(
     http,
     { key, conditionValues: {} },
-    { action: "cask:Administer", bucket: null, without: "everybody" },
+    { action: "cask:Administer", bucket: null, without: "everybody", unlessDenied },
   );
   noteForAudit(http, { subject: query.get("accessKey") ?? query.get("userOrGroup") ?? query.get("name") });
-  const name = nameOf(request);
-  const command = COMMANDS[name];
   if (!command)
     throw new CaskError(
       "NOT_BUILT",
-      `cask does not support ${name.slice(0, 100)} of mc admin, only users and policies`,
+      `cask does not support ${name.slice(0, 100)} of mc admin, only users, service accounts, policies, quotas and info`,
     );
   const bytes = await readBytes(http, SMALL_BODY_MAX_BYTES, context);
   if (bytes.length > 0 && request.headers[CONTENT_HASH] !== hash("sha256", bytes))
     throw new S3Error(400, "XAmzContentSHA256Mismatch");
   const body =
     command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : new TextDecoder().decode(bytes);
-  const result = await command.run(context, (parameter) => query.get(parameter) ?? "", body);
+  const given = (wanted: string) =>
+    request.parameters.flatMap(([each, value]) => (each === wanted ? value : [])).join();
+  const result = await command.run(context, given, body, key);
   if (request.method !== "GET")
     context.log.warn(
       { of: query.get("accessKey") ?? query.get("name") },
-      `${key.name} changed keys or policies: ${name}`,
+      `${key.name} made a change through mc admin: ${name}`,
     );
   if (result === undefined) return "";
   return command.isEncrypted

@@ -104,8 +104,12 @@ function signerOf(context: S3Context, request: S3Request, body: Buffer): AccessK
   }
   const headers = { ...request.headers, [CONTENT_HASH]: hash("sha256", body) };
   const { key, session } = senderOf(context, { ...request, headers }, "sts");
-  if (key && key.name !== ANONYMOUS && !session) return key;
-  throw new S3Error(403, "AccessDenied", "AssumeRole needs an access key, not temporary credentials");
+  if (key && key.name !== ANONYMOUS && !session && !key.account) return key;
+  throw new S3Error(
+    403,
+    "AccessDenied",
+    "AssumeRole needs an access key, not temporary credentials or a service account",
+  );
 }
 
 function identityOf({ webIdentities }: S3Context, fields: Map<string, string>): Promise<Identity> {

@@ -93,10 +93,14 @@ it("keeps it private when it is replaced, unless the upload says otherwise", asy
   expect(await readable(Bucket, "a.txt")).toBe(true);
 });
 
-it("lets nobody choose the headers of a public object without a signature", async () => {
+it("runs no script of a public object whose type an unsigned link has chosen", async () => {
   const Bucket = await bucketWith();
   await put(Bucket, "a.txt", { ACL: "public-read", Body: "<script>" });
-  expect((await fetch(`${node.s3Url}/${Bucket}/a.txt?response-content-type=text/html`)).status).toBe(400);
+  expect(
+    (await fetch(`${node.s3Url}/${Bucket}/a.txt?response-content-type=text/html`)).headers.get(
+      "content-security-policy",
+    ),
+  ).toBe("sandbox");
 });
 
 it("makes no copy of a public object public", async () => {
@@ -126,9 +130,9 @@ it.each([
   ["a single user", { ...READ, Principal: { AWS: "arn:aws:iam::1:user/a" } }],
   ["another action", { ...READ, Action: ["s3:GetObject", "s3:ListBucket"] }],
   ["a variable", { ...READ, Resource: "arn:aws:s3:::BUCKET/$" + "{aws:username}/*" }],
-  ["a condition", { ...READ, Condition: { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } } }],
+  ["a condition", { ...READ, Condition: { StringEquals: { "aws:SourceVpc": "vpc-1" } } }],
   ["another bucket", { ...READ, Resource: "arn:aws:s3:::other/*" }],
-  ["all actions", { ...READ, Action: "s3:*" }],
+  ["an action that is not for everybody", { ...READ, Action: "s3:PutObjectAcl" }],
 ])("refuses a policy with %s by naming the statement", async (_what, statement) => {
   const Bucket = await bucketWith("a.txt");
   const all = { ...READ, Resource: `arn:aws:s3:::${Bucket}/*` };

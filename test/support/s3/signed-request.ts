@@ -25,6 +25,7 @@ export interface Answered {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: string;
+  readonly bytes: Buffer;
   /** The code in an error, or "". */
   readonly code: string;
 }
@@ -109,9 +110,10 @@ export function sendRaw(url: string, { method, path, headers = {}, body = "" }: 
     sent.on("response", async (answer) => {
       const parts: Buffer[] = [];
       for await (const part of answer) parts.push(part as Buffer);
-      const text = Buffer.concat(parts).toString();
+      const bytes = Buffer.concat(parts);
+      const text = bytes.toString();
       const code = /<Code>(\w+)<\/Code>/.exec(text)?.[1] ?? "";
-      resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body: text, code });
+      resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body: text, bytes, code });
     });
     sent.on("error", reject).end(body);
   });

@@ -58,7 +58,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a new password drops a policy that is attached at the same moment",
     [
       "iam/stored-keys.ts",
-      "await rows.rekey(former, this.seals.encrypt(secret, contextOf(key)), nowMs);",
+      "await this.update(former, former.isUser ? {} : { isUser: true }, secret);",
       "await this.addRow({ ...key, secret }, nowMs, []);",
     ],
   ],

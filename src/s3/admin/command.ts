@@ -1,0 +1,21 @@
+import type { AccessKey } from "../../core/access-key.ts";
+import type { S3Context } from "../../serving/context.ts";
+
+export interface Command {
+  /** The request and response bodies are encrypted (`envelope.ts`). */
+  readonly isEncrypted?: true;
+  /** Clients insist on 204 for some commands. Default: 200. */
+  readonly status?: 204;
+  /** Users may send it too, so `run` must check whom it concerns. */
+  readonly isForUsers?: true;
+  /** `given` returns a query parameter, with commas between repeated ones, or "". The result is sent as JSON. */
+  readonly run: (
+    context: S3Context,
+    given: (name: string) => string,
+    body: string,
+    caller: AccessKey,
+  ) => Promise<unknown>;
+}
+
+/** By method and path. */
+export type Commands = Readonly<Record<string, Command | undefined>>;

@@ -1,0 +1,73 @@
+/** `mc admin info` and `mc quota`. */
+import * as v from "valibot";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { count, parserOf } from "../../core/json.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import type { S3Context } from "../../serving/context.ts";
+import { S3Error } from "../errors.ts";
+import type { Commands } from "./command.ts";
+
+const [bytes, none] = [v.optional(count()), v.optional(v.literal(0))];
+const quotaIn = parserOf(
+  v.object({ quota: bytes, size: bytes, quotatype: v.optional(v.picklist(["", "hard"])), rate: none, requests: none }),
+  (field) => `${field}: cask supports only a hard quota in bytes`,
+);
+
+export const SERVER_COMMANDS: Commands = {
+  "GET info": { run: describeCluster },
+  "PUT set-bucket-quota": {
+    async run(context, given, body) {
+      const { quota, size } = quotaIn(parseJsonObject(body));
+      await context.objects.bucketRequests.set(await existing(context, given("bucket")), {
+        quotaBytes: size || quota || null,
+      });
+    },
+  },
+  "GET get-bucket-quota": {
+    async run(context, given) {
+      const { quotaBytes } = await context.objects.bucketRequests.settings(await existing(context, given("bucket")));
+      context.objects.buckets.assertIntact(given("bucket"));
+      return { quota: quotaBytes ?? 0, size: quotaBytes ?? 0, ...(quotaBytes && { quotatype: "hard" }) };
+    },
+  },
+};
+
+async function existing({ objects }: S3Context, bucket: string): Promise<string> {
+  checkBucket(bucket);
+  if (await objects.bucketRequests.exists(bucket)) return bucket;
+  throw new S3Error(404, "NoSuchBucket");
+}
+
+/** Each node appears as a server with one drive. It asks no peer, so that it also answers during an outage. */
+async function describeCluster({ objects, view, s3Region }: S3Context) {
+  const [{ nodes, self }, totals] = [view(), objects.buckets.totals()];
+  const sum = (of: (bucket: (typeof totals)[number]) => number) => totals.reduce((all, each) => all + of(each), 0);
+  const network = Object.fromEntries(
+    nodes.map(({ baseUrl, live }) => [new URL(baseUrl).host, live ? "online" : "offline"]),
+  );
+  const servers = nodes.map(({ uuid, baseUrl, version, live, writeable }, i) => ({
+    state: live ? "online" : "offline",
+    endpoint: new URL(baseUrl).host,
+    version: `cask ${version}`,
+    ...(uuid === self && { uptime: Math.round(process.uptime()) }),
+    network,
+    poolNumber: 1,
+    drives: [{ uuid, endpoint: baseUrl, state: live ? (writeable ? "ok" : "read-only") : "offline", disk_index: i }],
+  }));
+  const onlineDisks = nodes.filter(({ live }) => live).length;
+  return {
+    mode: "online",
+    region: s3Region,
+    buckets: { count: objects.buckets.list().length },
+    objects: { count: sum(({ files }) => files) },
+    usage: { size: sum(({ bytes, old }) => bytes + (old?.bytes ?? 0)) },
+    backend: {
+      backendType: "Replicated",
+      onlineDisks,
+      offlineDisks: nodes.length - onlineDisks,
+      totalSets: [1],
+      totalDrivesPerSet: [nodes.length],
+    },
+    servers,
+  };
+}

@@ -1,0 +1,235 @@
+/** `mc admin user svcacct` and `mc admin accesskey`. */
+
+import * as v from "valibot";
+import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
+import { type AccessKey, ANONYMOUS, administersAll } from "../../core/access-key.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
+import { parserOf, text } from "../../core/json.ts";
+import type { StoredKey } from "../../iam/iam-records.ts";
+import { unmarked } from "../../iam/policy/minio.ts";
+import { Pattern } from "../../iam/policy/pattern.ts";
+import { statementsIn } from "../../iam/policy/statement-json.ts";
+import { noSuchAccessKey } from "../../iam/stored-keys.ts";
+import { fromMinio } from "../../iam/stored-policies.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import type { S3Context } from "../../serving/context.ts";
+import { S3Error } from "../errors.ts";
+import type { Commands } from "./command.ts";
+
+/** So that one user can't use up the access keys of the cluster. */
+const SELF_MADE_MAX_COUNT = 100;
+const ID_BYTES = 10;
+
+/** MinIO's expiration for "never". */
+const NEVER = "1970-01-01T00:00:00Z";
+
+const ADMIN_ACTIONS = ["createserviceaccount", "updateserviceaccount", "removeserviceaccount", "listserviceaccounts"];
+
+const [maybeText, note] = [v.nullish(text), v.nullish(v.pipe(text, v.maxLength(256)))];
+const document = v.nullish(v.record(text, v.unknown()));
+const explain = (field: string) => `${field}: the value is not valid`;
+const newAccountIn = parserOf(
+  v.object({
+    targetUser: maybeText,
+    accessKey: maybeText,
+    secretKey: maybeText,
+    policy: document,
+    name: note,
+    description: note,
+    expiration: maybeText,
+  }),
+  explain,
+);
+const changesIn = parserOf(
+  v.object({
+    newSecretKey: maybeText,
+    newPolicy: document,
+    newStatus: v.nullish(v.picklist(["", "on", "off", "enabled", "disabled"])),
+    newName: note,
+    newDescription: note,
+    newExpiration: maybeText,
+  }),
+  explain,
+);
+
+const USUAL = { isEncrypted: true, isForUsers: true } as const;
+
+export const ACCOUNT_COMMANDS: Commands = {
+  "PUT add-service-account": { ...USUAL, run: (context, _given, body, caller) => add(context, caller, body) },
+  "POST update-service-account": {
+    ...USUAL,
+    status: 204,
+    run: (context, given, body, caller) => update(context, caller, given("accessKey"), body),
+  },
+  "DELETE delete-service-account": {
+    ...USUAL,
+    status: 204,
+    async run({ storedKeys }, given, _body, caller) {
+      await storedKeys.remove(accountIn(await storedKeys.current(), given("accessKey"), caller).name);
+    },
+  },
+  "GET info-service-account": {
+    ...USUAL,
+    run: (context, given, _body, caller) => describe(context, caller, given("accessKey")),
+  },
+  "GET info-access-key": {
+    ...USUAL,
+    run: (context, given, _body, caller) => describe(context, caller, given("accessKey")),
+  },
+  "GET list-service-accounts": {
+    ...USUAL,
+    run: async ({ storedKeys }, given, _body, caller) => ({
+      accounts: accountsOf(await storedKeys.current(), userFor(caller, given("user"))),
+    }),
+  },
+  "GET list-access-keys-bulk": {
+    ...USUAL,
+    async run({ storedKeys }, given, _body, caller) {
+      if (given("listType") === "sts-only")
+        throw new CaskError("NOT_BUILT", "cask does not store temporary credentials, so it can't list them");
+      const [rows, all] = [await storedKeys.current(), await storedKeys.list()];
+      const named = given("users")
+        .split(",")
+        .map((name) => userFor(caller, name));
+      const isAll = given("all") === "true" && administersAll(caller);
+      const users = all.filter(
+        ({ name, account }) => !account && name !== ANONYMOUS && (isAll || named.includes(name)),
+      );
+      return Object.fromEntries(
+        users.map(({ name }) => [
+          name,
+          { serviceAccounts: given("listType") === "users-only" ? [] : accountsOf(rows, name) },
+        ]),
+      );
+    },
+  },
+};
+
+/** As on MinIO, a user needs no Allow for that. A Deny of any of the actions prevents all of them. */
+export async function mayManageOwnAccounts({ policies }: S3Context, key: AccessKey): Promise<boolean> {
+  if (!key.isUser || key.account) return false;
+  const texts = await policies.list();
+  const statements = (key.policies ?? []).flatMap((name) => statementsIn(texts.get(name) ?? null));
+  const denied = statements.flatMap(({ Effect, Action }) => (Effect === "Deny" ? Action : []));
+  return !denied.some((name) =>
+    ADMIN_ACTIONS.some((action) => Pattern.read(name.toLowerCase()).matches(`admin:${action}`)),
+  );
+}
+
+/** Returns the user whom a request concerns, by default the caller. Only administrators may name another. */
+function userFor(caller: AccessKey, named: string | null | undefined): string {
+  const own = caller.account?.parent ?? caller.name;
+  if (!named || named === caller.name) return own;
+  if (administersAll(caller)) return named;
+  throw new CaskError("FORBIDDEN", "users can manage only their own service accounts");
+}
+
+function accountIn(rows: readonly StoredKey[], name: string, caller: AccessKey) {
+  const row = rows.find((each) => each.name === name);
+  if (!row?.account) throw new S3Error(404, "XMinioInvalidIAMCredentials", "there is no such service account");
+  userFor(caller, row.account.parent);
+  return { ...row, account: row.account };
+}
+
+function accountsOf(rows: readonly StoredKey[], user: string) {
+  const summaries = rows.filter(({ account }) => account?.parent === user).map(summaryOf);
+  return summaries.map((each) => ({ ...each, expiration: each.expiration ?? NEVER })); // mc crashes without one
+}
+
+function summaryOf({ name, account, isDisabled, endsMs }: StoredKey) {
+  return {
+    accessKey: name,
+    parentUser: account?.parent,
+    accountStatus: isDisabled ? "off" : "on",
+    impliedPolicy: account?.policy === undefined,
+    name: account?.label,
+    description: account?.description,
+    expiration: endsMs && new Date(endsMs).toISOString(),
+  };
+}
+
+async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, name: string) {
+  const [rows, texts] = [await storedKeys.current(), await policies.list()];
+  const row = accountIn(rows, name, caller);
+  const { parent, policy } = row.account;
+  const attached = rows.find((each) => each.name === parent)?.policies ?? [];
+  const implied = {
+    Version: "2012-10-17",
+    Statement: attached.flatMap((each) => statementsIn(texts.get(each) ?? null)),
+  };
+  return {
+    ...summaryOf(row),
+    policy: JSON.stringify(policy ? unmarked(policy) : implied),
+    userType: "Service Account",
+    userProvider: "builtin",
+  };
+}
+
+async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, body: string) {
+  const given = newAccountIn(parseJsonObject(body));
+  const [parent, rows] = [userFor(caller, given.targetUser), await storedKeys.current()];
+  const parentId = storedKeys.isConfigured(parent)
+    ? ""
+    : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
+  if (parentId === undefined || parent === ANONYMOUS) throw noSuchAccessKey(parent);
+  if (!administersAll(caller) && accountsOf(rows, parent).length >= SELF_MADE_MAX_COUNT)
+    throw new CaskError("BAD_REQUEST", `a user can create at most ${SELF_MADE_MAX_COUNT} service accounts: remove one`);
+  const account = {
+    parent,
+    parentId,
+    policy: policyIn(given.policy),
+    label: given.name || undefined,
+    description: given.description || undefined,
+  };
+  const [name, endsMs] = [
+    given.accessKey || random.hex(ID_BYTES).toUpperCase(),
+    endIn(given.expiration, clock.wallMs()),
+  ];
+  const { secret } = await storedKeys
+    .add({ name, right: "read", buckets: [], isUser: true, account, endsMs }, given.secretKey || undefined)
+    .catch((error: unknown) => {
+      throw hasCode(error, "PRECONDITION_FAILED")
+        ? new S3Error(400, "XMinioIAMServiceAccountNotAllowed", error.message)
+        : error;
+    });
+  return {
+    credentials: { accessKey: name, secretKey: secret, expiration: endsMs ? new Date(endsMs).toISOString() : NEVER },
+  };
+}
+
+function update({ storedKeys, clock }: S3Context, caller: AccessKey, name: string, body: string): Promise<void> {
+  const { newPolicy, newName, newDescription, newExpiration, newSecretKey, newStatus } = changesIn(
+    parseJsonObject(body),
+  );
+  return storedKeys.change(async (records) => {
+    const row = accountIn(records.all(), name, caller);
+    const edits = {
+      ...(newPolicy && { policy: policyIn(newPolicy) }),
+      ...(newName && { label: newName }),
+      ...(newDescription && { description: newDescription }),
+    };
+    const changes = {
+      ...(Object.keys(edits).length > 0 && { account: { ...row.account, ...edits } }),
+      ...(newExpiration && { endsMs: endIn(newExpiration, clock.wallMs()) }),
+    };
+    if (newSecretKey || Object.keys(changes).length > 0)
+      await storedKeys.update(row, changes, newSecretKey || undefined);
+    if (newStatus) await records.setDisabled(row.id, newStatus === "off" || newStatus === "disabled");
+  });
+}
+
+/** Clients send a policy with neither a version nor statements to mean "that of the parent". */
+function policyIn(given: Record<string, unknown> | null | undefined): string | undefined {
+  return Object.values(given ?? {})
+    .flat()
+    .some(Boolean)
+    ? fromMinio(JSON.stringify(given))
+    : undefined;
+}
+
+function endIn(expiration: string | null | undefined, nowMs: number): number | undefined {
+  const endsMs = Date.parse(expiration || NEVER);
+  if (endsMs <= 0) return undefined;
+  if (endsMs > nowMs && endsMs <= EXPIRY_MAX_MS) return endsMs;
+  throw new CaskError("BAD_REQUEST", "expiration: expected a time in the future");
+}

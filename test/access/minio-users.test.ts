@@ -1,0 +1,232 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are policy variables
+
+import { backUp } from "../../src/backup/back-up.ts";
+import { openTarget } from "../../src/backup/open-target.ts";
+import { restore } from "../../src/backup/restore.ts";
+import { Cask } from "../../src/client/cask-on-node.ts";
+import { openEnvelope } from "../../src/s3/admin/envelope.ts";
+import { sealed } from "../support/access/envelope.ts";
+import {
+  allow,
+  BOSS,
+  deny,
+  forEverybody,
+  type PolicyNode,
+  policy,
+  startPolicyNode,
+  type Who,
+} from "../support/access/policies.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const ANN = { name: "ann", secret: "secret-of-ann" };
+const VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+
+const folders = new TemporaryFolders();
+let node: PolicyNode;
+async function start(settings = {}) {
+  node = await startPolicyNode(settings);
+  for (const name of ["ann/a", "bob/a"]) await node.s3(BOSS, `PUT /docs/${name}`, name);
+}
+beforeEach(() => start());
+afterEach(() => node.stop());
+afterAll(() => folders.removeAll());
+
+const admin = (line: string, body: string | object = "", who: Who = BOSS) =>
+  node.s3(who, line.replace(" ", " /minio/admin/v3/"), typeof body === "string" ? body : sealed(body, who.secret));
+const statuses = (who: Who | null, ...lines: string[]) =>
+  Promise.all(lines.map(async (line) => (await node.s3(who, line)).status));
+const reads = (who: Who) => statuses(who, "GET /docs/ann/a", "GET /docs/bob/a");
+
+async function giveAnn(...statements: object[]) {
+  expect((await admin("PUT add-canned-policy?name=own", policy(...statements))).body).toBe("");
+  expect((await admin("PUT add-user?accessKey=ann", { secretKey: ANN.secret })).body).toBe("");
+  await admin("PUT set-user-or-group-policy?userOrGroup=ann&policyName=own");
+}
+
+describe("a user policy", () => {
+  test("covers the bucket with BUCKET/* only if it came through MinIO's API, and reads back unchanged", async () => {
+    const statement = { ...allow("*", "docs/*"), Principal: "*" };
+    await giveAnn(statement);
+    expect(await statuses(ANN, "GET /docs", "GET /docs?location", "PUT /docs-too")).toEqual([200, 200, 403]);
+    expect(await statuses(await node.keyWith("native", statement), "GET /docs")).toEqual([403]);
+    expect((await admin("GET info-canned-policy?name=own")).body).toBe(policy(statement));
+    await giveAnn(allow("*", "docs/ann/*"));
+    expect(await statuses(ANN, "GET /docs", "PUT /docs/ann")).toEqual([403, 403]);
+    await giveAnn(allow("*", "*"), deny("*", "docs/*"));
+    expect((await node.s3(ANN, "PUT /docs?policy", forEverybody(allow("GetObject", "docs/*")))).status).toBe(403);
+  });
+
+  test("with GetObject reads the current version by its id, and older ones only with MinIO's meaning", async () => {
+    await node.s3(BOSS, "PUT /docs?versioning", VERSIONING);
+    const { headers } = await node.s3(BOSS, "PUT /docs/ann/a");
+    const lines = [headers["x-amz-version-id"], "null"].map((id) => `GET /docs/ann/a?versionId=${id}`);
+    const read = allow("GetObject", "docs/*");
+    await giveAnn(read);
+    expect(await statuses(ANN, ...lines)).toEqual([200, 200]);
+    expect(await statuses(await node.keyWith("native", read), ...lines)).toEqual([200, 403]);
+    expect(await statuses(await node.keyWith("native", read, deny("GetObjectVersion", "*")), ...lines)).toEqual([
+      403, 403,
+    ]);
+  });
+
+  test("gives each user a prefix by a variable", async () => {
+    await giveAnn(allow("GetObject", "docs/${aws:username}/* docs/${jwt:sub}*"));
+    await node.operate("/keys/", {
+      name: "bob",
+      right: "read",
+      buckets: "",
+      policies: "own",
+      key_secret: "secret-of-bob",
+    });
+    expect([await reads(ANN), await reads({ name: "bob", secret: "secret-of-bob" })]).toEqual([
+      [200, 403],
+      [403, 200],
+    ]);
+  });
+
+  test("tests S3's headers only in the API that carries them out", async () => {
+    const headers = { "x-amz-storage-class": "STANDARD" };
+    await giveAnn(allow("PutObject", "docs/*", { StringEquals: { "s3:x-amz-storage-class": "STANDARD" } }));
+    const sent = [
+      node.s3(ANN, "PUT /docs/a", "", headers),
+      node.s3(ANN, "PUT /docs/a"),
+      node.http(ANN, "PUT /files/docs/a", "", headers),
+    ];
+    expect((await Promise.all(sent)).map(({ status }) => status)).toEqual([200, 403, 403]);
+  });
+});
+
+describe("a bucket policy", () => {
+  const set = async (...statements: object[]) =>
+    expect((await node.s3(BOSS, "PUT /docs?policy", forEverybody(...statements))).body).toBe("");
+  const servedTo = async (headers: object) => {
+    const answers = [
+      await node.s3(null, "GET /docs/ann/a", "", headers),
+      await node.http(null, "GET /files/docs/ann/a", "", headers),
+    ];
+    return answers.filter(({ status }) => status === 200).length;
+  };
+
+  test.each([
+    ["", "127.0.0.0/8", "10.0.0.1", 2],
+    ["", "10.0.0.0/8", "10.0.0.1", 0],
+    ["127.0.0.1", "10.0.0.0/8", "10.0.0.1", 2],
+    ["127.0.0.1", "10.0.0.0/8", "10.0.0.1, 192.0.2.1", 0],
+    ["127.0.0.1,192.0.2.0/24", "2001:db8::/32", "2001:db8::1, 192.0.2.1", 2],
+    ["127.0.0.1", "0.0.0.0/0", "unknown", 0],
+  ])(
+    "with the proxies '%s' and the network %s, a request forwarded for %s is served on %i ports",
+    async (proxies, network, forwarded, count) => {
+      await node.stop();
+      await start({ CASK_TRUSTED_PROXIES: proxies });
+      const source = { "aws:SourceIp": network };
+      for (const statements of [
+        [allow("GetObject", "docs/*", { IpAddress: source })],
+        [allow("GetObject", "docs/*"), deny("GetObject", "docs/*", { NotIpAddress: source })],
+      ]) {
+        await set(...statements);
+        expect(await servedTo({ "x-forwarded-for": forwarded })).toBe(count);
+      }
+    },
+  );
+
+  test("admits by the referer, and share links are signed then", async () => {
+    await set(allow("GetObject", "docs/*", { StringLike: { "aws:Referer": "https://shop.example/*" } }));
+    expect([
+      await servedTo({ referer: "https://shop.example/a" }),
+      await servedTo({ referer: "https://other.example/" }),
+      await servedTo({}),
+    ]).toEqual([2, 0, 0]);
+    expect((await node.http(BOSS, "GET /files/docs/?share=ann/a")).body).toContain("signature=");
+  });
+
+  test("reveals a missing object only where everybody may list", async () => {
+    await set(allow("GetObject", "docs/*"), allow("ListBucket", "docs", { StringLike: { "s3:prefix": "ann/*" } }));
+    expect(await statuses(null, "GET /docs/ann/none", "HEAD /docs/ann/none", "GET /docs/bob/none")).toEqual([
+      404, 404, 403,
+    ]);
+  });
+
+  test("with s3:* opens the objects, but neither private ones nor the settings", async () => {
+    await set(allow("*", "docs docs/*"));
+    await node.s3(BOSS, "PUT /docs/bob/a?acl", "", { "x-amz-acl": "private" });
+    const copy = async (name: string) =>
+      (await node.s3(null, "PUT /docs/copy", "", { "x-amz-copy-source": `docs/${name}` })).status;
+    expect([await copy("ann/a"), await copy("bob/a")]).toEqual([200, 403]);
+    expect(await statuses(null, "GET /docs", "DELETE /docs?policy", "GET /docs?versions")).toEqual([200, 403, 403]);
+  });
+});
+
+describe("a service account", () => {
+  const JOB = { name: "job", secret: "secret-of-job" };
+  const add = async (fields: object, who = BOSS) =>
+    (await admin("PUT add-service-account", { accessKey: JOB.name, secretKey: JOB.secret, ...fields }, who)).status;
+  const limit = (resource: string) => JSON.parse(policy(allow("*", resource)));
+
+  test("never exceeds its parent or its own policy, and ends with the parent", async () => {
+    await giveAnn(allow("*", "docs/${aws:username}/*"));
+    expect(await add({ policy: limit("*") }, ANN)).toBe(200);
+    expect(await reads(JOB)).toEqual([200, 403]);
+    await giveAnn(allow("*", "*"));
+    expect((await admin("POST update-service-account?accessKey=job", { newPolicy: limit("docs/bob/*") })).status).toBe(
+      204,
+    );
+    await admin("PUT add-user?accessKey=ann", { secretKey: "a-new-password" });
+    expect(await reads(JOB)).toEqual([403, 200]);
+    const listed = await openEnvelope((await admin("GET list-service-accounts?user=ann")).bytes, BOSS.secret);
+    expect(JSON.parse(listed).accounts).toMatchObject([{ accessKey: "job", expiration: "1970-01-01T00:00:00Z" }]);
+    await admin("PUT set-user-status?accessKey=ann&status=disabled");
+    expect(await reads(JOB)).toEqual([403, 403]);
+    await admin("DELETE remove-user?accessKey=ann");
+    await giveAnn(allow("*", "*"));
+    expect(await reads(JOB)).toEqual([403, 403]);
+  });
+
+  test("of the root user can't escape its policy, and no other user can manage it", async () => {
+    await giveAnn(allow("*", "*"));
+    expect(await add({ policy: limit("docs/ann/*") })).toBe(200);
+    const attempts = [
+      ...[JOB, ANN].map((who) => admin("POST update-service-account?accessKey=job", { newPolicy: {} }, who)),
+      ...[JOB, ANN].map((who) => admin("PUT add-service-account", { targetUser: "boss" }, who)),
+      ...["/keys/", "/backup/", "/files/docs/bob/a"].map((path) => node.http(JOB, `GET ${path}`)),
+      node.assume(JOB),
+    ];
+    expect((await Promise.all(attempts)).map(({ status }) => status)).toEqual(attempts.map(() => 403));
+    expect(await reads(JOB)).toEqual([200, 403]);
+    await giveAnn(allow("*", "*"), { Effect: "Deny", Action: "admin:CreateServiceAccount" });
+    expect(await add({ accessKey: "own" }, ANN)).toBe(403);
+  });
+
+  test("is restored only together with its parent", async () => {
+    await giveAnn(allow("*", "*"));
+    await add({ targetUser: "ann", policy: limit("docs/ann/*") });
+    const [target, onProblem] = [openTarget(await folders.make()), jest.fn()];
+    const options = () => ({
+      cask: new Cask({ nodes: node.url, token: BOSS.secret }),
+      target,
+      bytesPerSecond: 2 ** 30,
+      onProblem,
+      keys: true,
+    });
+    await backUp(options());
+    await node.stop();
+    await start();
+    await giveAnn(allow("*", "*"));
+    await restore(options());
+    expect(await reads(JOB)).toEqual([403, 403]);
+    await admin("DELETE remove-user?accessKey=ann");
+    await restore(options());
+    expect(await reads(JOB)).toEqual([200, 403]);
+    expect(onProblem.mock.calls).toEqual([[expect.stringContaining("its parent ann")]]);
+  });
+});
+
+test("mc quota limits a bucket, and mc admin info counts its objects", async () => {
+  await admin("PUT set-bucket-quota?bucket=docs", '{"quota":12,"quotatype":"hard"}');
+  expect(JSON.parse((await admin("GET get-bucket-quota?bucket=docs")).body)).toMatchObject({ quota: 12 });
+  expect((await node.s3(BOSS, "PUT /docs/more", "too much")).status).toBeGreaterThanOrEqual(400);
+  expect((await admin("PUT set-bucket-quota?bucket=docs", '{"rate":1}')).status).toBe(400);
+  await admin("PUT set-bucket-quota?bucket=docs", "{}");
+  expect((await node.s3(BOSS, "PUT /docs/more", "too much")).status).toBe(200);
+  expect(JSON.parse((await admin("GET info")).body)).toMatchObject({ objects: { count: 3 }, usage: { size: 18 } });
+});
