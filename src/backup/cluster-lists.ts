@@ -49,7 +49,9 @@ export class ClusterLists {
 
   /** Returns access keys, the settings of all buckets, then all versions in order. They can be read several times. */
   names(): Promise<AsyncIterable<BackupLine>> {
-    return this.repeated(() => this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions&encrypted`)));
+    return this.repeated(() =>
+      this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions&encrypted&rewritten`)),
+    );
   }
 
   /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */

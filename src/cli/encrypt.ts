@@ -21,10 +21,11 @@ export async function encrypt(cask: Cask, terminal: Terminal, place = ""): Promi
     notedMs = clock.nowMs();
   }
   await terminal.result(last, textOf(last));
-  if (last.encrypted > 0) terminal.note('the history keeps the former bytes: "cask purge" removes them now');
-  if (last.old_versions > 0) {
+  if (last.encrypted > 0) terminal.note('the former data is still on disk: "cask purge" erases it');
+  if (last.old_versions > 0) terminal.note(`noncurrent versions without this key: ${last.old_versions}`);
+  if (last.unfinished_uploads > 0) {
     terminal.note(
-      `old versions without this key: ${last.old_versions}. Delete them, for example with a lifecycle rule`,
+      `unfinished multipart uploads without this key: ${last.unfinished_uploads}. Complete or abort them, and repeat this`,
     );
   }
   if (last.problems > 0) process.exitCode = 1;

@@ -12,8 +12,8 @@ interface Parts extends Pick<MetadataServices, "replicator" | "metastore"> {
 }
 
 /**
- * Whether `cask encrypt` has replaced a version whose tags or ACL were just changed. The decider may have examined it
- * before that change, so this waits for the decider. Proposing a version in place of itself changes nothing.
+ * Whether `cask encrypt` on an older node has replaced a version whose tags or ACL were just changed. The decider may
+ * have examined it before that change, so this waits for it. Proposing a version in place of itself changes nothing.
  */
 export async function wasRewritten({ replicator, metastore, keyring }: Parts, object: ObjectVersion): Promise<boolean> {
   const [{ id, bucket, name, details }, [newest]] = [object, keyring.ids];

@@ -23,3 +23,6 @@ export const uploadOf = (place: Place) => ALL_PARTS.keyOf(place)?.split("/")[0] 
 
 /** A key is the id of the version that the sidecar describes. */
 export const ALL_SIDECARS = below("sidecars/");
+
+/** The blobs that re-encryption is about to give a version, and those that it has replaced. A key is the version's id. */
+export const [NEW_CONTENTS, FORMER_CONTENTS] = [below("new-contents/"), below("former-contents/")];

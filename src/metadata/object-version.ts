@@ -51,6 +51,8 @@ export interface ObjectDetails extends ObjectAttributes, Lock {
   readonly checksums?: Readonly<Record<string, string>>;
   /** With it, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
   readonly encryption?: Encrypted | undefined;
+  /** Set if the version was re-encrypted. A later rewrite has a greater value. */
+  readonly rewrite?: string | undefined;
   /** The content type. Null: derived from the object key. */
   readonly type: string | null;
   readonly modifiedMs: number;
@@ -155,7 +157,7 @@ export function isExpired(object: Expiring, rule: Rule, nowMs: number): boolean 
 export const COCKATIEL_BUCKET = "cockatiel";
 
 /** Identifies the content, without quotes. */
-export function etagOf({ details }: Pick<ObjectVersion, "details">): string {
+export function etagOf({ details }: { readonly details: Pick<ObjectDetails, "etag" | "sha1"> }): string {
   return details.etag ?? details.sha1;
 }
 

@@ -40,7 +40,17 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
   const { members, replicas, blobs } = parts;
   return {
     ...base,
-    ...pick(parts, "antiEntropy", "orphans", "lostFiles", "webhooks", "auditFile", "declaredBuckets", "workers"),
+    ...pick(
+      parts,
+      "antiEntropy",
+      "orphans",
+      "erasure",
+      "lostFiles",
+      "webhooks",
+      "auditFile",
+      "declaredBuckets",
+      "workers",
+    ),
     ...pick(members, "cluster", "departures"),
     ...pick(replicas, "backend", "writes"),
     ...pick(blobs, "put", "cache"),

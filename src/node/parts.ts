@@ -7,6 +7,7 @@ import { CaskError } from "../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { Erasure } from "../objects/gc/erasure.ts";
 import { Orphans } from "../objects/gc/orphans.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
@@ -23,6 +24,7 @@ import { buildReplicas } from "./replicas.ts";
 import { buildIndex } from "./sql-index.ts";
 
 const SPACE_LOOK_EVERY_MS = 5_000;
+const PURGE_LOOK_EVERY_MS = 60_000;
 const NAMES_LOOK_EVERY_MS = 86_400_000;
 
 /** Time to announce to other nodes that this node is leaving. */
@@ -113,6 +115,15 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const foreground = new ForegroundLoad(clock);
   const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);
   const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
+  const view = () => members.cluster.view();
+  const erasure = new Erasure({
+    ...opened,
+    metastore,
+    replicator,
+    view,
+    removal,
+    onCorrupt: (key) => replicas.queue.add(key, 1),
+  });
   return {
     ...dependencies,
     opened,
@@ -126,6 +137,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     objectLayer,
     foreground,
     orphans,
+    erasure,
   };
 }
 
@@ -152,7 +164,17 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
   });
 }
 
-function buildWorkers({ config, replicas, members, orphans, clock, random, log }: Built): Worker[] {
+function buildWorkers({
+  config,
+  replicas,
+  members,
+  orphans,
+  erasure,
+  objectLayer,
+  clock,
+  random,
+  log,
+}: Built): Worker[] {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
@@ -160,9 +182,11 @@ function buildWorkers({ config, replicas, members, orphans, clock, random, log }
     return "idle";
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));
-  if (config.CASK_CLUSTER_SECRET === undefined) return [space, names];
+  const purge = worker("purge", PURGE_LOOK_EVERY_MS, (signal) => erasure.step(signal));
+  objectLayer.removal.onCollected = () => purge.wake();
+  if (config.CASK_CLUSTER_SECRET === undefined) return [space, names, purge];
   const place = worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal));
-  const always = [space, names, place];
+  const always = [space, names, purge, place];
   if (!members.gossip) return always;
   const { gossipMembers, join } = members.gossip;
   const announce = worker("announce", config.CASK_HEARTBEAT_INTERVAL, async () => {

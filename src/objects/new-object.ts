@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
-import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart } from "../metadata/object-version.ts";
+import { partsOf } from "../metadata/internal-objects.ts";
+import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart, ObjectVersion } from "../metadata/object-version.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
@@ -55,6 +56,14 @@ export function footerOf(object: NewObject, description: Description): Uint8Arra
   const { isFromBackup, retention } = object;
   const past = { ...(isFromBackup ? { isVersioned: true } : history), ...(retention && { retention }) };
   return encodeFooter({ id, part: 1, name, ...attributes, ...past, sha1, sizeBytes, modifiedMs, encryption });
+}
+
+/** What the footer of a new blob says about a version that exists already. */
+export function footerFieldsOf({ id, bucket, name, expiresMs, details }: ObjectVersion) {
+  const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite } = details;
+  const place = sha1 === "" ? partsOf(id).at("") : { bucket, name };
+  const attributes = { type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite };
+  return { id, part: 1, ...place, expiresMs, ...attributes };
 }
 
 export function rowOf(

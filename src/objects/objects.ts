@@ -23,6 +23,7 @@ import { DeletedBlobs } from "./gc/deleted-blobs.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { type ContentObserver, copyOf, type NewObject } from "./new-object.ts";
 import { ObjectContent } from "./object-content.ts";
+import { Reencryption } from "./reencrypt.ts";
 import type { Uses } from "./services.ts";
 import { type StoredObject, Uploads, type UploadsOptions } from "./uploads.ts";
 import { History } from "./versions/history.ts";
@@ -64,6 +65,7 @@ export class Objects {
   readonly history: History;
   readonly uploads: Uploads;
   readonly lookup: Lookup;
+  readonly reencryption: Reencryption;
   readonly lostData: LostData;
   readonly events: EventReader;
   readonly feed: ChangeFeed;
@@ -82,7 +84,8 @@ export class Objects {
     this.feed = new ChangeFeed({ ...options, reader: this.events });
     this.bucketRequests = new BucketRequests({ ...options, events: this.events });
     this.history = new History(options);
-    this.lostData = new LostData(options);
+    this.reencryption = new Reencryption(options);
+    this.lostData = new LostData({ ...options, reencryption: this.reencryption });
     this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
     this.backups = new Backups(options.metastore);
     const expiry = new Expiry(options.buckets, options.metastore.clock);

@@ -12,6 +12,8 @@ const CAPABILITIES = {
   /** Keeps noncurrent versions and deleted objects as long as the bucket's settings say. */
   versioning: { role: "older" },
   retiredSeries: { field: "answers" },
+  /** Merges versions that were re-encrypted in place. */
+  rewrites: { field: "hasRewrites", role: "older" },
   learners: { field: "seats" },
   notifications: { field: "hasEvents", versions: BEFORE_0_4, role: "older" },
   /** Enforces a whole bucket policy. An unknown version might ignore a Deny. Go nodes serve no objects. */

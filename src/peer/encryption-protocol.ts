@@ -24,6 +24,11 @@ export function hasEncryption(details: string): boolean {
   return details.includes('"encryption":{');
 }
 
+/** Whether the version was re-encrypted in place. Its `rewrite` always follows its `encryption`. */
+export function isRewritten(details: string): boolean {
+  return details.includes('},"rewrite":"');
+}
+
 function needsEncryption({ bucket, name, details }: SentRow): boolean {
   if (hasEncryption(details)) return true;
   return (
@@ -34,10 +39,12 @@ function needsEncryption({ bucket, name, details }: SentRow): boolean {
 
 /**
  * Returns rows as they are sent. An older node would serve ciphertext, or store plaintext. It refuses a whole message in
- * which a row has `sealed` in place of `details`, and so it gets no later change either.
+ * which a row has `sealed` in place of `details`, and so it gets no later change either. `rewritten` does the same
+ * to a node that would keep the former blobs of a re-encrypted version.
  */
 export function sealed(rows: readonly SentRow[]): object[] {
-  return rows.map((row) => (needsEncryption(row) ? { ...row, details: undefined, sealed: row.details } : row));
+  const fieldOf = ({ details }: SentRow) => (isRewritten(details) ? "rewritten" : "sealed");
+  return rows.map((row) => (needsEncryption(row) ? { ...row, details: undefined, [fieldOf(row)]: row.details } : row));
 }
 
 /** Undoes `sealed` for the rows in one field of a message that was just parsed. */
@@ -46,6 +53,9 @@ export function unsealed<Message extends Readonly<Record<string, unknown>>>(
   field = "versions",
 ): Message {
   const rows = message[field];
-  for (const row of Array.isArray(rows) ? rows : []) if (row?.sealed !== undefined) row.details = row.sealed;
+  for (const row of Array.isArray(rows) ? rows : []) {
+    const details = row?.sealed ?? row?.rewritten;
+    if (details !== undefined) row.details = details;
+  }
   return message;
 }

@@ -73,6 +73,8 @@ const HEADER = v.object({
   leastQuorum: integer,
   /** The sender stamps its changes for bucket notifications. */
   hasEvents: v.optional(v.boolean()),
+  /** The sender merges versions that were re-encrypted in place. */
+  hasRewrites: v.optional(v.boolean()),
   /** The sender's CASK_FILES_KEEP. Version 0.3 sends none. */
   keepMs: v.optional(integer),
   /** The greatest ballot that the sender knows. */

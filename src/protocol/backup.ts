@@ -31,7 +31,7 @@ export type RestoreLine =
   /** `cover`: see `Restoring`. */
   | { readonly file: RestoredObject; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
   /** The id of a version whose bytes are lost. Only these follow. */
-  | { readonly lost: string }
+  | { readonly lost: string; readonly saved?: RestoredObject }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 
 /** The response of `GET /backup-state/`. */

@@ -4,8 +4,10 @@ export interface EncryptionProgress {
   checked: number;
   encrypted: number;
   bytes: number;
-  /** Old versions that are plain, or have another key. They can't be changed. */
+  /** Noncurrent versions that could not be encrypted. */
   old_versions: number;
+  /** Multipart uploads that began with another key or none, and keep it until they end. */
+  unfinished_uploads: number;
   problems: number;
 }
 

@@ -43,6 +43,8 @@ export interface Footer {
   readonly sizeBytes: number;
   readonly sha1: string;
   readonly encryption?: Encrypted | undefined;
+  /** See `ObjectDetails.rewrite`. */
+  readonly rewrite?: string | undefined;
   /** Only in buckets with versioning, as in the row at the time of the upload. */
   readonly isVersioned?: boolean | undefined;
   readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly untilMs: number } | undefined;

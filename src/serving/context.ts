@@ -33,6 +33,7 @@ import type { Targets } from "../notifications/targets.ts";
 import type { Webhooks } from "../notifications/webhooks.ts";
 import type { CacheObjects } from "../objects/cache-objects.ts";
 import type { AccessTimes } from "../objects/gc/access-times.ts";
+import type { Erasure } from "../objects/gc/erasure.ts";
 import type { Orphans } from "../objects/gc/orphans.ts";
 import type { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../objects/objects.ts";
@@ -201,6 +202,7 @@ export interface StatusContext extends BaseContext {
   readonly cache: BlobCache;
   readonly replicator: Replicator;
   readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
+  readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   /** Null without CASK_INDEX. */

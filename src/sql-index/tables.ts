@@ -82,7 +82,8 @@ const SQL = {
     remove: `DELETE FROM cask_file_blobs WHERE version IN ${LISTED}`,
     add: `INSERT INTO cask_file_blobs (version, part, key, bucket, name, bytes, modified)
       SELECT value ->> 0, CAST(value ->> 1 AS INTEGER), value ->> 2, value ->> 3, value ->> 4,
-        CAST(value ->> 5 AS BIGINT), value ->> 6 ${ROWS} ON CONFLICT DO NOTHING`,
+        CAST(value ->> 5 AS BIGINT), value ->> 6 ${ROWS}
+      ON CONFLICT (version, part) DO UPDATE SET key = excluded.key`,
   },
 } as const;
 

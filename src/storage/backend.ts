@@ -123,6 +123,8 @@ export interface Backend {
   isQuarantined(key: Key): Promise<boolean>;
   /** Replicas in quarantine now, without those that the operator has removed. */
   quarantinedCount(): Promise<number>;
+  /** Deletes the quarantined replicas of the chosen blobs. Only for volumes that outlast the process. */
+  deleteQuarantined?(isChosen: (key: Key) => boolean): Promise<void>;
   /**
    * Lists keys in ascending order from `from` (inclusive) to `to` (exclusive; default: all). A
    * listing can be resumed after the last key received. Keys added or removed meanwhile may be

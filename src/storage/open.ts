@@ -38,7 +38,10 @@ export interface OpenedBackend {
   readonly backend: Backend;
   /** Usage of S3, or null for other backends. */
   readonly s3Figures: () => S3Figures | null;
-  readonly segments: Pick<DiskBackend, "hasLost" | "noteLoss" | "compact" | "known"> | null;
+  readonly segments: Pick<
+    DiskBackend,
+    "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known"
+  > | null;
 }
 
 export async function openBackend(config: BackendSettings, options: OpenBackendOptions): Promise<OpenedBackend> {

@@ -102,7 +102,9 @@ describe("with a file and a blob", () => {
     const send: Transfer = async (path, request) => {
       if (path === "/backup/?blobs") return listOf({ keys }, { done: true });
       if (path === "/files-lost/") return null;
-      return path === "/backup/?versions&encrypted" ? listOf(...names, { done: true }) : transfer("file", request);
+      return path === "/backup/?versions&encrypted&rewritten"
+        ? listOf(...names, { done: true })
+        : transfer("file", request);
     };
     return stub({
       requests: { send, json: async () => ({}), clock: new ManualClock() },

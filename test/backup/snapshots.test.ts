@@ -252,10 +252,11 @@ test("the lock of a killed removal counts for 15 minutes", async () => {
 });
 
 test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
-  const line = stub<Saved>({ id: "1", file: { sha1: "" }, contents: [["a", 1]] });
-  const hashes = () => new FormerParts(target, NAME).hashesOf(stub({ id: "1" }));
+  const line = stub<Saved>({ id: "1", file: { sha1: "", etag: "e" }, contents: [["a", 1]] });
+  const hashes = (etag = "e") => new FormerParts(target, NAME).hashesOf(stub({ id: "1", details: { etag } }));
   await writeSnapshot(target, NAME, each([line, ...BLOBS]));
   expect(await hashes()).toEqual(["a"]);
+  expect(await hashes("after re-encryption")).toBeNull();
   await putZipped(`{"format":2}\n${JSON.stringify(line)}\n`);
   expect(await hashes()).toBeNull();
   await putZipped('{"format":5}\n');

@@ -357,6 +357,11 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         await backend.quarantine(key, (await seenOf(key)).generation);
         expect(await backend.get(key)).toBeNull();
         expect(await backend.quarantinedCount()).toBe(2); // both replicas are kept
+        if (!backend.deleteQuarantined) return;
+        await backend.deleteQuarantined((each) => each !== key);
+        expect(await backend.quarantinedCount()).toBe(2);
+        await backend.deleteQuarantined((each) => each === key);
+        expect([await backend.isQuarantined(key), await backend.quarantinedCount()]).toEqual([false, 0]);
       });
 
       test("let only one of several concurrent deletes succeed", async () => {

@@ -221,6 +221,62 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
   expect([await read("plain"), (await read("parts")) === LARGE + Body]).toEqual([Body, true]);
 });
 
+async function purge() {
+  await cask("purge");
+  await until("the purge is finished", async () => !JSON.parse((await http("GET", "/status/")).text).purge);
+}
+
+test("`cask encrypt` keeps noncurrent and locked versions, and a purge leaves neither plaintext nor hashes", async () => {
+  await keepVersions();
+  await s3.putObjectLockConfiguration({ Bucket, ObjectLockConfiguration: { ObjectLockEnabled: "Enabled" } });
+  await s3.putObject({ ...at("filler"), Body: Body.repeat(3), ...OWN });
+  const { VersionId } = await s3.putObject({ ...at("a"), Body, ObjectLockLegalHoldStatus: "ON" });
+  await putInParts("a");
+  await s3.deleteObject(at("a"));
+  await s3.createMultipartUpload(at("unfinished"));
+  const { cursor } = JSON.parse((await http("GET", "/files/docs/?events")).text);
+  const { Versions } = await s3.listObjectVersions({ Bucket });
+  expect(await cask("encrypt")).toMatch(/encrypted 2 .*uploads without this key: 1/s);
+  expect(JSON.parse((await http("GET", `/files/docs/?events&cursor=${cursor}`)).text).events).toEqual([]);
+  await purge();
+  await expectHidden();
+  expect((await s3.listObjectVersions({ Bucket })).Versions).toEqual(Versions);
+  expect(await codeOf(s3.deleteObject({ ...at("a"), VersionId }))).toBe("AccessDenied");
+  expect(await read("a", { VersionId })).toBe(Body);
+});
+
+test("re-encrypted versions survive lost blobs with an earlier backup, lost metadata, and a lost cluster", async () => {
+  await keepVersions();
+  await s3.putObject({ ...at("a"), Body: LARGE });
+  await putInParts("parts", SSE);
+  const target = await folders.make();
+  await cask("backup", target);
+  await start(`${NEW},${OLD}`);
+  await cask("encrypt");
+  const lose = async (...names: string[]) => {
+    await stop();
+    for (const name of names) await rm(join(root, name), { recursive: true, force: true });
+    await start(`${NEW},${OLD}`);
+  };
+  const expectAll = async () =>
+    expect([(await read("a")) === LARGE, (await read("parts")) === LARGE + Body]).toEqual([true, true]);
+  await lose("files.sqlite", "files.sqlite-wal", "files.sqlite-shm");
+  await http("POST", "/files-found/");
+  await keepVersions();
+  await purge();
+  await expectHidden();
+  await expectAll();
+  await lose("sha1");
+  expect(await cask("restore", target)).toContain("restored 2");
+  await expectAll();
+  expect((await http("GET", "/backup/?versions&encrypted")).text).toContain("upgrade the cask command");
+  await cask("backup", target);
+  root = await folders.make();
+  await start(NEW);
+  await cask("restore", target);
+  await expectAll();
+});
+
 test("an upload fails if its key is retired while the body arrives", async () => {
   const { choose } = KeySelector.prototype;
   jest.spyOn(KeySelector.prototype, "choose").mockImplementationOnce(async function (this: KeySelector, ...asked) {

@@ -98,6 +98,7 @@ describe("the life of a node", () => {
     expect(Object.fromEntries(workers.map(({ name, intervalMs }) => [name, intervalMs / 1_000]))).toMatchObject({
       space: 5,
       "lost names": 86_400,
+      purge: 60,
       "lost files": 1,
       names: 0.6,
       "compare names": 86_400,

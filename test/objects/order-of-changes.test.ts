@@ -48,6 +48,7 @@ function setUp() {
     uploads: returning([]),
     versionVector: returning({}),
     purgedMs: returning(0),
+    lastPurgeMs: returning(0),
     hasEnded: returning(true),
     hasOpenProposal: returning(false),
     deletedByKey: returning([]),

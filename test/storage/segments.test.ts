@@ -684,3 +684,21 @@ describe("segment files that disappear while the node is stopped are detected by
     expect((await open(stopped, options)).hasLost).toBe(false);
   });
 });
+
+test("an erasure compacts exactly the segments with deleted data, also the active one", async () => {
+  const [disk, options] = [new SimDisk(), { maxSegmentBytes: 5_000 }];
+  const backend = await open(disk, options);
+  const blobs = Array.from({ length: 28 }, (_, i) => bytesOf(401, i + 1));
+  for (const blob of blobs) await storeBlob(backend, blob);
+  const before = segmentsIn(disk);
+  for (const blob of [blobs.shift(), blobs.pop()]) await remove(backend, blob as Buffer);
+  expect((await compact(backend)).segment).toBeNull();
+  backend.beginErasure();
+  expect(backend.unerasedCount).toBe(2);
+  await Promise.all([compact(backend), compact(backend)]);
+  expect(before.filter((name) => segmentsIn(disk).includes(name))).toEqual(before.slice(1, -1));
+  const again = await killed(disk, options);
+  again.beginErasure();
+  expect([backend.unerasedCount, again.unerasedCount]).toEqual([0, 0]);
+  expect(await listKeys(again)).toEqual(blobs.map(keyOfBytes).sort());
+});

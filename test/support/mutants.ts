@@ -52,6 +52,14 @@ export const MUTANTS: readonly Mutant[] = [
     test: "test/launch/secrets.test.ts",
   },
   {
+    name: "purge-leaves-plaintext",
+    what: "a purge leaves deleted data in segments that are mostly in use",
+    edits: [
+      { file: "src/objects/gc/erasure.ts", from: "if (task !== this.begunTask) segments?.beginErasure();", to: "" },
+    ],
+    test: "test/encryption/encryption.slow.test.ts",
+  },
+  {
     name: "blob not synced",
     what: "a blob's file is not synced before it gets its name",
     edits: [

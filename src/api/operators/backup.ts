@@ -85,7 +85,9 @@ async function names(
       yield { bucket, settings: objects.buckets.settings(bucket), hasSettings: objects.buckets.hasSettings(bucket) };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
-      if (details.encryption && !("encrypted" in query)) {
+      // An older command would take the former parts of a re-encrypted version from its last snapshot.
+      const needed = details.rewrite && details.sha1 === "" ? "rewritten" : "encrypted";
+      if (details.encryption && !(needed in query)) {
         throw new CaskError("NOT_BUILT", "the cluster has encrypted files: upgrade the cask command");
       }
       const file = asStored({ id, bucket, name, expiresMs, sizeBytes, details });
@@ -151,7 +153,8 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
     } else if (given["accessPolicy"] !== undefined) {
       await context.policies.restore(context.backupSeals.fromBackup(sealedPolicyIn(given["accessPolicy"])));
     } else if (given["lost"] !== undefined) {
-      await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res));
+      const saved = given["saved"] === undefined ? undefined : fileIn(given["saved"]);
+      await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res), saved);
       await body.end();
     } else if (given["marker"] !== undefined) {
       await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), objects);

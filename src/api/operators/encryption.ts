@@ -2,27 +2,26 @@ import type { Request, Response } from "express";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import { needsKey } from "../../encryption/hashes.ts";
+import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
-import { reencryptObject } from "../../objects/reencrypt.ts";
+import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { EncryptionLine, EncryptionProgress } from "../../protocol/encryption.ts";
-import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
-const PAGE_COUNT = 200;
 const CONCURRENCY = 8;
 const PROGRESS_EVERY_MS = 1_000;
 
-/** `POST /encryption/?place=BUCKET/PREFIX` gives files the newest master key, until the client disconnects. */
+/** `POST /encryption/?place=BUCKET/PREFIX` gives all versions the newest master key, until the client disconnects. */
 export async function answerEncryption(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
-  const { keyring, keySelector, bucketRequests } = context.objects;
+  const { keyring, keySelector, bucketRequests, reencryption } = context.objects;
   const [key] = keyring.ids;
   if (!key) throw new CaskError("BAD_REQUEST", "this node has no key: set CASK_ENCRYPTION_KEYS on all nodes");
   await keySelector.assertShared({ key });
+  await reencryption.assertSupported();
   const place = String(req.query["place"] ?? "");
   const [bucket = "", ...folders] = place.split("/");
   if (place !== "") {
@@ -41,7 +40,7 @@ class Pass {
   constructor(context: OperatorContext, key: string, signal: AbortSignal) {
     this.context = context;
     this.signal = signal;
-    this.progress = { key, checked: 0, encrypted: 0, bytes: 0, old_versions: 0, problems: 0 };
+    this.progress = { key, checked: 0, encrypted: 0, bytes: 0, old_versions: 0, unfinished_uploads: 0, problems: 0 };
   }
 
   async *run(buckets: readonly string[], prefix: string): AsyncGenerator<EncryptionLine> {
@@ -54,39 +53,34 @@ class Pass {
   }
 
   private async *encryptBucket(bucket: string, prefix: string): AsyncGenerator<EncryptionLine> {
-    const [{ objects }, { progress }] = [this.context, this];
-    for (let from: string | null = ""; from !== null; ) {
-      const page = await objects.list(bucket, { prefix, from, limit: PAGE_COUNT });
-      yield* this.encryptPage(page.files);
-      from = page.next;
-    }
-    for await (const page of objects.buckets.hasVersioning(bucket) ? objects.history.known(bucket) : []) {
-      const old = page.filter(({ isLatest, name }) => !isLatest && name.startsWith(prefix));
-      progress.old_versions += old.filter((file) => needsKey(file, progress.key)).length;
-      yield progress;
+    const [{ objects, multipart }, { progress }] = [this.context, this];
+    // Uploads come first, so that one which is completed meanwhile is either counted or encrypted.
+    const hasOtherKey = (upload: ObjectVersion) =>
+      !hasCustomerKey(upload) && upload.details.encryption?.key !== progress.key;
+    const uploads = (await multipart.list(bucket)).filter(({ name }) => name.startsWith(prefix));
+    progress.unfinished_uploads += uploads.filter(hasOtherKey).length;
+    for await (const page of objects.reencryption.versions(bucket, prefix)) {
+      this.signal.throwIfAborted();
+      yield* this.encryptPage(page.filter((version) => !isDeleteMarker(version)));
     }
   }
 
-  private async *encryptPage(page: readonly ObjectVersion[]): AsyncGenerator<EncryptionLine> {
-    const { objects, multipart, clock } = this.context;
+  private async *encryptPage(page: readonly ListedVersion[]): AsyncGenerator<EncryptionLine> {
+    const { objects, clock } = this.context;
     const { progress, signal } = this;
-    const rewriting = { objects, multipart, signal, observerOf: partObserver };
     const [queue, problems] = [page.values(), [] as EncryptionLine[]];
     const work = async () => {
-      for (const file of queue) {
+      for (const version of queue) {
         progress.checked++;
         try {
-          if (
-            signal.aborted ||
-            !needsKey(file, progress.key) ||
-            !(await reencryptObject(file, progress.key, rewriting))
-          )
-            continue;
+          if (signal.aborted || !(await objects.reencryption.reencrypt(version, progress.key, signal))) continue;
           progress.encrypted++;
-          progress.bytes += file.sizeBytes;
+          progress.bytes += version.sizeBytes;
         } catch (error) {
           progress.problems++;
-          problems.push({ problem: `${file.bucket}/${file.name}: ${messageOf(error)}` });
+          if (!version.isLatest) progress.old_versions++;
+          const which = version.isLatest ? "" : ` (version ${versionIdOf(version)})`;
+          problems.push({ problem: `${version.bucket}/${version.name}${which}: ${messageOf(error)}` });
         }
       }
     };

@@ -130,7 +130,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
     const hidesFile = "marker" in line && !mayHide && !isCovered && present.areBelow(saved);
     const id = present.idOf(saved);
     if (id !== undefined && restoring.isLost(id)) {
-      outcomes.push(await send({ lost: id }, hashesIn(saved), saved.id));
+      outcomes.push(await send({ lost: id, ...("file" in line && { saved: line.file }) }, hashesIn(saved), saved.id));
       isRepaired ||= saved === latest;
       continue;
     }

@@ -18,10 +18,10 @@ export class FormerParts {
     this.last = last;
   }
 
-  /** Returns null if the last snapshot does not have this version of the file. */
-  async hashesOf({ id }: Pick<ObjectVersion, "id">): Promise<readonly string[] | null> {
+  /** Returns null if the last snapshot does not have this version of the file. Re-encryption changes the stored ETag. */
+  async hashesOf({ id, details }: Pick<ObjectVersion, "id" | "details">): Promise<readonly string[] | null> {
     this.known ??= this.load();
-    return (await this.known).get(id) ?? null;
+    return (await this.known).get(`${id} ${details.etag}`) ?? null;
   }
 
   /** Only files that were uploaded in parts, which are few and large. */
@@ -35,7 +35,7 @@ export class FormerParts {
         const file = "old" in saved ? saved.old : saved.file;
         if ("sha1" in file && file.sha1 === "")
           known.set(
-            saved.id,
+            `${saved.id} ${"etag" in file && file.etag}`,
             saved.contents.map(([sha1]) => sha1),
           );
       }

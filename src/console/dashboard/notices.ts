@@ -15,6 +15,7 @@ export function clusterNotices(status: Status): Notice[] {
     ...aboutMembers(status),
     ...aboutZones(status),
     ...aboutBackup(status),
+    ...aboutOthersPurge(status),
     ...aboutEvents(status),
   ];
 }
@@ -35,6 +36,7 @@ export function ownNotices(status: Status): Notice[] {
     ...aboutNode(status),
     ...aboutNames(status),
     ...aboutLostFiles(status),
+    ...aboutOwnPurge(status),
     ...aboutUploads(status),
     ...aboutReplicas(status),
     ...aboutWorkers(status),
@@ -75,6 +77,25 @@ function aboutBackup({ last_backup: last }: Status): Notice[] {
     notices.push({ level: "warn", text });
   }
   return notices;
+}
+
+function aboutOwnPurge({ purge }: Status): Notice[] {
+  if (!purge || purge.finished_here) return [];
+  const { versions, segments, needs_restart } = purge;
+  const sentences = [
+    "The purge is not finished on this node.",
+    versions > 0 && `The data of ${formatCount(versions, "version")} remains: start or remove any node that is down.`,
+    segments > 0 &&
+      `Deleted data remains in ${formatCount(segments, "segment")} until compaction, which needs free space.`,
+    needs_restart && "Former hashes remain in the metadata database: restart the nodes, one at a time.",
+  ];
+  return [{ level: "warn", text: sentences.filter(Boolean).join(" ") }];
+}
+
+function aboutOthersPurge({ purge }: Status): Notice[] {
+  if (!purge?.other_nodes.length) return [];
+  const text = `Purged data may remain on ${purge.other_nodes.join(", ")}. A node erases it while it runs; an older one needs an upgrade first.`;
+  return [{ level: "warn", text }];
 }
 
 function aboutZones({ node, members, replication }: Status): Notice[] {

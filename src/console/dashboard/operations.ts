@@ -22,6 +22,7 @@ const WORK: Readonly<Record<string, string>> = {
   sidecars: "stores delete markers as blobs, for a rebuild of lost names",
   index: "writes changes to the SQL index",
   removal: "removes the bytes of deleted files",
+  purge: "erases what a purge leaves in segments, quarantine and the metadata database",
   drain: "moves the blobs off this node before it is shut down",
 };
 

@@ -251,6 +251,7 @@ export class Members {
       leastQuorum,
       keepMs: this.options.keepMs,
       hasEvents: true,
+      hasRewrites: true,
       ballot,
       roles: Object.fromEntries(roles),
       ...(removed.length > 0 && { removed }),

@@ -1,12 +1,13 @@
 /** Garbage collection in the metadata: expires versions, selects the blobs to remove, and purges rows. */
 
 import type { Key } from "../../core/key.ts";
+import { isRewritten } from "../../peer/encryption-protocol.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { collection } from "../collection.ts";
-import { partsOf, uploadOf } from "../internal-objects.ts";
+import { FORMER_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
 import { ABORTED, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
-import { isIntact, isIntactWireRow } from "./codec.ts";
+import { isIntact, isIntactWireRow, updatedDetails } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { unneededRows } from "./events/purging.ts";
 import { after, list, version } from "./lists.ts";
@@ -16,6 +17,7 @@ import { end, rowOf } from "./rows.ts";
 import { FOLLOWS_RULE, GONE, LIVE, MODIFIED, OPEN, PARTS, SIDECARS, versionOf, wireRowOf } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
+import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
 
 /** A row is purged this long after its data is due, so that every node has removed the data by then. */
@@ -175,19 +177,47 @@ function noteBlobsOf(db: SqliteFile, { details }: ObjectVersion): void {
   for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
-/** Leaves out the blobs of a part that its completed object uses. They are removed with that object. */
+/** Leaves out the blobs of a part or a former content that another row has taken over. They are removed with that row. */
 function withRemovable(db: SqliteFile, ended: ObjectVersion): ObjectVersion[] {
   const uploadId = uploadOf(ended);
-  if (uploadId === null) return [ended];
-  const upload = version(db, uploadId);
-  if (!upload || upload.state === "open") return [];
-  const used = new Set(upload.details.parts.map(({ key }) => key));
+  const ownerId = uploadId ?? FORMER_CONTENTS.keyOf(ended);
+  if (ownerId === null) return [ended];
+  const owner = version(db, ownerId);
+  if (uploadId !== null && (!owner || owner.state === "open")) return [];
+  const holders = [owner ?? [], uploadId === null ? [] : formerContents(db, uploadId)].flat();
+  const used = new Set(holders.flatMap(({ details }) => details.parts.map(({ key }) => key)));
   const parts = ended.details.parts.filter(({ key }) => !used.has(key));
   return [{ ...ended, details: { ...ended.details, parts } }];
 }
 
+function formerContents(db: SqliteFile, id: string): ObjectVersion[] {
+  const select = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0 AND bucket = ? AND name = ?`;
+  return db.all(select, SYSTEM_BUCKET, FORMER_CONTENTS.prefix + id).map(withIntactParts);
+}
+
 export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
-  for (const id of ids) db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
+  let firstEndMs = Number.POSITIVE_INFINITY;
+  for (const id of ids) {
+    const row = rowOf(db, id);
+    // A peer's rewrite may have given the row other blobs since `beginRemoval`.
+    if (!row || (isRewritten(row.details) && withIntactParts(row).details.parts.some(({ key }) => !isDeleted(db, key))))
+      continue;
+    db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
+    if (row.size !== MARKER_SIZE) firstEndMs = Math.min(firstEndMs, row.changed_ms);
+    if (uploadOf(row) !== null && row.size > 0 && isIntact(row)) dropHashes(db, row);
+  }
+  noteRemoval(db, firstEndMs);
+}
+
+/** The row of a part would reveal hashes of the plaintext after its object was encrypted. */
+function dropHashes(db: SqliteFile, part: Row): void {
+  const { sha1: _sha1, etag: _etag, checksums: _checksums, parts, ...rest } = versionOf(part).details;
+  const details = JSON.stringify({ parts: parts.map((blob) => ({ ...blob, fingerprint: undefined })), ...rest });
+  db.run(
+    "UPDATE versions SET details = ? WHERE id = ?",
+    updatedDetails({ ...part, details }, {}),
+    part["id"] as string,
+  );
 }
 
 export function* deletedBlobs(db: SqliteFile): Generator<Key> {

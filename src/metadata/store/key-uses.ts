@@ -1,14 +1,16 @@
 /** Counts the versions per encryption key, so that a starting node knows which keys it needs without a full scan. */
 
+import { FORMER_CONTENTS } from "../internal-objects.ts";
 import { ABORTED } from "../object-version.ts";
-import { FORMAT, WITH_HISTORY } from "./schema.ts";
+import { WITH_HISTORY } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** Parts are not counted, because the row of their multipart upload is. */
 function trigger(name: string, event: string, row: "old" | "new"): string {
   const key = `(CASE WHEN json_valid(${row}.details) THEN ${row}.details ->> '$.encryption.key' END)`;
   return `CREATE TRIGGER key_uses_${name} AFTER ${event} ON versions
-    WHEN ${row}.removed = 0 AND ${row}.size <> ${ABORTED} AND ${row}.bucket <> '' AND ${key} IS NOT NULL
+    WHEN ${row}.removed = 0 AND ${row}.size <> ${ABORTED} AND ${key} IS NOT NULL
+      AND (${row}.bucket <> '' OR ${row}.name GLOB '${FORMER_CONTENTS.prefix}*')
     BEGIN
       INSERT INTO key_uses VALUES (${key}, ${row === "new" ? 1 : -1})
       ON CONFLICT DO UPDATE SET versions = versions + excluded.versions;
@@ -24,7 +26,23 @@ export function allowEncryption(db: SqliteFile): void {
     ${trigger("before", "UPDATE OF size, removed", "old")}
     ${trigger("after", "UPDATE OF size, removed", "new")}
     ${trigger("deleted", "DELETE", "old")}
-    PRAGMA user_version = ${FORMAT}`);
+    PRAGMA user_version = 3`);
+}
+
+export function hasRewrites(db: SqliteFile): boolean {
+  return db.defines("key_uses_gained");
+}
+
+/** Like `allowEncryption`, for the first row whose key changes. */
+export function allowRewrites(db: SqliteFile): void {
+  if (hasRewrites(db)) return;
+  allowEncryption(db);
+  for (const name of ["new", "before", "after", "deleted"]) db.exec(`DROP TRIGGER key_uses_${name}`);
+  db.exec(`${trigger("new", "INSERT", "new")}
+    ${trigger("lost", "UPDATE OF size, removed, details", "old")}
+    ${trigger("gained", "UPDATE OF size, removed, details", "new")}
+    ${trigger("deleted", "DELETE", "old")}
+    PRAGMA user_version = 4`);
 }
 
 /** Returns the number of versions by encryption key id. Deleted ones count until they are garbage-collected. */

@@ -26,6 +26,7 @@ import { addTo, ChangedKeys, clear, DROPPED_IDS, HELD_IDS, takeAll } from "./scr
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { stage, stagedVersions } from "./staged.ts";
 import {
+  type Change,
   changeOf,
   dropBareMarks,
   joinVector,
@@ -36,6 +37,7 @@ import {
   versionVector,
 } from "./version-vectors.ts";
 import { isOfHistory } from "./versions/current-version.ts";
+import { mergeContent } from "./versions/rewrites.ts";
 
 /**
  * Yields the changes that a peer with the vector `asked` lacks, from a snapshot taken at the first `next`. Nothing else
@@ -158,7 +160,7 @@ function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Pl
 
 /** Merges a peer's row. Returns whether the table has changed. */
 function merge(db: SqliteFile, version: VersionRecord): boolean {
-  const { id, state, sizeBytes, details } = version;
+  const { id, state, sizeBytes } = version;
   const change = changeOf(db, version);
   if (id === PROPOSAL_ID) return isIntactWireRow(version) && mergeProposal(db, version, change);
   if (!isIntactWireRow(version)) {
@@ -168,8 +170,13 @@ function merge(db: SqliteFile, version: VersionRecord): boolean {
       const isDeletion = state === "gone" && sizeBytes !== ABORTED;
       return isDeletion && end(db, id, "reported", { change });
     }
-    if (!isPlausible(version)) return false;
+    return isPlausible(version) && mergeState(db, version, change);
   }
+  return mergeContent(db, version, (row) => mergeState(db, row, change));
+}
+
+function mergeState(db: SqliteFile, version: VersionRecord, change: Change): boolean {
+  const { state, sizeBytes, details } = version;
   const parsed = detailsOf(details);
   // A node from before versioning ends all noncurrent versions when it joins. Only a dated end passes their protection.
   const isFalseEnd = state === "gone" && sizeBytes !== ABORTED && isProtected(parsed) && parsed.endedMs === undefined;

@@ -7,6 +7,7 @@ import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
+import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
@@ -18,13 +19,13 @@ import { PARTS, SIDECARS } from "./schema.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
-import { callTable, LateWriter, type TableWriter, WriterThread } from "./writer/thread.ts";
+import { callAlone, LateWriter, type TableWriter, WriterThread } from "./writer/thread.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
 /** Changes under these prefixes of the system bucket leave cached records valid. */
-const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS];
+const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix];
 
 /** How many parts of an answer are staged at once. Copying them to the writer thread blocks the event loop. */
 const STAGE_CONCURRENCY = 10;
@@ -349,7 +350,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
 /** Without a thread, for nodes that store nothing on disk. */
 function writerInPlace(table: MetadataTable): TableWriter {
   return {
-    call: async (call) => table.transaction(() => callTable(table, call)),
+    call: async (call) => callAlone(table, call),
     close: async () => undefined,
   };
 }

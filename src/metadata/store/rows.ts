@@ -1,10 +1,11 @@
 /** Stores, updates and ends rows of `versions`. Each change gets a number, by which peers pull it. */
 
-import { hasEncryption } from "../../peer/encryption-protocol.ts";
+import { hasEncryption, isRewritten } from "../../peer/encryption-protocol.ts";
+import { FORMER_CONTENTS } from "../internal-objects.ts";
 import { ABORTED, type ObjectDetails } from "../object-version.ts";
 import { endingNow, isIntact, updatedDetails } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
-import { allowEncryption } from "./key-uses.ts";
+import { allowEncryption, allowRewrites } from "./key-uses.ts";
 import { withoutParts } from "./lists.ts";
 import { GONE, MERGE, type NewVersion, OPEN, STATES } from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
@@ -46,6 +47,7 @@ export function isProtected({ isVersioned, legalHold, retention }: Omit<ObjectDe
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
   if (hasEncryption(details)) allowEncryption(db);
+  if (isRewritten(details) || FORMER_CONTENTS.keyOf(row) !== null) allowRewrites(db);
   return db.run(MERGE, id, bucket, name, state, ms, expiresMs, sizeBytes, details, ...change).changes === 1;
 }
 

@@ -76,8 +76,8 @@ function counting(state: number, suffix: string, prefix: string): string {
 
 const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 
-/** The latest format. A database moves to 2 with its first versioned row, and to 3 with its first encrypted one. */
-export const FORMAT = 3;
+/** The latest format. A database moves to 2, 3 and 4 with its first versioned, encrypted and re-encrypted row. */
+export const FORMAT = 4;
 
 /** Upgrades a database to format 2. Until then, no write pays for these triggers. */
 export const WITH_HISTORY = `${counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `)} PRAGMA user_version = 2`;

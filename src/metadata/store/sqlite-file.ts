@@ -7,6 +7,9 @@ export type Row = Record<string, SQLOutputValue>;
 /** Time to wait for another connection that writes. */
 const BUSY_TIMEOUT_MS = 10_000;
 
+/** Time to wait for readers of the write-ahead log. Writes wait too. */
+const READERS_TIMEOUT_MS = 200;
+
 const CACHE_KIB = 32 * 1_024;
 
 /** The time of a change while the clock may be wrong: later than all others. */
@@ -130,6 +133,27 @@ export class SqliteFile {
       return work();
     } finally {
       this.db.exec("PRAGMA synchronous = FULL");
+    }
+  }
+
+  /** Rebuilds the file without its unused space, by way of a temporary copy. */
+  rebuild(copyIn: "FILE" | "MEMORY"): void {
+    this.withPragma("temp_store", copyIn, () => this.db.exec("VACUUM"));
+  }
+
+  /** Empties the write-ahead log. Returns false if a reader still needs it. */
+  truncateLog(): boolean {
+    const truncate = () => this.get("PRAGMA wal_checkpoint(TRUNCATE)")?.["busy"] === 0;
+    return this.withPragma("busy_timeout", READERS_TIMEOUT_MS, truncate);
+  }
+
+  private withPragma<T>(name: string, value: string | number, work: () => T): T {
+    const [former] = Object.values(this.db.prepare(`PRAGMA ${name}`).get() as Row);
+    this.db.exec(`PRAGMA ${name} = ${value}`);
+    try {
+      return this.checked(work);
+    } finally {
+      this.db.exec(`PRAGMA ${name} = ${former}`);
     }
   }
 

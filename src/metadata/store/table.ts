@@ -11,9 +11,11 @@ import * as recordRows from "./record-rows.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
+import * as erasure from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import * as placing from "./versions/placing.ts";
 import * as past from "./versions/point-in-time.ts";
+import { isUntrackedContent } from "./versions/rewrites.ts";
 import * as space from "./versions/space.ts";
 import * as versions from "./versions/versions.ts";
 import { WRITES, type WriteName } from "./writes.ts";
@@ -26,7 +28,7 @@ const QUERIES = {
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
-  ...pick(horizons, "horizonMs", "purgedMs", "knownSinceMs", "bornMs"),
+  ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf"),
@@ -37,6 +39,8 @@ const QUERIES = {
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
   ...pick(recordRows, "recordEntries", "verifyRecords"),
+  ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
+  isUntrackedContent,
   keyUses,
   hasPurgedEvents,
 };

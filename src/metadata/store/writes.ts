@@ -10,8 +10,10 @@ import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import * as staged from "./staged.ts";
 import { retire } from "./version-vectors.ts";
+import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import { place, replaceParts } from "./versions/placing.ts";
+import { adoptContent, rewrite } from "./versions/rewrites.ts";
 
 interface Needs {
   /** False: a power cut may undo it, until a later change is synced. */
@@ -43,7 +45,7 @@ function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: R
   return Object.assign({ run }, PLAIN, ...needs) as Needs & { readonly run: Run };
 }
 
-/** Each must run within `SqliteFile.transaction`. */
+/** Each but `vacuum` must run within `SqliteFile.transaction`. */
 export const WRITES = {
   begin: write(changes.begin),
   note: write(changes.begin, LOCAL, { isSynced: false, isOfUploads: true }),
@@ -53,6 +55,8 @@ export const WRITES = {
   discardFound: write(changes.discardFound),
   place: write(place),
   replaceParts: write(replaceParts),
+  rewrite: write(rewrite),
+  adoptContent: write(adoptContent),
   use: write(changes.use),
   setAttributes: write(changes.setAttributes),
 
@@ -78,6 +82,8 @@ export const WRITES = {
   beginRemoval: write(gc.beginRemoval, LONG, LOCAL),
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
+  vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
+  finishErasure: write(finishErasure, LONG),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 

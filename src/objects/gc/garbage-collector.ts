@@ -30,6 +30,10 @@ export interface GarbageCollectorOptions
 
 /** Expires objects, and removes the data of deleted and overwritten versions. */
 export class GarbageCollector {
+  /** The time of the last purge whose data this process has removed, as far as it can. */
+  collectedPurgeMs = 0;
+  /** Called after each step that leaves no purged data to remove. */
+  onCollected: () => void = () => undefined;
   private readonly options: GarbageCollectorOptions;
   private wasClockWrong = false;
   /** `MetadataStore.wholeAnswersCount` when this node last looked for replicas of all deleted blobs. */
@@ -47,6 +51,7 @@ export class GarbageCollector {
   async step(signal: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };
+    const purgeMs = metastore.table.lastPurgeMs();
     await this.removeReplicas(metastore.table.deletedByKey(), signal);
     // Pull from a majority first: a bucket's TTL or size limit may have been lifted.
     const mayEnd = this.isFirst() && (await replicator.pull("majority")).length === 0;
@@ -65,6 +70,10 @@ export class GarbageCollector {
     this.lastMs = nowMs;
     const ended = mayEnd ? await this.endObjects(nowMs) : 0;
     const removed = await this.removeBytes(nowMs, signal);
+    if (purgeMs > 0 && removed < BATCH_COUNT) {
+      this.collectedPurgeMs = purgeMs;
+      this.onCollected();
+    }
     const purged = await metastore.write("purge", nowMs - keepMs - purgeAfterMs, replicator.stable(), BATCH_COUNT);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
   }

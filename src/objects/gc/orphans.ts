@@ -130,6 +130,7 @@ export class Orphans {
           ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
           : chosen.map((each) => (restore ? this.restore(each) : orphanOf(each))),
       );
+      if (restore) await this.adoptContents(versions, signal);
       if (restore) await this.adoptSidecars(versions);
       restored += found.filter((each) => each.restored).length;
       sums.checked += hashes.length;
@@ -178,6 +179,16 @@ export class Orphans {
   private predatesMetadata({ modifiedMs }: Pick<Orphan, "modifiedMs">): boolean {
     const { table, clock } = this.options.metastore;
     return modifiedMs < table.bornMs(clock.wallMs());
+  }
+
+  /** A re-encrypted version has several contents on disk until the former ones are garbage-collected. */
+  private async adoptContents(versions: readonly FoundVersion[], signal: AbortSignal): Promise<void> {
+    const { metastore } = this.options;
+    const isUntracked = (found: FoundVersion) =>
+      metastore.table.isUntrackedContent(found) && !metastore.isDeleted(found.key);
+    if (!versions.some(isUntracked)) return;
+    await this.askAll(signal); // a peer may be rewriting the version
+    await Promise.all(versions.filter(isUntracked).map((found) => metastore.write("adoptContent", found)));
   }
 
   /** Restores the rows of the sidecars themselves. Without one, a sidecar would outlast its version. */
@@ -247,8 +258,8 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
   const { id, bucket, name, expiresMs, sizeBytes, sha1, type, headers, metadata, modifiedMs } = footer;
   const parts = [{ key, sizeBytes, blobBytes }];
   // The footer does not say whether it was made private in a public bucket.
-  const { isVersioned, retention, legalHold, encryption } = footer;
-  const more = { isVersioned, retention, legalHold, encryption };
+  const { isVersioned, retention, legalHold, encryption, rewrite } = footer;
+  const more = { isVersioned, retention, legalHold, encryption, rewrite };
   const details: ObjectDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
   return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }

@@ -3,12 +3,14 @@ import { createHash } from "node:crypto";
 import type { Random } from "../../core/random.ts";
 import { encryptHashes } from "../../encryption/hashes.ts";
 import type { ContentKey } from "../../encryption/keyring.ts";
-import { etagOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectDetails, type ObjectPart } from "../../metadata/object-version.ts";
+
+type Part = { readonly details: Pick<ObjectDetails, "parts" | "sha1" | "etag" | "checksums"> };
 
 type Content = Pick<ObjectDetails, "parts" | "etag" | "checksums" | "encryption">;
 
 export function contentOfParts(
-  parts: readonly ObjectVersion[],
+  parts: readonly Part[],
   checksums: ObjectDetails["checksums"],
   etag = etagOfParts(parts),
 ): Content {
@@ -18,7 +20,7 @@ export function contentOfParts(
 /** `rows`: the parts with their ciphertext hashes. Without an encryption key, the upload's hashes stay as they are. */
 export function encryptedContent(
   { parts, ...hashes }: Content,
-  rows: readonly ObjectVersion[],
+  rows: readonly Part[],
   key: ContentKey | undefined,
   random: Random,
 ): Content {
@@ -34,13 +36,13 @@ export function encryptedContent(
 }
 
 /** Keeps the checksum of the part if the object has one of the same kind. */
-function blobsOf({ details }: ObjectVersion, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
+function blobsOf({ details }: Part, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
   const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofObject)?.[1];
   return details.parts.map((blob) => ({ ...blob, checksum }));
 }
 
 /** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
-function etagOfParts(parts: readonly ObjectVersion[]): string {
+function etagOfParts(parts: readonly Part[]): string {
   const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
   return `${hash.digest("hex")}-${parts.length}`;
 }

@@ -103,9 +103,10 @@ export class Sidecars {
   private async store(id: string): Promise<void> {
     const version = this.options.metastore.table.version(id);
     if (version?.state !== "live" || !needsSidecar(version)) return;
-    // A version that gets other parts is published again.
-    const metadata = { shownMs: String(version.details.shownMs) };
-    if (this.find(id)?.details.metadata["shownMs"] === metadata.shownMs) return;
+    // A version that gets other parts is published again, or rewritten.
+    const { shownMs, rewrite } = version.details;
+    const metadata = { shownMs: String(shownMs), ...(rewrite && { rewrite }) };
+    if (JSON.stringify(this.find(id)?.details.metadata) === JSON.stringify(metadata)) return;
     const bytes = Buffer.from(JSON.stringify(rowOf(version)));
     const object = { ...ALL_SIDECARS.at(id), type: null, headers: {}, metadata, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
@@ -142,8 +143,8 @@ function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersio
   const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
   const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
   const history = { shownMs, timesMs, isVersioned, retention, legalHold };
-  const { encryption } = details;
+  const { encryption, rewrite } = details;
   // An older release can't read `sealed`. It would serve the ciphertext.
   const field = encryption ? "sealed" : "details";
-  return { id, bucket, name, expiresMs, sizeBytes, [field]: { ...content, ...history, encryption } };
+  return { id, bucket, name, expiresMs, sizeBytes, [field]: { ...content, ...history, encryption, rewrite } };
 }

@@ -9,6 +9,7 @@ export function statusJson(context: StatusContext) {
   const gossip = context.gossip();
   const peers = new Map(cluster.view().nodes.map(({ uuid, peer }) => [uuid, peer]));
   const probes = new Map(gossip?.members.map(({ name, probeMs }) => [name, probeMs]));
+  const purge = context.erasure.status();
   return {
     node: {
       uuid: cluster.uuid,
@@ -36,6 +37,7 @@ export function statusJson(context: StatusContext) {
       unreachable_because: shortenKeys(peers.get(member.nodeInfo.uuid)?.unreachableBecause ?? "") || null,
     })),
     names: context.objects.status(),
+    ...(purge && { purge }),
     last_backup: context.objects.backups.last(),
     events: context.webhooks.status(),
     audit_log: context.auditFile?.status() ?? null,

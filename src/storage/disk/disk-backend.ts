@@ -57,7 +57,7 @@ export class DiskBackend implements Backend {
     this.index = segments.set.index;
     this.known = { table: this.index, listedBefore: () => this.index.files(), list: () => this.allFiles() };
     const { mutex } = this;
-    this.compaction = new Compaction({ segments, mutex, rate: options.compactionRate });
+    this.compaction = new Compaction({ segments, mutex, rate: options.compactionRate, space: () => this.space() });
   }
 
   /** Rejects with ROOT_IN_USE, BAD_ROOT, NO_SPACE or STORAGE_FAILED. */
@@ -152,6 +152,10 @@ export class DiskBackend implements Backend {
     return this.track(() => this.disk.quarantined.count());
   }
 
+  deleteQuarantined(isChosen: (key: Key) => boolean): Promise<void> {
+    return this.track(() => this.disk.quarantined.delete(isChosen));
+  }
+
   async *keys(from?: Key, to?: Key): AsyncGenerator<Key> {
     const files = from === undefined && to === undefined ? this.allFiles() : this.fileKeys(from, to);
     yield* mergeKeys(this.recordKeys({ from: from ?? WHOLE_RANGE.from, to }), files);
@@ -170,6 +174,16 @@ export class DiskBackend implements Backend {
     await this.segments.checkpointIfDue();
     await this.segments.deleteLeftovers();
     return compacted;
+  }
+
+  /** Makes `compact` rewrite each segment that holds deleted data now, however little. A restart forgets it. */
+  beginErasure(): void {
+    this.compaction.beginErasure();
+  }
+
+  /** The segments that remain since `beginErasure`. */
+  get unerasedCount(): number {
+    return this.compaction.unerasedCount;
   }
 
   async close(): Promise<void> {

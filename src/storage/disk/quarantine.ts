@@ -56,6 +56,19 @@ export class Quarantine {
     }
   }
 
+  async delete(isChosen: (key: Key) => boolean): Promise<void> {
+    const folder = this.layout.quarantine;
+    try {
+      for (const name of await this.files.readdir(folder)) {
+        const key = keyOfQuarantined(name);
+        if (key && isChosen(key)) await this.files.unlink(join(folder, name));
+      }
+      await syncFolder(this.files, folder);
+    } catch (error) {
+      throw storageFailure(error, `deleting from ${folder}`);
+    }
+  }
+
   private note(key: Key, name: string): void {
     this.names.set(key, [...(this.names.get(key) ?? []), name]);
   }

@@ -83,6 +83,16 @@ export class S3Quarantine {
     return false;
   }
 
+  async delete(isChosen: (key: Key) => boolean): Promise<void> {
+    const { objects } = this.options;
+    for (const [key, names] of this.names) {
+      if (!isChosen(key)) continue;
+      for (const name of names) await objects.remove(name, undefined);
+      this.names.delete(key);
+      this.listed.atMs = Number.NEGATIVE_INFINITY;
+    }
+  }
+
   private note(key: Key, name: string): void {
     this.names.set(key, [...(this.names.get(key) ?? []), name]);
   }

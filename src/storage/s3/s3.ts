@@ -140,6 +140,10 @@ export class S3Backend implements Backend {
     return this.track(`looking for ${key} in quarantine`, () => this.parts.quarantine.holds(key));
   }
 
+  async deleteQuarantined(isChosen: (key: Key) => boolean): Promise<void> {
+    return this.track("deleting from the quarantine", () => this.parts.quarantine.delete(isChosen));
+  }
+
   async quarantinedCount(): Promise<number> {
     return this.track("counting the quarantine", () => this.parts.quarantine.count());
   }

@@ -1,8 +1,9 @@
-import type { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { groupsOf } from "../../core/groups.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
+import type { Space } from "../backend.ts";
 import { type RecordOf, type RecordPlace, recordBytes, SEGMENT_HEADER_BYTES } from "./record-format.ts";
 import type { SegmentFile } from "./segment-set.ts";
 import type { Segments } from "./segments.ts";
@@ -17,6 +18,7 @@ export interface CompactionOptions {
   readonly segments: Segments;
   readonly mutex: KeyedMutex;
   readonly rate: RateLimit;
+  readonly space: () => Promise<Space>;
 }
 
 export interface Compacted {
@@ -33,15 +35,33 @@ export class Compaction {
   private readonly options: CompactionOptions;
   /** Segments that could not be emptied, with the bytes that were needed then. */
   private readonly stuck = new Map<number, number>();
+  /** The ids of the segments that must be compacted, however full they are. */
+  private readonly unerased = new Set<number>();
+  private readonly steps = new KeyedMutex();
 
   constructor(options: CompactionOptions) {
     this.options = options;
   }
 
-  /** Compacts the emptiest segment if at least half of it is unused. */
-  async step(signal: AbortSignal): Promise<Compacted> {
+  beginErasure(): void {
+    for (const segment of this.options.segments.set.all()) if (segment.hasDeletedData) this.unerased.add(segment.id);
+  }
+
+  /** A segment that could not be read may hold deleted data too. */
+  get unerasedCount(): number {
+    return this.unerased.size + Number(this.options.segments.hasUnread);
+  }
+
+  /** Compacts the emptiest segment if at least half of it is unused, or else one that is to be erased. */
+  step(signal: AbortSignal): Promise<Compacted> {
+    return this.steps.run("", () => this.compactNext(signal));
+  }
+
+  private async compactNext(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
-    const segment = segments.hasUnread ? undefined : (this.emptiest() ?? (await this.sealedLast()));
+    const segment = segments.hasUnread
+      ? undefined
+      : (this.emptiest() ?? (await this.sealedLast()) ?? (await this.nextToErase()));
     if (!segment) return { segment: null, corrupt: [] };
     const live: Moved[] = [];
     const deletions: RecordOf[] = [];
@@ -57,6 +77,7 @@ export class Compaction {
     await segments.deleteAgain(deletions.filter(({ target }) => this.isNeeded(segment, target.segment)));
     if (segment.liveBytes === 0) await segments.drop(segment);
     else this.stuck.set(segment.id, this.needed(segment));
+    if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     return { segment: segment.id, corrupt };
   }
 
@@ -78,6 +99,18 @@ export class Compaction {
     if (!last || this.share(last) >= USED_MIN_SHARE) return undefined;
     const unusedBytes = last.endBytes - SEGMENT_HEADER_BYTES - this.needed(last);
     return unusedBytes > 0 && (await segments.sealLast(unusedBytes)) ? last : undefined;
+  }
+
+  private async nextToErase(): Promise<SegmentFile | undefined> {
+    const { segments, space } = this.options;
+    const all = segments.set.all();
+    const [next] = all
+      .filter((segment) => this.unerased.has(segment.id) && this.stuck.get(segment.id) !== this.needed(segment))
+      .sort((a, b) => this.needed(a) - this.needed(b));
+    // Operators also purge to make room, so the copy must not fill the disk.
+    if (!next || 2 * this.needed(next) > ((await space()).freeBytes ?? Number.POSITIVE_INFINITY)) return undefined;
+    const mustSeal = this.unerased.has((all.at(-1) as SegmentFile).id);
+    return !mustSeal || (await segments.sealLast(Number.POSITIVE_INFINITY)) ? next : undefined;
   }
 
   private share(segment: SegmentFile): number {

@@ -5,6 +5,7 @@ import {
   type RecordPlace,
   type RecordTarget,
   recordBytes,
+  SEGMENT_HEADER_BYTES,
   type SegmentSalt,
 } from "./record-format.ts";
 
@@ -29,6 +30,12 @@ export class SegmentFile {
 
   addDeletions(target: number, count = 1): void {
     this.deletions.set(target, (this.deletions.get(target) ?? 0) + count);
+  }
+
+  /** Whether it holds anything but current blobs and deletion records. */
+  get hasDeletedData(): boolean {
+    const deletionsCount = [...this.deletions.values()].reduce((sum, count) => sum + count, 0);
+    return this.endBytes > SEGMENT_HEADER_BYTES + this.liveBytes + deletionsCount * RECORD_HEADER_BYTES;
   }
 
   /** The bytes that must be written again before the segment can be deleted. */

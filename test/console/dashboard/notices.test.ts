@@ -97,6 +97,7 @@ interface Said {
   readonly failed_uploads?: Status["failed_uploads"];
   readonly files_without_names?: Status["files_without_names"];
   readonly files_without_bytes?: Status["files_without_bytes"];
+  readonly purge?: Partial<Status["purge"]>;
   readonly names?: Status["names"];
 }
 
@@ -112,6 +113,7 @@ function statusOf({
   failed_uploads = null,
   files_without_names = { found: 0, of: 9 },
   files_without_bytes = null,
+  purge,
   names = NAMES,
 }: Said = {}): Status {
   const merged = Object.fromEntries(
@@ -146,6 +148,7 @@ function statusOf({
     failed_uploads,
     files_without_names,
     files_without_bytes,
+    ...(purge && { purge: purge as NonNullable<Status["purge"]> }),
     names,
     members: [...members],
     index: null,
@@ -246,6 +249,8 @@ describe("notices", () => {
       /^1 of 5 replicas .* crash/,
     ],
     ["lost names", { files_without_names: { found: 4, of: 5 } }, "bad", /^Lost names: 4 of 5 replicas/],
+    ["an unfinished purge", { purge: { segments: 2, other_nodes: [] } }, "warn", /remains in 2 segments/],
+    ["a purge elsewhere", { purge: { finished_here: true, other_nodes: ["b"] } }, "warn", /may remain on b/],
     ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],

@@ -136,6 +136,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
         buckets: { endedTotals: jest.fn(), totals: none },
       },
       orphans: { lastCheck: { found: 0 } },
+      erasure: { status: () => undefined },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },
       antiEntropy: { status: () => status.repair },

@@ -140,7 +140,7 @@ describe("in a file", () => {
   it("does not open a database that a later release wrote", async () => {
     const path = await newPath();
     const later = new DatabaseSync(path);
-    later.exec("PRAGMA user_version = 4");
+    later.exec("PRAGMA user_version = 5");
     later.close();
     await expect(openMetadataStore(path)).rejects.toThrow("a later version of cask wrote it");
   });

@@ -89,7 +89,7 @@ describe("the footers of replicas", () => {
         metastore: {
           ...steps.slow({ write: true }),
           clock: { wallMs: () => 0 },
-          table: { version: () => null, bornMs: () => Number.MAX_VALUE },
+          table: { version: () => null, isUntrackedContent: () => false, bornMs: () => Number.MAX_VALUE },
           isDeleted: () => false,
         },
         replicator: { write: () => steps.take("acknowledged", []), ...steps.slow({ pull: [] }) },

@@ -13,7 +13,7 @@ import type { ObjectVersion, StaleReads } from "../../../src/metadata/object-ver
 import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
-import { callTable } from "../../../src/metadata/store/writer/thread.ts";
+import { callAlone } from "../../../src/metadata/store/writer/thread.ts";
 import type { Blobs } from "../../../src/node/blobs.ts";
 import type { Machine } from "../../../src/node/machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
@@ -283,7 +283,16 @@ export class NodeRun implements ServingNode {
     if (hasLost) this.options.onEvent("segments have lost copies");
     this.instrument("segments", disk["segments"], ["move", "deleteAgain", "drop", "checkpoint"]);
     const compact = (signal: AbortSignal) => this.compact(disk, signal);
-    const segments = { hasLost, known, noteLoss: () => disk.noteLoss(), compact };
+    const segments = {
+      hasLost,
+      known,
+      noteLoss: () => disk.noteLoss(),
+      compact,
+      beginErasure: () => disk.beginErasure(),
+      get unerasedCount() {
+        return disk.unerasedCount;
+      },
+    };
     return { backend: this.options.watch(disk, this), s3Figures: () => null, segments };
   }
 
@@ -369,7 +378,7 @@ export class NodeRun implements ServingNode {
           const turn = earlier.then(() => metastore.beforeWrite());
           earlier = turn.catch(() => undefined);
           await turn;
-          const result = table.transaction(() => callTable(table, call));
+          const result = callAlone(table, call);
           if (!metastore.isInPlace()) throw new CaskError("STORAGE_FAILED", "the directory's file was deleted");
           if (id) this.rows.set(id, "written");
           return result;

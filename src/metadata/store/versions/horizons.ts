@@ -41,7 +41,8 @@ export function purgedMs(db: SqliteFile, nowMs: number): number {
   return unlessFuture(lastPurgeMs(db), nowMs);
 }
 
-function lastPurgeMs(db: SqliteFile): number {
+/** Like `purgedMs`, but it may be in the future. */
+export function lastPurgeMs(db: SqliteFile): number {
   const purge = readRecord(db, LAST_PURGE, "");
   return purge.state === "present" ? (purge.timesMs[0] ?? 0) : 0;
 }

@@ -3,7 +3,14 @@ import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
 import { type MetadataTable, openTable } from "../table.ts";
-import { callTable, type TableCall, type TableCalls, type TableQuestion, type TableResult } from "./thread.ts";
+import {
+  callAlone,
+  callTable,
+  type TableCall,
+  type TableCalls,
+  type TableQuestion,
+  type TableResult,
+} from "./thread.ts";
 
 const SQLITE_FULL = 13;
 
@@ -43,11 +50,13 @@ function runInPlace(table: MetadataTable, { calls, isSynced }: TableCalls): Tabl
 
 /** If one call fails, the others must not fail with it. */
 function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[] {
+  const oneByOne = () => calls.flatMap((call) => runAll(table, [call]));
   try {
+    if (calls.length === 1) return calls.map((call) => ({ value: callAlone(table, call) }));
+    if (calls.some(({ name }) => name === "vacuum")) return oneByOne();
     return table.transaction(() => calls.map((call) => ({ value: callTable(table, call) })));
   } catch (error) {
-    if (calls.length === 1) return [failure(error)];
-    return calls.flatMap((call) => runAll(table, [call]));
+    return calls.length === 1 ? [failure(error)] : oneByOne();
   }
 }
 

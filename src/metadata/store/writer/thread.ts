@@ -32,6 +32,11 @@ export function callTable(table: MetadataTable, call: TableCall): unknown {
   return method.apply(table, args as unknown[]);
 }
 
+/** Makes one call in its own transaction. SQLite allows none around a vacuum. */
+export function callAlone(table: MetadataTable, call: TableCall): unknown {
+  return call.name === "vacuum" ? callTable(table, call) : table.transaction(() => callTable(table, call));
+}
+
 /** Calls that share one transaction. */
 export interface TableCalls {
   readonly calls: readonly TableCall[];

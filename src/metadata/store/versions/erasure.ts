@@ -1,0 +1,66 @@
+/** Tracks which nodes have erased what an operator has purged, and erases it from the database file. */
+import { MIB } from "../../../core/limits.ts";
+import { MARKER_SIZE, SYSTEM_BUCKET } from "../../object-version.ts";
+import { recall, remember } from "../local-state.ts";
+import { reset, valueIn } from "../registers.ts";
+import { GONE, PARTS } from "../schema.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { lastPurgeMs } from "./horizons.ts";
+import { NEEDS_VACUUM } from "./rewrites.ts";
+
+/** Local state: how often this node has removed purged data, and the last task that it has finished. */
+const [REMOVALS, FINISHED] = ["purge-removals", "purge-finished"];
+
+/** A register for each node: the time of the last purge that it has finished. */
+const ERASED = "erased/";
+
+/** A database of this size is vacuumed in memory, within a few seconds. Writes wait for it. */
+const QUICK_VACUUM_MAX_BYTES = 128 * MIB;
+
+const COUNTED_MAX_COUNT = 10_000;
+
+/** Must be called when the data of a row was removed. A node may learn of a purged row long after the purge. */
+export function noteRemoval(db: SqliteFile, endedMs: number): void {
+  if (endedMs <= lastPurgeMs(db)) remember(db, REMOVALS, (recall<number>(db, REMOVALS) ?? 0) + 1);
+}
+
+/** Returns a text that changes whenever this node gets more to erase, or null if it has finished. */
+export function erasureTask(db: SqliteFile): string | null {
+  const purgeMs = lastPurgeMs(db);
+  const task = `${purgeMs}/${recall<number>(db, REMOVALS) ?? 0}`;
+  return purgeMs === 0 || task === recall(db, FINISHED) ? null : task;
+}
+
+export function finishErasure(db: SqliteFile, task: string, uuid: string): void {
+  if (task !== erasureTask(db)) return;
+  remember(db, FINISHED, task);
+  reset(db, ERASED + uuid, lastPurgeMs(db));
+}
+
+/** Whether a node is known to have finished the last purge. */
+export function hasErased(db: SqliteFile, uuid: string): boolean {
+  return [0, valueIn(db, ERASED + uuid)].includes(lastPurgeMs(db));
+}
+
+/** Counts the purged versions whose data this node has not removed yet. Parts count with their upload. */
+export function countUnremoved(db: SqliteFile): number {
+  const rows = `SELECT 1 FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0 AND changed_ms <= ?
+    AND size <> ${MARKER_SIZE} AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ${COUNTED_MAX_COUNT}`;
+  return db.get(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.["count"] as number;
+}
+
+/** Clears former hashes from the file and its log. `busy`: a reader needs the log. `large`: it would take long. */
+export function vacuum(db: SqliteFile, mayTakeLong: boolean): "done" | "busy" | "large" {
+  const needed = recall<boolean | "log">(db, NEEDS_VACUUM);
+  if (!needed) return "done";
+  if (needed !== "log") {
+    const size = db.get("SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size");
+    const isLarge = (size?.["bytes"] as number) > QUICK_VACUUM_MAX_BYTES;
+    if (isLarge && !mayTakeLong) return "large";
+    db.rebuild(isLarge ? "FILE" : "MEMORY");
+    remember(db, NEEDS_VACUUM, "log");
+  }
+  if (!db.truncateLog()) return "busy";
+  remember(db, NEEDS_VACUUM, false);
+  return "done";
+}

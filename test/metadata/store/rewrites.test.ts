@@ -1,0 +1,128 @@
+import { keyOfBytes } from "../../../src/core/key.ts";
+import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
+import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
+import { pendingRowOf } from "../../../src/metadata/store/versions/rewrites.ts";
+import { sealed, unsealed } from "../../../src/peer/encryption-protocol.ts";
+import type { VersionChange } from "../../../src/peer/replication-protocol.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
+import { stub } from "../../support/fakes/stub.ts";
+import { matchesChecksum } from "../../support/metadata/rows.ts";
+
+const ID = "1".repeat(32);
+const ROW = { id: ID, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1 };
+const partOf = (text: string) => ({ key: keyOfBytes(Buffer.from(text)), sizeBytes: 1, blobBytes: 2 });
+const contentOf = (rewrite: string) => ({
+  parts: [partOf(rewrite)],
+  sha1: rewrite,
+  encryption: { key: rewrite },
+  rewrite,
+});
+const PLAIN = { parts: [partOf("plain")], sha1: "plain", etag: "plain" };
+const versionIn = (table: MetadataTable) => table.version(ID) as ObjectVersion;
+const removable = (table: MetadataTable) => table.beginRemoval(table.nowMs, 1_000).map(({ id }) => id);
+const collect = (table: MetadataTable) => table.endRemoval(removable(table));
+
+function send(from: MetadataTable, to: MetadataTable): number {
+  return to.apply(1, [...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
+}
+
+function cluster() {
+  const open = (series: string) => Object.assign(openTable(":memory:", series), { nowMs: 100 });
+  const [a, b, c] = [open("a"), open("b"), open("c")];
+  a.begin({ ...ROW, details: JSON.stringify(PLAIN) });
+  a.publish(ID);
+  for (const other of [b, c]) send(a, other);
+  return [a, b, c] as const;
+}
+
+function rewrite(table: MetadataTable, text: string): boolean {
+  table.begin(pendingRowOf(ID, partOf(text)));
+  return table.rewrite(ID, versionIn(table).details.parts, contentOf(text));
+}
+
+function change(table: MetadataTable, how: VersionChange): void {
+  const result = amended(table, ID, how, table.nowMs);
+  if (typeof result === "object" && "id" in result) amend(table, result);
+}
+
+test("in any order of rewrites, tags, locks and deletions, nodes keep the last content and collect all others", () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const [tables, random, texts] = [cluster(), new SeededRandom(seed), ["plain"]];
+    const any = <T>(all: readonly T[]) => all[Math.floor(random.next() * all.length)] as T;
+    let tags: Record<string, string> | undefined;
+    for (let ms = 101; ms < 130; ms++) {
+      for (const each of tables) each.nowMs = ms;
+      const table = any(tables);
+      any<() => unknown>([
+        () => rewrite(table, `${ms}`) && texts.push(`${ms}`),
+        () => {
+          if (table.setAttributes(ID, { tags: { at: `${ms}` } })) tags = { at: `${ms}` };
+        },
+        () => change(table, seed % 2 === 0 ? { kind: "hold", isOn: true } : { kind: "destroy", mayBypass: false }),
+        () => collect(table),
+        () => send(any(tables), table),
+        () => send(table, any(tables)),
+      ])();
+    }
+    const round = () => tables.flatMap((from) => tables.map((to) => send(from, to))).some(Boolean);
+    expect([round(), round(), round()][2]).toBe(false);
+    const { state, details } = versionIn(tables[0]);
+    const kept = state === "live" ? texts.slice(-1) : [];
+    if (state === "live") expect(details.tags).toEqual(tags);
+    for (const table of tables) {
+      collect(table);
+      expect(versionIn(table)).toMatchObject({ state, details: state === "live" ? details : { sha1: texts.at(-1) } });
+      expect(matchesChecksum(table, ID)).toBe(true);
+      expect(texts.filter((text) => !table.isDeleted(partOf(text).key))).toEqual(kept);
+      expect([...table.keyUses().keys()]).toEqual(kept.filter((text) => text !== "plain"));
+      table.close();
+    }
+  }
+});
+
+test("a rewrite that arrives while a deleted version is being collected is collected too", () => {
+  const [a, b] = cluster();
+  rewrite(a, "1");
+  b.end(ID, "replaced");
+  const ids = removable(b);
+  send(a, b);
+  b.endRemoval(ids);
+  collect(b);
+  expect([versionIn(b).state, b.isDeleted(partOf("1").key)]).toEqual(["gone", true]);
+});
+
+test("an abandoned rewrite is refused, and one that a peer abandons too late keeps its blobs", () => {
+  const [a, b] = cluster();
+  const pending = pendingRowOf(ID, partOf("1"));
+  a.begin(pending);
+  send(a, b);
+  b.abandon(pending.id);
+  collect(b);
+  expect([rewrite(b, "1"), rewrite(a, "1")]).toEqual([false, true]);
+  send(a, b);
+  b.beginRemoval(100, 1_000, 0, b.versionVector());
+  expect([versionIn(b).details.sha1, b.isDeleted(partOf("1").key)]).toEqual(["1", false]);
+});
+
+test.each(["plain 1 2", "2 1 plain"])("a rebuild that finds the contents %s keeps the last one", (order) => {
+  const table = openTable(":memory:", "a");
+  for (const text of order.split(" ")) {
+    const found = { ...ROW, details: JSON.stringify(text === "plain" ? PLAIN : contentOf(text)) };
+    table.restore(found);
+    table.adoptContent(found);
+  }
+  collect(table);
+  expect(versionIn(table).details).toMatchObject(contentOf("2"));
+  expect(order.split(" ").filter((text) => !table.isDeleted(partOf(text).key))).toEqual(["2"]);
+});
+
+test("older releases can neither receive a rewritten row nor open its database", () => {
+  const [a] = cluster();
+  rewrite(a, "1");
+  const rows = [...a.changes({})].filter(({ id }) => id === ID);
+  const versions = sealed(rows);
+  expect(JSON.stringify(versions)).not.toMatch(/"(details|sealed)":/);
+  expect(unsealed({ versions }).versions).toMatchObject(rows);
+  expect(a.get("PRAGMA user_version")?.["user_version"]).toBe(4);
+});
