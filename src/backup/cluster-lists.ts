@@ -6,7 +6,7 @@ import { pipeline } from "node:stream/promises";
 import { createGunzip, createGzip } from "node:zlib";
 import type { Cask } from "../client/cask-on-node.ts";
 import { IdleTimeout } from "../core/async/clock.ts";
-import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { asCaskError, CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { linesOf } from "../peer/lines.ts";
 import type { BackupLine, LostFile, LostLine } from "../protocol/backup.ts";
@@ -141,6 +141,8 @@ export async function* requestList<Line extends object>(
       if ("done" in line) return;
       yield line;
     }
+  } catch (error) {
+    throw asCaskError(error, "PEER_FAILED", "the node's response broke off");
   } finally {
     idle.stop();
   }

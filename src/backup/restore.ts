@@ -16,6 +16,7 @@ import { readContent } from "./contents.ts";
 import { inOrder, weightOfSize } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
+import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
 import { CurrentFiles, type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import {
@@ -305,6 +306,10 @@ export class Restore {
   private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
     const isLost = current !== null && this.meetsLost(current.id);
+    if (isLost && !replace && isReencrypted(saved, current)) {
+      const line = { lost: current.id, saved: restoredFormOf(saved) };
+      return this.attempt(placeOf(saved), () => this.send(line, hashesIn(saved)));
+    }
     if (isLost && !replace && hasSameBytes(saved, current)) {
       // Tags, the ACL and the lock may have changed since the backup.
       const file = restoredFormOf({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) });
@@ -454,18 +459,4 @@ function placeOf(saved: Saved | SavedName): string {
   if ("lines" in saved) return `${saved.bucket}/${saved.name}`;
   if ("settings" in saved) return `${saved.bucket}/`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
-}
-
-/** After an upload in parts, only the ETag is made from the bytes. */
-function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFile): boolean {
-  const { sha1, etag } = saved.file;
-  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
-}
-
-function isSame({ file, contents }: SavedFile, { expiresMs, sizeBytes, details }: ListedFile): boolean {
-  const shown = (each: typeof file | ListedFile["details"]) => {
-    const { sha1, etag, type, modifiedMs, headers, metadata, acl, tags } = each;
-    return JSON.stringify([sha1, etag, type, modifiedMs, headers, metadata, acl, tags]);
-  };
-  return sizeOf({ contents }) === sizeBytes && file.expiresMs === expiresMs && shown(file) === shown(details);
 }

@@ -5,6 +5,7 @@ import { backUp } from "../../src/backup/back-up.ts";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { type RestoreOptions, restore } from "../../src/backup/restore.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
+import { pathTo } from "../../src/protocol/routes.ts";
 import {
   allow,
   BOSS,
@@ -166,6 +167,15 @@ describe("a restore", () => {
     await node.operate("/policies/", { name: "narrow", policy: policy(ALL) });
     expect(await run({ keys: true })).toEqual([expect.stringMatching(/^the access key narrow: left out/)]);
     expect([await reads(narrow, "pay/1"), await status(null, `GET ${path}`)]).toEqual([[403], 200]);
+  });
+
+  test("with --replace leaves objects alone that were only re-encrypted since", async () => {
+    await loseDisk({ CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
+    await fill();
+    const run = await backup();
+    await node.http(BOSS, `POST ${pathTo("encryption")}`);
+    await run({ replace: true });
+    expect((await node.s3(BOSS, "HEAD /docs/logo")).headers["x-amz-server-side-encryption"]).toBe("AES256");
   });
 
   test("without the master key names the objects that need one, and restores the rest", async () => {

@@ -1,0 +1,22 @@
+/** Compares a saved object with the cluster's current version. */
+import { type SavedFile, sizeOf } from "../snapshot.ts";
+import type { ListedFile } from "./current-files.ts";
+
+/** Re-encryption keeps the version and its plaintext, but changes the stored size and hashes. */
+export function isReencrypted(saved: SavedFile, { id, details }: ListedFile): boolean {
+  return saved.id === id && details.rewrite !== undefined;
+}
+
+/** After a multipart upload, only the ETag is made from the bytes. */
+export function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFile): boolean {
+  const { sha1, etag } = saved.file;
+  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
+}
+
+export function isSame(saved: SavedFile, current: ListedFile): boolean {
+  const [{ file }, { details, expiresMs }] = [saved, current];
+  const attributesOf = ({ type, modifiedMs, headers, metadata, acl, tags }: typeof file | typeof details) =>
+    JSON.stringify([type, modifiedMs, headers, metadata, acl, tags]);
+  const hasContent = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);
+  return hasContent && file.expiresMs === expiresMs && attributesOf(file) === attributesOf(details);
+}
