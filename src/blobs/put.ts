@@ -128,7 +128,7 @@ export class Put {
   /** Refuses an upload before its body is read if it is too large or no node could store it. */
   private async refuseEarly(sizeBytes: number | undefined, maxBytes: number): Promise<void> {
     const { view, writes } = this.options;
-    if (sizeBytes !== undefined && sizeBytes > maxBytes) throw tooLarge(maxBytes);
+    if (sizeBytes !== undefined && sizeBytes > maxBytes) throw tooLarge(maxBytes, sizeBytes);
     if (writes.makeRoom) await writes.makeRoom(sizeBytes ?? 0);
     if (view().nodes.some((node) => node.writeable)) return;
     if (writes.isLow)

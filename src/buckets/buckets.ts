@@ -208,6 +208,10 @@ export class Buckets {
     return this.stored(bucket).isEncrypted === true;
   }
 
+  kmsKeyId(bucket: string): string | undefined {
+    return this.stored(bucket).kmsKeyId;
+  }
+
   /** When the objects of a bucket expire. */
   rule(bucket: string): Rule {
     return this.stored(bucket);

@@ -50,7 +50,7 @@ export const SEPARATE = [
   record(VERSIONING_ROW, { versioning: text }, { versioning: "Enabled" }),
   record(LOCK_ROW, { objectLock: object }, { objectLock: {} }),
   record("bucket-lifecycle/", { lifecycle: v.object({ rules: v.array(object) }) }),
-  record(ENCRYPT_BUCKET_ROW, { isEncrypted: v.boolean() }, { isEncrypted: true }),
+  record(ENCRYPT_BUCKET_ROW, { isEncrypted: v.boolean(), kmsKeyId: text }, { isEncrypted: true }),
   record("bucket-tags/", { tags: v.nullable(mapOf(text)) }),
   QUOTA,
   KEEP,

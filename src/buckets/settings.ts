@@ -30,6 +30,8 @@ export interface BucketSettings extends Versioning {
   readonly lifecycle?: Lifecycle | undefined;
   /** Default encryption: new objects are encrypted with a master key, unless they use SSE-C. */
   readonly isEncrypted?: true | undefined;
+  /** Set if the default encryption is `aws:kms`. Empty: it names no master key. */
+  readonly kmsKeyId?: string | undefined;
   /** Bucket notification rules. Never empty. */
   readonly eventRules?: readonly EventRule[] | undefined;
   /** Replaces CASK_FILES_KEEP, unless `seconds` is null. What ended before `sinceMs` may have been removed already. */

@@ -20,6 +20,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** The variables for a node, and what its operator should know about their origin. */
 export interface GivenSettings {
   readonly env: Environment;
+  /** For each translated setting, the variables that the operator has set. */
+  readonly origins?: Environment;
   readonly warnings: readonly string[];
 }
 
@@ -36,7 +38,7 @@ export function environment(): Environment {
 }
 
 /** Throws BAD_CONFIG with a list of all invalid variables, their values, and what is expected. */
-export function loadConfig(variables: Environment): LoadedConfig {
+export function loadConfig(variables: Environment, origins: Environment = {}): LoadedConfig {
   const { env, problems } = readSettingFiles(variables);
   // An alias: `env` keeps the name that the operator used.
   const given = { ...env, CASK_SSL_CERT: env["CASK_SSL_CERT"] || env["CASK_SSL_CERTIFICATE"] };
@@ -44,10 +46,16 @@ export function loadConfig(variables: Environment): LoadedConfig {
     reporter: ({ errors, env: values }) => {
       const others = Object.entries(errors).filter(([name]) => !problems.has(name));
       const together = [...conflicts(values as Partial<Values>), ...mistypedKeys(env)];
-      report([...problems.values(), ...invalid(others, env), ...together]);
+      report(
+        [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),
+      );
     },
   });
   return { config, warnings: [...warningsFor(config, env)] };
+}
+
+function withOrigins(problem: string, origins: Environment): string {
+  return problem.replaceAll(/\bCASK_\w+/g, (name) => (origins[name] ? `${origins[name]} (${name})` : name));
 }
 
 function report(problems: readonly string[]): void {

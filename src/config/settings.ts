@@ -157,7 +157,7 @@ export const SETTINGS = {
   }),
   CASK_SSL_CA: v.certificates({
     example: "/etc/cask/ca.pem",
-    desc: "Authorities (PEM) to trust for other nodes, in addition to the usual ones",
+    desc: "Authorities (PEM file or folder) to trust for nodes and webhooks, besides the usual ones",
   }),
   CASK_VNODES: v.whole(
     1,
@@ -310,6 +310,11 @@ export const SETTINGS = {
     example: "true",
     desc: "Encrypt all new files of the cluster, and refuse blobs by their hash",
   }),
+  CASK_MINIO_COMPAT: v.flagOrHint({
+    default: "false",
+    example: "true",
+    desc: "`true` drops leading slashes of keys and ACLs of uploads, as MinIO does; `hint` only logs them",
+  }),
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",
     example: "true",
@@ -330,6 +335,11 @@ export const SETTINGS = {
     default: "",
     example: "uploads,site",
     desc: "Buckets that each start creates if they are missing, separated by commas",
+  }),
+  CASK_INITIAL_BUCKETS: v.buckets({
+    default: "",
+    example: "uploads,site",
+    desc: "Like `CASK_BUCKETS`, but a bucket that was deleted stays deleted",
   }),
   CASK_PUBLIC_FOLDERS: v.publicFolders({
     default: "",

@@ -1,5 +1,3 @@
-import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { makeExactValidator, type OptionalValidatorSpec, type RequiredValidatorSpec } from "envalid";
 import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-address.ts";
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
@@ -9,6 +7,7 @@ import { inNetworks } from "../core/networks.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
+import { authoritiesIn } from "./authorities.ts";
 import { readPublicFolder } from "./public-folders.ts";
 
 /** What docs/settings.md says of a setting. */
@@ -154,11 +153,14 @@ export const rate = validator((text) => {
   return readBytes(1, Number.MAX_SAFE_INTEGER)(text.replace(/\/\s*s(ec)?\s*$/i, ""));
 });
 
-export const flag = validator((text) => {
+export const flag = validator(readFlag);
+export const flagOrHint = validator((text): boolean | "hint" => (text.trim() === "hint" ? "hint" : readFlag(text)));
+
+function readFlag(text: string): boolean {
   if (/^(true|1|yes|on)$/i.test(text.trim())) return true;
   if (/^(false|0|no|off)$/i.test(text.trim())) return false;
   throw new Error("expected true or false");
-});
+}
 
 /** `choices` are in lower case. Operators may write them in any case. */
 export const choice = <T extends string>(...choices: readonly T[]) =>
@@ -183,10 +185,12 @@ export const accessKeys = validator((text) => {
 });
 
 export const adminKey = validator((text): AccessKey => {
-  const [, name = ANONYMOUS, secret = ""] = /^([^\s:,]+):(.*)$/s.exec(text) ?? [];
-  if (name !== ANONYMOUS && secret.length >= SECRET_MIN_CHARS) return { name, secret, right: "admin", buckets: null };
+  const [, name = ANONYMOUS, secret = ""] =
+    /^"(?=[^"]*[ :,])([^"\n]+)":(.*)$/s.exec(text) ?? /^([^\s:,]+):(.*)$/s.exec(text) ?? [];
+  if (name !== ANONYMOUS && Buffer.byteLength(secret) >= SECRET_MIN_CHARS)
+    return { name, secret, right: "admin", buckets: null };
   throw new Error(
-    `expected NAME:SECRET. The name is not ${ANONYMOUS} and has no spaces or commas; the secret has at least ${SECRET_MIN_CHARS} characters`,
+    `expected NAME:SECRET. The name is not ${ANONYMOUS}, and needs double quotes if it has spaces, commas or colons; the secret has at least ${SECRET_MIN_CHARS} characters`,
   );
 });
 
@@ -236,7 +240,7 @@ export const buckets = validator((text): readonly string[] => {
 /** TLS ignores a file without certificates silently; here it is an error. */
 export const certificates = validator((file) => {
   try {
-    new X509Certificate(readFileSync(file));
+    authoritiesIn(file);
     return file;
   } catch (error) {
     throw new Error(`${file} is not a readable certificate (PEM): ${messageOf(error)}`);
@@ -275,8 +279,8 @@ export const encryptionKeys = validator((given): readonly string[] => {
   const entries = given.replaceAll(/^\s*#.*/gm, "").match(/[^\s,]+/g) ?? [];
   return entries.map((entry, i) => {
     if (/^lost:[0-9a-f]{16}$/.test(entry)) return entry;
-    const [, key] = /^(?:[^:]+:)?([A-Za-z0-9+/]{43})=?$/.exec(entry) ?? [];
-    if (key !== undefined && !/^A+$/.test(key)) return key;
+    const [, name = "", key] = /^(?:lost:|([^:]+:))?([A-Za-z0-9+/]{43})=?$/.exec(entry) ?? [];
+    if (key !== undefined && !/^A+$/.test(key)) return name + key;
     throw new Error(`entry ${i + 1}: expected 32 random bytes in Base64, as from "openssl rand -base64 32"`);
   });
 });

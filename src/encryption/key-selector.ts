@@ -21,8 +21,8 @@ const WAIT_MS = 2_000;
 const POLL_MS = 50;
 const RETRY_MS = 5_000;
 
-/** What a request asks for: a customer-provided key (SSE-C), or a master key. Otherwise the bucket decides. */
-export type EncryptionRequest = Cipher | "master" | undefined;
+/** What a request asks for: an SSE-C key, the newest master key, or one by its id. Otherwise the bucket decides. */
+export type EncryptionRequest = Cipher | "master" | `master:${string}` | undefined;
 
 export interface KeySelectorOptions
   extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock" | "random"> {
@@ -75,6 +75,8 @@ export class KeySelector {
       return keyOfCustomer(requested, random);
     }
     if (!requested && !this.isRequired(bucket)) return undefined;
+    const [, key] = requested?.split(":") ?? [];
+    if (key) return this.assertShared({ key }).then(() => keyring.master(key));
     const [newest] = keyring.ids;
     if (!newest)
       throw new CaskError("DONT_KNOW", "the file must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");

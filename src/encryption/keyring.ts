@@ -35,6 +35,7 @@ function checkOf(cipher: Cipher, salt: string): string {
 /** The master keys of this node. */
 export class Keyring {
   private keys = new Map<string, ContentKey>();
+  private names: readonly (readonly [name: string, id: string])[] = [];
   private lost: readonly string[] = [];
   private readonly revealed = new WeakMap<ObjectDetails, ObjectDetails>();
 
@@ -47,10 +48,13 @@ export class Keyring {
   renew(entries: readonly string[], needed: Iterable<string> = []): void {
     const lost = entries.filter((entry) => entry.startsWith(LOST)).map((entry) => entry.slice(LOST.length));
     const keys = new Map<string, ContentKey>();
+    const names: [string, string][] = [];
     for (const entry of entries.filter((each) => !each.startsWith(LOST))) {
-      const cipher = new Cipher(Buffer.from(entry, "base64"));
+      const [secret = "", name] = entry.split(":").reverse();
+      const cipher = new Cipher(Buffer.from(secret, "base64"));
       const key = cipher.derive("", "cask key id").toString("hex", 0, ID_BYTES);
       keys.set(key, { cipher, label: { key } });
+      if (name) names.push([name, key]);
     }
     const missing = [...needed].find((id) => id !== CUSTOMER_KEY && !keys.has(id) && !lost.includes(id));
     if (missing !== undefined) {
@@ -59,7 +63,7 @@ export class Keyring {
         `files are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these files, add ${LOST}${missing} instead`,
       );
     }
-    [this.keys, this.lost] = [keys, lost];
+    [this.keys, this.lost, this.names] = [keys, lost, names];
   }
 
   /** The newest first. */
@@ -69,6 +73,16 @@ export class Keyring {
 
   get isEmpty(): boolean {
     return this.keys.size === 0;
+  }
+
+  /** Finds a master key by its name or its id. Of several with one name, the newest is meant. */
+  idOf(text: string): string | undefined {
+    return this.keys.has(text) ? text : this.names.find(([name]) => name === text)?.[1];
+  }
+
+  /** Returns the id if the key has no name. */
+  nameOf(id: string): string {
+    return this.names.find(([, each]) => each === id)?.[0] ?? id;
   }
 
   stateOf(id: string): "present" | "lost" | "missing" {

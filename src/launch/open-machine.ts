@@ -117,9 +117,10 @@ async function inspectMachine(start: Start, nodes: readonly Environment[], servi
     ...replicationDefaults({ address, quorums: "majority" }, folders.length),
     CASK_CLUSTER_SECRET: "not chosen yet",
   };
-  const configAt = (folder: string) =>
-    loadConfig(serverSettings([...flagWords(flags), folder], withDefaults(nodes[0] as Environment, defaults)).env)
-      .config;
+  const configAt = (folder: string) => {
+    const given = serverSettings([...flagWords(flags), folder], withDefaults(nodes[0] as Environment, defaults));
+    return loadConfig(given.env, given.origins).config;
+  };
   const only = folders.length === 1 ? configAt(folders[0]) : null;
   const places = folders.map(
     (folder, i): Place => ({

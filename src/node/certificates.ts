@@ -1,5 +1,4 @@
-import { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
+import { authoritiesIn } from "../config/authorities.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
 import { messageOf } from "../core/errors.ts";
@@ -26,11 +25,9 @@ export async function renewCertificates({ config, authorities, servers, log }: R
   }
 }
 
-/** The certificate authorities for other nodes: the usual ones, and those in the file. */
+/** The certificate authorities for other nodes: the usual ones, and those of CASK_SSL_CA. */
 export async function readAuthorities(file: string | undefined): Promise<string[] | undefined> {
   if (file === undefined) return undefined;
   const { rootCertificates } = await import("node:tls");
-  const own = await readFile(file, "utf8");
-  new X509Certificate(own); // TLS ignores a file without certificates silently
-  return [...rootCertificates, own];
+  return [...rootCertificates, ...authoritiesIn(file)];
 }

@@ -76,6 +76,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
+    minioCompat: config.CASK_MINIO_COMPAT,
     s3ApiPath: config.CASK_S3_API_PATH,
     s3Region: config.CASK_S3_API_REGION,
     s3Origins: config.CASK_S3_API_ORIGINS,

@@ -16,7 +16,10 @@ const RETRY_EVERY_MS = 2_000;
 const UNREADY_MAX_MS = 30_000;
 
 interface DeclaredOptions extends Services {
-  readonly config: Pick<Config, "CASK_BUCKETS" | "CASK_PUBLIC_FOLDERS" | "CASK_INITIAL_PUBLIC_FOLDERS">;
+  readonly config: Pick<
+    Config,
+    "CASK_BUCKETS" | "CASK_INITIAL_BUCKETS" | "CASK_PUBLIC_FOLDERS" | "CASK_INITIAL_PUBLIC_FOLDERS"
+  >;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
   readonly hasGossip: boolean;
   readonly replicator: Pick<Replicator, "isComplete" | "read">;
@@ -26,12 +29,15 @@ interface DeclaredOptions extends Services {
 /** Creates the buckets and public folders that the settings declare, once after each start. Deletes nothing. */
 export class DeclaredBuckets {
   private readonly options: DeclaredOptions;
+  /** The buckets that return after a deletion. */
+  private readonly permanent: readonly string[];
   private readonly pending: Set<string>;
   private readonly startedMs: number;
 
   constructor(options: DeclaredOptions) {
     this.options = options;
-    this.pending = new Set([...options.config.CASK_BUCKETS, ...this.publicFolders(false).map(({ bucket }) => bucket)]);
+    this.permanent = [...options.config.CASK_BUCKETS, ...this.publicFolders(false).map(({ bucket }) => bucket)];
+    this.pending = new Set([...this.permanent, ...options.config.CASK_INITIAL_BUCKETS]);
     this.startedMs = options.clock.nowMs();
   }
 
@@ -75,6 +81,7 @@ export class DeclaredBuckets {
     const [exists, settings] = await replicator.read(
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
+    if (!this.permanent.includes(bucket) && (exists || objects.buckets.deleted.named(bucket).length > 0)) return;
     objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
     const policy = this.missingPolicy(bucket, settings, exists);
     if (exists && !policy) return;

@@ -30,7 +30,7 @@ const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: []
 function loadOrExit(read: () => GivenSettings) {
   try {
     const given = read();
-    const { config, warnings } = loadConfig(given.env);
+    const { config, warnings } = loadConfig(given.env, given.origins);
     return { env: given.env, config, warnings: [...given.warnings, ...warnings] };
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;

@@ -1,6 +1,7 @@
 /** An event in MinIO's format, which is Amazon S3's with a few more fields. */
 
-import { etagOf, versionIdOf } from "../metadata/object-version.ts";
+import { defaultContentType } from "../core/content-type.ts";
+import { etagOf, type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { isCreation, type ObjectEvent } from "../metadata/store/events/event.ts";
 
 export interface RecordOptions {
@@ -20,7 +21,7 @@ export function recordOf(event: ObjectEvent, { region, ruleId, isEncoded, hasMet
   const { bucket, name, sizeBytes, details } = version;
   const object = {
     key: isEncoded ? formEncoded(name) : name,
-    ...(isCreation(event) && { size: sizeBytes, eTag: etagOf(version), ...(hasMetadata && metadataOf(event)) }),
+    ...(isCreation(event) && { size: sizeBytes, eTag: etagOf(version), ...(hasMetadata && metadataOf(version)) }),
     versionId: details.isVersioned === undefined ? undefined : versionIdOf(version),
     sequencer,
   };
@@ -43,8 +44,8 @@ export function recordOf(event: ObjectEvent, { region, ruleId, isEncoded, hasMet
   };
 }
 
-function metadataOf({ version: { details } }: ObjectEvent) {
-  const contentType = details.type ?? "application/octet-stream";
+export function metadataOf({ name: key, details }: Pick<ObjectVersion, "name" | "details">) {
+  const contentType = details.type ?? defaultContentType(key);
   const own = Object.entries(details.metadata ?? {}).map(([name, value]) => [
     `x-amz-meta-${name}`.replaceAll(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase()),
     value,

@@ -81,6 +81,7 @@ const SETTINGS = fields<BucketSettings>({
   tags: nullable(mapOf(text)),
   publicAccessBlock: optional(fields(v.entriesFromList(BLOCKS, flag))),
   isEncrypted: optional(v.literal(true)),
+  kmsKeyId: optional(text),
   ownership: optional(picklist(OWNERSHIPS)),
   versioning: optional(picklist(["Enabled", "Suspended"])),
   objectLock: optional(fields({ byDefault: optional(fields({ mode, days: maybeNumber, years: maybeNumber })) })),

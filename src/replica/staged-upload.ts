@@ -178,8 +178,19 @@ async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {
   }
 }
 
-export function tooLarge(maxBytes: number): CaskError {
-  return new CaskError("TOO_LARGE", `the file is larger than ${maxBytes} bytes (CASK_MAX_UPLOAD_SIZE)`);
+export class UploadTooLarge extends CaskError {
+  readonly maxBytes: number;
+  readonly sizeBytes: number | undefined;
+
+  constructor(maxBytes: number, sizeBytes?: number) {
+    super("TOO_LARGE", `the file is larger than ${maxBytes} bytes (CASK_MAX_UPLOAD_SIZE)`);
+    this.maxBytes = maxBytes;
+    this.sizeBytes = sizeBytes;
+  }
+}
+
+export function tooLarge(maxBytes: number, sizeBytes?: number): CaskError {
+  return new UploadTooLarge(maxBytes, sizeBytes);
 }
 
 export interface StageInTimeOptions {

@@ -14,9 +14,11 @@ import {
   confirmEncryption,
   customerKeyIn,
   ENCRYPTION,
+  KMS_KEY_ID,
   SOURCE_KEY_HEADERS,
   unlocked,
 } from "./attributes/encryption.ts";
+import { STORAGE_CLASS } from "./attributes/storage-class.ts";
 import { admitRead } from "./auth/admit-read.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import {
@@ -30,8 +32,9 @@ import {
   modeOfObject,
 } from "./content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange } from "./context.ts";
-import { invalidArgument, S3Error } from "./errors.ts";
+import { asS3Error, invalidArgument, S3Error, subjectOf } from "./errors.ts";
 import { COPY_SOURCE as SOURCE, textOf } from "./headers.ts";
+import { objectKeyOf } from "./minio/compat.ts";
 import { confirmStored, confirmVersion, expectedOf, newObject, noSuchKey, REDIRECT, uploaderOf } from "./objects.ts";
 import { keepAlive, sendSlowResult } from "./slow-answer.ts";
 import { lockIn } from "./versions/object-lock.ts";
@@ -39,8 +42,10 @@ import { findVersion, setVersionHeader } from "./versions/versioning.ts";
 
 const COPY_TO_ITSELF =
   "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.";
+/** As in S3, a copy takes these headers from the request, never from its source. */
+const NOT_COPIED = [STORAGE_CLASS, ENCRYPTION, KMS_KEY_ID, REDIRECT];
 /** Headers that count as a change to the object, even where they have no effect in cask. */
-const CHANGES = ["x-amz-storage-class", ENCRYPTION, REDIRECT, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
+const CHANGES = [...NOT_COPIED, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
 /** As in S3. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
@@ -55,7 +60,8 @@ export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void 
 export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   const { context, request } = exchange;
   const { headers } = request;
-  const { bucket, name, versionId } = sourceIn(String(headers[SOURCE]));
+  const { bucket, name: given, versionId } = sourceIn(String(headers[SOURCE]));
+  const name = objectKeyOf(context, given);
   const action = withVersion("s3:GetObject", versionId);
   // The headers describe the copy, not its source.
   const { isSecure, client } = exchange.conditionValues;
@@ -64,13 +70,18 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   const find = async (key: string) =>
     (await admitRead(reading, { action: "s3:GetObject", bucket, name: key, versionId }, "GET")) ??
     findVersion(reading, { bucket, name: key }, versionId);
-  const version = await find(name).catch(async (error: unknown) => {
-    if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
-    // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
-    const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
-    if (spaced === name) throw error;
-    return find(spaced);
-  });
+  const version = await find(name)
+    .catch(async (error: unknown) => {
+      if (!hasCode(error, "NOT_FOUND") && !(error instanceof S3Error && error.code === "NoSuchVersion")) throw error;
+      // S3 reads "+" as a space, so some clients send one for it, and others never encode it.
+      const spaced = sourceIn(String(headers[SOURCE]).replaceAll("+", " ")).name;
+      if (spaced === given) throw error;
+      return find(objectKeyOf(context, spaced));
+    })
+    .catch((error: unknown) => {
+      const { status, code, advice, more } = asS3Error(error);
+      throw status === 404 ? new S3Error(status, code, advice, { ...more, ...subjectOf(bucket, name) }) : error;
+    });
   setVersionHeader(exchange, version, `${SOURCE}-version-id`);
   const conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"].map((condition) => [
     condition,
@@ -129,8 +140,7 @@ export const copyObject: Answer = async (exchange) => {
   const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
   const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
   if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
-  const { [REDIRECT]: _redirect, ...sourceHeaders } = source.details.headers; // not copied
-  const copied = { ...source.details, headers: { ...sourceHeaders, ...redirectIn(described) } };
+  const copied = { ...source.details, headers: copiedHeaders(source, described) };
   const { type, headers, metadata } = replaces ? described : copied;
   const tags = replacesTags
     ? described.tags
@@ -141,7 +151,10 @@ export const copyObject: Answer = async (exchange) => {
   const uploader = { ...asking, requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined) };
   // An add-only access key may get an existing object with identical content instead.
   const confirm = (id: string) => {
-    confirmEncryption(exchange, hasMasterKey && !asking.requested ? source : undefined);
+    confirmEncryption(
+      exchange,
+      hasMasterKey && !asking.requested ? { details: { ...source.details, headers } } : undefined,
+    );
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
   const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
@@ -173,8 +186,9 @@ function confirmAhead(exchange: S3Exchange, copy: ObjectVersion, tags: ObjectVer
   confirmVersion(exchange, objects.lookup.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
 }
 
-function redirectIn({ headers }: Pick<ObjectVersion["details"], "headers">): Readonly<Record<string, string>> {
-  return headers[REDIRECT] === undefined ? {} : { [REDIRECT]: headers[REDIRECT] };
+function copiedHeaders(source: ObjectVersion, { headers }: Pick<ObjectVersion["details"], "headers">) {
+  const inherited = Object.entries(source.details.headers).filter(([name]) => !NOT_COPIED.includes(name));
+  return Object.fromEntries([...inherited, ...Object.entries(headers).filter(([name]) => NOT_COPIED.includes(name))]);
 }
 
 /** A copy has one part, and so a full-object checksum. `algorithm` is null if the client specifies none. */

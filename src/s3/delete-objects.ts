@@ -12,6 +12,7 @@ import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { asS3Error, S3Error } from "./errors.ts";
+import { objectKeyOf } from "./minio/compat.ts";
 import { checkLength } from "./request.ts";
 import { mayBypass } from "./versions/object-lock.ts";
 import { DELETE_MARKER, hasVersioning, lookUp, VERSION_ID } from "./versions/versioning.ts";
@@ -111,6 +112,18 @@ export const deleteObjects: Answer = async (exchange) => {
 
 async function resultOf(exchange: S3Exchange, deletion: Deletion) {
   const named = { Key: deletion.key, VersionId: deletion.versionId };
+  try {
+    named.Key = objectKeyOf(exchange.context, deletion.key);
+    const markerId = await deleteItem(exchange, { ...deletion, key: named.Key });
+    return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
+  } catch (error) {
+    const { Code, Message, Advice } = asS3Error(error).elements;
+    return { Error: { ...named, Code, Message, Advice } };
+  }
+}
+
+/** Authorizes, deletes and audits one of a request's objects. Returns what `remove` does. */
+export async function deleteItem(exchange: S3Exchange, deletion: Deletion): Promise<string | undefined> {
   const { bucket, http } = exchange.request;
   const asked = { action: withVersion("s3:DeleteObject", deletion.versionId), bucket, scope: deletion.key };
   const verdict = isAudited(http)
@@ -120,11 +133,11 @@ async function resultOf(exchange: S3Exchange, deletion: Deletion) {
     checkAccess(exchange, asked);
     const markerId = await remove(exchange, deletion);
     auditItem(http, { verdict, version: markerId ?? deletion.versionId, status: 204 });
-    return { Deleted: { ...named, ...(markerId && { DeleteMarker: true, DeleteMarkerVersionId: markerId }) } };
+    return markerId;
   } catch (error) {
-    const { code: Code, message: Message, status } = asS3Error(error);
-    auditItem(http, { verdict, version: deletion.versionId, status, error: Code });
-    return { Error: { ...named, Code, Message } };
+    const { code, status } = asS3Error(error);
+    auditItem(http, { verdict, version: deletion.versionId, status, error: code });
+    throw error;
   }
 }
 

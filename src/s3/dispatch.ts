@@ -2,9 +2,10 @@ import { checkContradictions, ENCRYPTION } from "./attributes/encryption.ts";
 import type { Operation } from "./context.ts";
 import { invalidArgument, notImplemented, S3Error } from "./errors.ts";
 import { COPY_SOURCE, namesOf } from "./headers.ts";
+import { checkExtensions } from "./minio/extensions.ts";
 import { OPERATIONS } from "./operations.ts";
 import type { S3Request } from "./request.ts";
-import { UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "./unsupported.ts";
+import { DEFAULT_VALUES, UNSUPPORTED_HEADERS, UNSUPPORTED_PARAMETERS } from "./unsupported.ts";
 
 const UNSUPPORTED_HEADER = namesOf(UNSUPPORTED_HEADERS);
 
@@ -64,6 +65,7 @@ export function operationOf(request: S3Request): Operation {
   if (refused !== undefined) throw isElsewhere(request, refused) ?? notImplemented(`?${refused} in ${target}`);
   if (!rule) throw missing(request, target);
   checkHeaders(request, rule);
+  checkExtensions(request, rule.operation.name);
   checkObjectKey(request, rule);
   return rule.operation;
 }
@@ -107,7 +109,8 @@ function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): 
   checkContradictions(headers);
   for (const name in headers) {
     const isRefused =
-      UNSUPPORTED_HEADER.test(name) || (isChange(method) && RESTRICTING_HEADER.test(name) && !read.test(name));
+      (UNSUPPORTED_HEADER.test(name) && headers[name] !== DEFAULT_VALUES[name]) ||
+      (isChange(method) && RESTRICTING_HEADER.test(name) && !read.test(name));
     if (isRefused) throw notImplemented(`the header ${name} in this request`);
   }
   if (!isChange(method) && headers[ENCRYPTION] !== undefined) {

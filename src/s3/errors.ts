@@ -1,5 +1,6 @@
 import { CaskError, type ErrorCode, messageOf } from "../core/errors.ts";
 import { isoDate } from "../http/transfer/dates.ts";
+import { UploadTooLarge } from "../replica/staged-upload.ts";
 
 /** An error with an S3 error code and message. */
 export class S3Error extends Error {
@@ -9,13 +10,20 @@ export class S3Error extends Error {
   /** Additional XML elements of the error response. */
   readonly more: Readonly<Record<string, string | undefined>>;
 
-  /** `advice` is appended to S3's standard message for the code, if there is one. */
+  /** `message` is S3's standard message for the code, if there is one, followed by `advice`. */
   constructor(status: number, code: string, advice = "", more: Readonly<Record<string, string | undefined>> = {}) {
-    super([TEXTS[code] ?? "", advice].filter((text) => text !== "").join(": "));
+    super([TEXTS[code]?.replace(/\.$/, "") ?? "", advice].filter((text) => text !== "").join(": "));
     this.status = status;
     this.code = code;
     this.advice = advice;
     this.more = more;
+  }
+
+  /** Programs compare S3's messages, so advice gets its own element. A missing feature is named where users see it. */
+  get elements(): S3Error["more"] {
+    const { code: Code, message, advice, more } = this;
+    const standard = Code === "NotImplemented" ? undefined : TEXTS[Code];
+    return { Code, Message: standard ?? message, Advice: (standard && advice) || undefined, ...more };
   }
 }
 
@@ -44,12 +52,22 @@ export function asS3Error(error: unknown): S3Error {
   if (!(error instanceof CaskError))
     return new S3Error(500, "InternalError", "unexpected error; see the log of the node");
   const [status, code] = OF_CODE[error.code] ?? (error.retry ? [503, "ServiceUnavailable"] : [400, "InvalidRequest"]);
-  return new S3Error(status, code, messageOf(error));
+  const sizes = error instanceof UploadTooLarge && {
+    ProposedSize: error.sizeBytes?.toString(),
+    MaxSizeAllowed: `${error.maxBytes}`,
+  };
+  return new S3Error(status, code, messageOf(error), sizes || {});
+}
+
+/** The elements that name what an error is about. Text that XML can't represent is left out. */
+export function subjectOf(bucket: string, key: string, uploadId = ""): S3Error["more"] {
+  const valid = (text: string) => (/^[\t\n\r -\ufffd]+$/.test(text) ? text : undefined);
+  return { Key: valid(key), BucketName: valid(bucket), UploadId: valid(uploadId) };
 }
 
 /** AccessDenied with one of S3's other messages. Clients match on it, so nothing is appended. */
 export function denied(text: string, more: S3Error["more"] = {}): S3Error {
-  return Object.assign(new S3Error(403, "AccessDenied", text, more), { message: text });
+  return Object.assign(new S3Error(403, "AccessDenied", "", { Message: text, ...more }), { message: text });
 }
 
 /** Uploaders such as Uppy renew a presigned URL if they get exactly this message. */
@@ -70,44 +88,44 @@ export function notImplemented(what: string): S3Error {
 const TEXTS: Readonly<Record<string, string>> = {
   AccessControlListNotSupported: "The bucket does not allow ACLs",
   AccessDenied: "Access Denied",
-  BadDigest: "The Content-MD5 or checksum value that you specified did not match what the server received",
-  BucketAlreadyOwnedByYou: "Your previous request to create the named bucket succeeded and you already own it",
+  BadDigest: "The Content-MD5 or checksum value that you specified did not match what the server received.",
+  BucketAlreadyOwnedByYou: "Your previous request to create the named bucket succeeded and you already own it.",
   BucketNotEmpty: "The bucket you tried to delete is not empty",
   EntityTooLarge: "Your proposed upload exceeds the maximum allowed size",
   EntityTooSmall: "Your proposed upload is smaller than the minimum allowed size",
-  InvalidAccessKeyId: "The AWS Access Key Id you provided does not exist in our records",
+  InvalidAccessKeyId: "The AWS Access Key Id you provided does not exist in our records.",
   InvalidBucketAclWithObjectOwnership: "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting",
-  InvalidBucketName: "The specified bucket is not valid",
-  InvalidDigest: "The Content-MD5 you specified is not valid",
+  InvalidBucketName: "The specified bucket is not valid.",
+  InvalidDigest: "The Content-MD5 you specified is not valid.",
   InvalidPart:
-    "One or more of the specified parts could not be found. The part may not have been uploaded, or the specified entity tag may not match the part's entity tag",
-  InvalidPartOrder: "The list of parts was not in ascending order. Parts must be ordered by part number",
+    "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.",
+  InvalidPartOrder: "The list of parts was not in ascending order. Parts must be ordered by part number.",
   InvalidRange: "The requested range is not satisfiable",
-  InvalidToken: "The provided token is malformed or otherwise invalid",
-  InvalidURI: "Couldn't parse the specified URI",
+  InvalidToken: "The provided token is malformed or otherwise invalid.",
+  InvalidURI: "Couldn't parse the specified URI.",
   KeyTooLongError: "Your key is too long",
   MalformedXML: "The XML you provided was not well-formed or did not validate against our published schema",
   MetadataTooLarge: "Your metadata headers exceed the maximum allowed metadata size",
-  MethodNotAllowed: "The specified method is not allowed against this resource",
-  MissingContentLength: "You must provide the Content-Length HTTP header",
+  MethodNotAllowed: "The specified method is not allowed against this resource.",
+  MissingContentLength: "You must provide the Content-Length HTTP header.",
   NoSuchBucket: "The specified bucket does not exist",
   NoSuchBucketPolicy: "The bucket policy does not exist",
   NoSuchCORSConfiguration: "The CORS configuration does not exist",
-  NoSuchKey: "The specified key does not exist",
+  NoSuchKey: "The specified key does not exist.",
   NoSuchLifecycleConfiguration: "The lifecycle configuration does not exist",
   NoSuchPublicAccessBlockConfiguration: "The public access block configuration was not found",
   NoSuchTagSet: "The TagSet does not exist",
   NoSuchUpload:
-    "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed",
-  NoSuchVersion: "The specified version does not exist",
+    "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed.",
+  NoSuchVersion: "The specified version does not exist.",
   NotImplemented: "A header you provided implies functionality that is not implemented",
   ObjectLockConfigurationNotFoundError: "Object Lock configuration does not exist for this bucket",
   OwnershipControlsNotFoundError: "The bucket ownership controls were not found",
   PreconditionFailed: "At least one of the pre-conditions you specified did not hold",
-  RequestTimeTooSkewed: "The difference between the request time and the current time is too large",
-  RequestTimeout: "Your socket connection to the server was not read from or written to within the timeout period",
+  RequestTimeTooSkewed: "The difference between the request time and the current time is too large.",
+  RequestTimeout: "Your socket connection to the server was not read from or written to within the timeout period.",
   ServerSideEncryptionConfigurationNotFoundError: "The server side encryption configuration was not found",
   SignatureDoesNotMatch:
-    "The request signature we calculated does not match the signature you provided. Check your key and signing method",
-  XAmzContentSHA256Mismatch: "The provided 'x-amz-content-sha256' header does not match what was computed",
+    "The request signature we calculated does not match the signature you provided. Check your key and signing method.",
+  XAmzContentSHA256Mismatch: "The provided 'x-amz-content-sha256' header does not match what was computed.",
 };

@@ -9,7 +9,7 @@ import type { S3Context } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { answerAdmin, asksForAdmin } from "./admin/routes.ts";
 import { answerSts, asksForSts } from "./admin/sts.ts";
-import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { checkEncryption, ENCRYPTION, withDefaultKey } from "./attributes/encryption.ts";
 import { auditRequest } from "./audit.ts";
 import { admitRead } from "./auth/admit-read.ts";
 import { senderOf } from "./auth/authenticate.ts";
@@ -20,7 +20,8 @@ import { checkAclHeaders } from "./buckets/public-access.ts";
 import type { Operation, S3Exchange } from "./context.ts";
 import { admitDeletions } from "./delete-objects.ts";
 import { operationOf } from "./dispatch.ts";
-import { asS3Error, S3Error } from "./errors.ts";
+import { asS3Error, S3Error, subjectOf } from "./errors.ts";
+import { withEffectiveAcl, withObjectKey } from "./minio/compat.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
@@ -62,13 +63,15 @@ function refusalLog({ log }: S3Context): (reason: string) => void {
 
 async function answer(context: S3Context, http: IncomingMessage, response: ServerResponse): Promise<void> {
   checkHeaders(http);
-  const request = parseRequest(http, context);
+  const request = withObjectKey(context, parseRequest(http, context));
   if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
   if (redirectToConsole(context, request, response)) return;
   // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
   if (rule) setCorsHeaders(response, rule, http.headers.origin as string);
   checkLength(request.key);
+  if (request.bucket === "" && request.key !== "")
+    throw new S3Error(400, "BadRequest", "the path begins with two slashes: remove one");
   // Errors need the region too: clients read it from the refusal of an unsigned request.
   const isRead = request.method === "HEAD" || request.method === "GET";
   if (isRead && request.bucket !== "" && request.key === "")
@@ -96,7 +99,7 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   const answering = carryOut(
     {
       context,
-      request,
+      request: asCarriedOut(context, request, operation),
       response,
       signature,
       key,
@@ -108,6 +111,12 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   );
   const { upload } = operation;
   return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
+}
+
+/** Policy conditions test the request as it was sent, not this one. */
+function asCarriedOut(context: S3Context, request: S3Request, { name, headers }: Operation): S3Request {
+  if (name === "CreateBucket") return withEffectiveAcl(context, request);
+  return headers?.includes(ENCRYPTION) ? withDefaultKey(context, withEffectiveAcl(context, request)) : request;
 }
 
 function isUpload(request: S3Request): boolean {
@@ -153,7 +162,7 @@ function checkOwner({ headers }: S3Request, owner: string): void {
 }
 
 function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
-  const { status, code, message, more } = asS3Error(thrown);
+  const { status, code, message, elements } = asS3Error(thrown);
   noteForAudit(req, { error: code });
   if (status === 500)
     context.log.error({ err: thrown }, `S3 API: ${req.method} ${pathOf(req).slice(0, 200)}: ${message}`);
@@ -161,8 +170,10 @@ function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerRespon
   else context.log.debug({ err: thrown }, `S3 API: ${code}: ${message}`);
   const resource = pathOf(req);
   const requestId = String(res.getHeader("x-amz-request-id") ?? "");
-  const elements = { Code: code, Message: message, Resource: resource, RequestId: requestId, ...more };
-  const body = xmlOf("Error", elements).replace(/ xmlns="[^"]*"/, "");
+  const subject = "BucketName" in elements ? {} : subjectIn(context, req);
+  const body = xmlOf("Error", { ...elements, ...subject, Resource: resource, RequestId: requestId })
+    .replace(/ xmlns="[^"]*"/, "")
+    .replaceAll("&quot;", '"');
   if (isKeptAlive(res)) return void endKeptAlive(res, body);
   if (res.headersSent || res.destroyed) return void res.destroy();
   if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
@@ -170,4 +181,13 @@ function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerRespon
   if (!req.complete) closeAfter(req, res, context.clock);
   res.writeHead(status, { "content-type": "application/xml", "content-length": Buffer.byteLength(body) });
   res.end(req.method === "HEAD" ? undefined : body);
+}
+
+function subjectIn(context: S3Context, req: IncomingMessage): S3Error["more"] {
+  try {
+    const { bucket, key, query } = withObjectKey(context, parseRequest(req, context));
+    return subjectOf(bucket, key, query.get("uploadId"));
+  } catch (_malformed) {
+    return {};
+  }
 }

@@ -17,7 +17,7 @@ export const HINTS: readonly string[] = [
   "x-amz-object-annotation-directive",
   "x-amz-optional-object-attributes",
   "x-amz-request-payer",
-  "x-amz-storage-class",
+  "x-amz-server-side-encryption-bucket-key-enabled",
 ];
 
 /** Compiles header name patterns, in which `*` stands for any text. */
@@ -27,6 +27,9 @@ export function namesOf(patterns: readonly string[]): RegExp {
 
 /** Query parameters of a presigned URL that stand for headers. Case-insensitive. */
 const IN_URL = /^x-amz-(?!(algorithm|credential|date|expires|signedheaders|signature|security-token|user-agent)$)/i;
+
+/** Query parameters of a presigned URL that count unless the request has the header. */
+const DEFAULT_IN_URL = /^(content-(type|md5|disposition|encoding|language)|cache-control)$/i;
 
 /** SDKs compute these checksums for a presigned URL before they know the body. */
 const WITHOUT_BODY = /^x-amz-(sdk-checksum-|checksum-(?!(algorithm|mode|type)$))/;
@@ -53,9 +56,23 @@ export function headersIn(http: IncomingMessage, query: ReadonlyMap<string, stri
     const isRepeated = name.startsWith("x-amz-meta-") && value?.includes(", ");
     found[name] = isRepeated ? http.headersDistinct[name]?.join(",") : value; // S3 adds no space
   }
-  for (const [name, value] of query.size === 0 ? [] : headersInUrl(query)) {
+  return query.size === 0 ? found : { ...defaultsInUrl(http, query), ...found, ...overridesInUrl(query) };
+}
+
+/** Only SigV4 signs these parameters. */
+function defaultsInUrl({ method, headers }: IncomingMessage, query: ReadonlyMap<string, string>): IncomingHttpHeaders {
+  if (method === "GET" || !query.has("X-Amz-Signature") || query.has("AWSAccessKeyId") || headers.authorization)
+    return {};
+  const given = [...query].filter(([name, value]) => DEFAULT_IN_URL.test(name) && value !== "");
+  return Object.fromEntries(given.map(([name, value]) => [name.toLowerCase(), checkedHeader(name, latin1Of(value))]));
+}
+
+function overridesInUrl(query: ReadonlyMap<string, string>): IncomingHttpHeaders {
+  const found: IncomingHttpHeaders = {};
+  const isSigned = (name: string) => query.get("X-Amz-SignedHeaders")?.split(";").includes(name);
+  for (const [name, value] of headersInUrl(query)) {
     checkedHeader(name, value); // with a line end, it could hide other signed headers
-    if (!WITHOUT_BODY.test(name)) found[name] = value;
+    if (!WITHOUT_BODY.test(name) || isSigned(name)) found[name] = value;
   }
   return found;
 }

@@ -5,7 +5,8 @@ import { closeSignal } from "../http/transfer/serve-content.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { NewObject } from "../objects/new-object.ts";
 import { aclIn } from "./attributes/acl.ts";
-import { confirmEncryption, encryptionIn, unlocked } from "./attributes/encryption.ts";
+import { confirmEncryption, encryptionIn, kmsHeadersIn, unlocked } from "./attributes/encryption.ts";
+import { storageClassIn } from "./attributes/storage-class.ts";
 import { tagsIn } from "./attributes/tags.ts";
 import { mustExist } from "./buckets/buckets.ts";
 import { bodyOf } from "./content/body.ts";
@@ -61,11 +62,11 @@ export function uploaderOf(exchange: S3Exchange): Uploader {
   return { context, key, session, conditionValues, signal: closeSignal(response), requested: encryptionIn(exchange) };
 }
 
-/** The precondition of a conditional write. As in S3, If-None-Match supports only `*`. */
+/** The precondition of a conditional write. As in MinIO, If-None-Match may also name an ETag. */
 export async function expectedOf({ context, request }: S3Exchange): Promise<string | undefined> {
   const { "if-match": match, "if-none-match": noneMatch } = request.headers;
-  if (noneMatch !== undefined && (noneMatch !== "*" || match !== undefined)) {
-    throw notImplemented("If-None-Match with another value than *, or together with If-Match");
+  if (noneMatch !== undefined && match !== undefined) {
+    throw notImplemented("If-None-Match together with If-Match");
   }
   return expectedBy(context.objects, { bucket: request.bucket, name: request.key }, request.headers);
 }
@@ -118,7 +119,7 @@ export function newObject({ request, key, body }: S3Exchange): NewObject & { rea
     bucket: request.bucket,
     name: request.key,
     type: headers["content-type"] || null,
-    headers: Object.fromEntries(kept),
+    headers: { ...Object.fromEntries(kept), ...storageClassIn(request), ...kmsHeadersIn(request) },
     metadata: metadataIn(request.headers),
     acl: aclIn(request) === "public-read" ? "public-read" : undefined, // many clients always send "private"
     tags: tagsIn(request),

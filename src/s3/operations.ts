@@ -1,4 +1,4 @@
-import { CUSTOMER_KEY_HEADERS, ENCRYPTION, SOURCE_KEY_HEADERS } from "./attributes/encryption.ts";
+import { CUSTOMER_KEY_HEADERS, ENCRYPTION, KMS_KEY_ID, SOURCE_KEY_HEADERS } from "./attributes/encryption.ts";
 import {
   deleteObjectTagging,
   getAttributes,
@@ -7,17 +7,19 @@ import {
   putObjectAcl,
   putObjectTagging,
 } from "./attributes/operations.ts";
+import { STORAGE_CLASS } from "./attributes/storage-class.ts";
 import { BUCKET_OPERATIONS } from "./buckets/operations.ts";
 import { type Operation, row } from "./context.ts";
 import { copyObject } from "./copy-object.ts";
-import { deleteObject, deleteObjects } from "./delete-objects.ts";
+import { deleteObjects } from "./delete-objects.ts";
 import { ACL, CHECKSUMS, COPY_SOURCE } from "./headers.ts";
 import { listObjects, listObjectsV2, listVersions } from "./lists/list-objects.ts";
 import { listParts, listUploads } from "./lists/list-uploads.ts";
+import { deleteObjectOrPrefix } from "./minio/force-delete.ts";
+import { putObjectOrArchive } from "./minio/snowball.ts";
 import { completeUpload } from "./multipart/complete-upload.ts";
 import { abortUpload, copyPart, createUpload, uploadPart } from "./multipart/multipart.ts";
 import { EVENT_OPERATIONS } from "./notifications/operations.ts";
-import { putObject } from "./objects.ts";
 import { getObject } from "./read-object.ts";
 import { BYPASS, LOCK_HEADERS } from "./versions/object-lock.ts";
 import { HISTORY_OPERATIONS } from "./versions/operations.ts";
@@ -33,6 +35,8 @@ const NEW = [
   "x-amz-website-redirect-location",
   "x-amz-tagging",
   ENCRYPTION,
+  KMS_KEY_ID,
+  STORAGE_CLASS,
   ...ACL,
   ...LOCK_HEADERS,
   ...CUSTOMER_KEY_HEADERS,
@@ -56,7 +60,7 @@ export const OPERATIONS: readonly Operation[] = [
   row("DeleteObjects", "POST /bucket?delete", "s3:DeleteObject", deleteObjects, { headers: [BYPASS, ...CHECKSUMS] }),
   row("GetObject", "GET /bucket/key", "s3:GetObject", getObject, READ),
   row("HeadObject", "HEAD /bucket/key", "s3:GetObject", getObject, READ),
-  row("PutObject", "PUT /bucket/key", "s3:PutObject", putObject, {
+  row("PutObject", "PUT /bucket/key", "s3:PutObject", putObjectOrArchive, {
     upload: "bytes",
     headers: [...NEW, ...CHECKSUMS, "if-*"],
   }),
@@ -64,7 +68,7 @@ export const OPERATIONS: readonly Operation[] = [
     upload: "bytes",
     headers: [...NEW, ...SOURCE, ...DIRECTIVES, "x-amz-checksum-algorithm", "if-*"],
   }),
-  row("DeleteObject", "DELETE /bucket/key", "s3:DeleteObject", deleteObject, {
+  row("DeleteObject", "DELETE /bucket/key", "s3:DeleteObject", deleteObjectOrPrefix, {
     parameters: ["versionId"],
     headers: ["if-*", "x-amz-if-match-size", "x-amz-if-match-last-modified-time", BYPASS],
   }),

@@ -4,7 +4,7 @@ import { type Form, readForm } from "../http/transfer/form-upload.ts";
 import { observed } from "../http/transfer/upload.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { S3Context } from "../serving/context.ts";
-import { checkEncryption, ENCRYPTION } from "./attributes/encryption.ts";
+import { checkEncryption, ENCRYPTION, withDefaultKey } from "./attributes/encryption.ts";
 import { tagsInXml } from "./attributes/tags.ts";
 import { authenticate } from "./auth/authenticate.ts";
 import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
@@ -14,6 +14,7 @@ import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
 import { invalidArgument, S3Error } from "./errors.ts";
 import { checkedHeader, latin1Of, TOKEN } from "./headers.ts";
+import { objectKeyOf, withEffectiveAcl } from "./minio/compat.ts";
 import { storeObject } from "./objects.ts";
 import { checkLength, locationOf, type S3Request } from "./request.ts";
 import { escaped, parseXml } from "./xml.ts";
@@ -47,7 +48,7 @@ export async function postObject(context: S3Context, request: S3Request, respons
 
 async function storeForm(context: S3Context, request: S3Request, response: ServerResponse, form: Form): Promise<void> {
   const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
-  const key = fields.get("key");
+  const key = objectKeyOf(context, fields.get("key") ?? "");
   if (!key) throw invalidArgument('the field "key" must come before the file');
   checkLength(key);
   const sender = authenticate(context, request.http, fields.get(TOKEN), (secretOf) => verifyForm(fields, secretOf));
@@ -64,7 +65,7 @@ async function storeForm(context: S3Context, request: S3Request, response: Serve
     action: "s3:PutObject",
     conditionValues: conditionValuesOf(context, put),
     context,
-    request: put,
+    request: withDefaultKey(context, withEffectiveAcl(context, put)),
     response,
     ...sender,
     body: limited(form.upload, range),

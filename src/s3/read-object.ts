@@ -1,12 +1,13 @@
+import { EXPIRY_MAX_MS } from "../buckets/settings.ts";
+import { defaultContentType } from "../core/content-type.ts";
 import { messageOf } from "../core/errors.ts";
 import { parseRange } from "../http/transfer/byte-range.ts";
-import { typeOf } from "../http/transfer/content-type.ts";
-import { httpDate } from "../http/transfer/dates.ts";
+import { httpDate, parseDate } from "../http/transfer/dates.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { ByteRange } from "../peer/peer.ts";
-import { confirmEncryption, customerKeyIn, unlocked } from "./attributes/encryption.ts";
+import { confirmEncryption, customerKeyIn, ENCRYPTION, unlocked } from "./attributes/encryption.ts";
 import { checksumsOfRange } from "./content/checksums.ts";
 import type { Answer, S3Exchange } from "./context.ts";
 import { invalidArgument, S3Error } from "./errors.ts";
@@ -93,13 +94,15 @@ function headersOf(exchange: S3Exchange, version: ObjectVersion) {
     "accept-ranges": "bytes",
     "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf({ details })}"`,
-    "x-amz-storage-class": "STANDARD",
   };
   if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
   if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
   if (expiresMs !== null) Object.assign(headers, expirationOf(exchange, version));
   if (details.retention || details.legalHold !== undefined) Object.assign(headers, headersOfLock(details));
-  Object.assign(headers, details.headers);
+  for (const header in details.headers) {
+    const value = details.headers[header] as string;
+    if (!header.startsWith(ENCRYPTION)) headers[header] = header === "expires" ? asHttpDate(value) : value;
+  }
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
   for (const [key, value] of request.query) {
     const header = OVERRIDES.exec(key)?.[1];
@@ -118,9 +121,10 @@ function overrideOf(parameter: string, value: string): string {
   throw invalidArgument(`${parameter} has control characters`);
 }
 
-/** The default content type. Tools that mount buckets recognize a directory marker by its type. */
-function defaultContentType(name: string): string {
-  return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
+/** MinIO's SDK for Go can't read an object with any other format. In HTTP, an invalid date means "already expired". */
+function asHttpDate(expires: string): string {
+  const ms = /\d[-:]\d/.test(expires) ? parseDate(expires) : 0;
+  return httpDate(ms > 0 ? Math.min(ms, EXPIRY_MAX_MS) : 0);
 }
 
 function wantsChecksums({ request }: S3Exchange): boolean {

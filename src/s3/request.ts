@@ -147,3 +147,8 @@ export function isUrlEncoded(query: Query): boolean {
   if (type === undefined || type === "url") return type !== undefined;
   throw invalidArgument("Invalid Encoding Method specified in Request: use encoding-type=url");
 }
+
+/** Encodes an object key for `encoding-type=url`. */
+export function urlEncoded(key: string): string {
+  return encodeURIComponent(key).replaceAll("%2F", "/").replaceAll("'", "%27");
+}

@@ -18,11 +18,15 @@ export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-rename-source*",
   "x-amz-request-route",
   "x-amz-request-token",
-  "x-amz-server-side-encryption-aws-kms-key-id",
-  "x-amz-server-side-encryption-bucket-key-enabled",
   "x-amz-server-side-encryption-context",
   "x-amz-write-offset-bytes",
 ];
+
+/** With these values, an unsupported header asks for nothing. */
+export const DEFAULT_VALUES: Readonly<Record<string, string>> = {
+  "x-amz-bucket-namespace": "global",
+  "x-amz-server-side-encryption-context": btoa("{}"),
+};
 
 /** Most of these are subresources. */
 export const UNSUPPORTED_PARAMETERS: readonly string[] = [

@@ -48,10 +48,12 @@ function element(name: string, value: XmlValue): string {
   return `<${name}>${inner}</${name.includes(" ") ? name.split(" ", 1)[0] : name}>`;
 }
 
-/** Parsers change white space that is not escaped. */
+/** Parsers change white space that is not escaped, and that of minio-js decodes only named entities. */
 export function escaped(text: string): string {
   if (!/[&<>"'\t\n\r]/.test(text)) return text;
-  return escapeHtml(text).replaceAll(/[\t\n\r]/g, (white) => `&#${white.charCodeAt(0)};`);
+  return escapeHtml(text)
+    .replaceAll("&#39;", "&apos;")
+    .replaceAll(/[\t\n\r]/g, (white) => `&#${white.charCodeAt(0)};`);
 }
 
 let parser: XMLParser | undefined;

@@ -19,7 +19,7 @@ import { freePorts } from "../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, type Status, until } from "../support/processes/processes.ts";
 
 const [KEY, SECRET] = ["clients", "secret-of-clients"];
-const SDKS = ["pyarrow", "obstore", "rclone", "mc", "boto3", AWS_SDK.name, "aws-sdk-ruby", "fog-aws"];
+const SDKS = ["pyarrow", "obstore", "rclone", "mc", "boto3", AWS_SDK.name, "aws-sdk-ruby", "fog-aws", "minio-js"];
 const isShort = process.argv.includes("--sdks");
 const FILES: Readonly<Record<string, number>> = {
   "one-byte": 1,

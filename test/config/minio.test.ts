@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { rootCertificates } from "node:tls";
 import { type Environment, loadConfig } from "../../src/config/config.ts";
 import { serverSettings } from "../../src/config/minio/translation.ts";
 import { MinioVariables } from "../../src/config/minio/variables.ts";
@@ -15,7 +16,7 @@ afterAll(() => folders.removeAll());
 
 function load(env: Environment = ROOT, flags = "") {
   const given = serverSettings([dir, ...(flags.match(/\S+/g) ?? [])], env);
-  const { config, warnings } = loadConfig(given.env);
+  const { config, warnings } = loadConfig(given.env, given.origins);
   return { ...config, warnings: [...given.warnings, ...warnings] };
 }
 
@@ -54,7 +55,7 @@ test.each<[string, Environment, object]>([
   [
     "",
     { MINIO_KMS_AUTO_ENCRYPTION: "on", MINIO_KMS_SECRET_KEY: `my-key:${"k".repeat(43)}=` },
-    { CASK_ENCRYPT_ALL: true, CASK_ENCRYPTION_KEYS: ["k".repeat(43)] },
+    { CASK_ENCRYPT_ALL: true, CASK_ENCRYPTION_KEYS: [`my-key:${"k".repeat(43)}`] },
   ],
   ["", { MINIO_KMS_AUTO_ENCRYPTION: "off", MINIO_ROOT_USER_FILE: "access_key" }, { warnings: [] }],
   [
@@ -130,7 +131,8 @@ test("takes a certificate with its key, and refuses one without", () => {
 test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
   for (const name of ["filled/a", "lost+found/a", "plain-file"]) write(name);
   expect(load({ ...ROOT, MINIO_DEFAULT_BUCKETS: "one:none,two:download;three" })).toMatchObject({
-    CASK_BUCKETS: ["filled", "one", "two", "three"],
+    CASK_INITIAL_BUCKETS: ["filled"],
+    CASK_BUCKETS: ["one", "two", "three"],
     CASK_PUBLIC_FOLDERS: [],
     CASK_INITIAL_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
     warnings: [expect.stringContaining("not in the bucket filled")],
@@ -156,4 +158,26 @@ test("refuses to run a member of a cluster on its own", () => {
   write(".cask/members.json", JSON.stringify({ members: [{ uuid: "other" }] }));
   expect(load).toThrow(/belongs to a cluster. Set CASK_BASE_URL/);
   expect(load({ ...ROOT, CASK_BASE_URL: "http://127.0.0.1:9001" }).CASK_GOSSIP_PORT).not.toBe("off");
+});
+
+test.each(["the admin", "a:b", "a,b=c", '"quoted"', "jürgen"])("accepts the root user %s", (name) => {
+  expect(keysOf({ MINIO_ROOT_USER: name, MINIO_ROOT_PASSWORD: "pässwör" })).toEqual([[name, "pässwör"]]);
+});
+
+test.each([
+  ["MINIO_ROOT_USER", "anonymous"],
+  ["MINIO_KMS_SECRET_KEY", "short"],
+  ["MINIO_KMS_AUTO_ENCRYPTION", "on"],
+  ["MINIO_DEFAULT_BUCKETS", "NO!"],
+  ["MINIO_BROWSER_REDIRECT_URL", "nowhere"],
+  ["MINIO_ADDRESS", ":99999"],
+])("the error for %s=%s names that variable", (name, value) => {
+  expect(() => load({ ...ROOT, [name]: value })).toThrow(name);
+});
+
+test("trusts CAs/ in --certs-dir if it has a certificate", () => {
+  const folder = dirname(write(".certs/CAs/README"));
+  expect(load(ROOT, `-S ${dir}/.certs`).CASK_SSL_CA).toBeUndefined();
+  write(".certs/CAs/own.crt", rootCertificates[0]);
+  expect(load(ROOT, `-S ${dir}/.certs`).CASK_SSL_CA).toBe(folder);
 });

@@ -41,6 +41,19 @@ test("a start creates what is missing, opens only the declared folders, and dele
   }
 });
 
+test("an initial bucket that was deleted stays deleted after a restart", async () => {
+  const [folder, settings] = [await folders.make(), { CASK_INITIAL_BUCKETS: "once,always", CASK_BUCKETS: "always" }];
+  let node = await start(folder, settings);
+  try {
+    for (const path of ["/once", "/always"]) expect((await node.send("DELETE", path)).status).toBe(204);
+    await node.stop();
+    node = await start(folder, settings);
+    expect(textsIn(await node.send("GET", "/"), "Name")).toEqual(["always"]);
+  } finally {
+    await node.stop();
+  }
+});
+
 test("an initially public bucket that was made private stays so after a restart", async () => {
   const [folder, settings] = [await folders.make(), { CASK_INITIAL_PUBLIC_FOLDERS: "assets:download" }];
   let node = await start(folder, settings);
@@ -75,6 +88,7 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
     stub({
       config: {
         CASK_BUCKETS: [],
+        CASK_INITIAL_BUCKETS: [],
         CASK_INITIAL_PUBLIC_FOLDERS: [],
         CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })),
       },

@@ -127,10 +127,10 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: "src/replica/staged-upload.ts",
-        from: "export function tooLarge(maxBytes: number): CaskError {",
+        from: "export function tooLarge(maxBytes: number, sizeBytes?: number): CaskError {",
         to:
           "async function* untilItBreaks(chunks: AsyncIterable<Uint8Array>) {\n  try {\n    yield* chunks;\n  } catch (_error) {\n    return;\n  }\n}\n\n" +
-          "export function tooLarge(maxBytes: number): CaskError {",
+          "export function tooLarge(maxBytes: number, sizeBytes?: number): CaskError {",
       },
     ],
   },

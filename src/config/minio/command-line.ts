@@ -58,6 +58,7 @@ export interface Address {
 export function readAddress(text: string, flag: string): Address {
   // Quotes stay in a word of a compose file's list.
   const [, host, port] = /^"?(\[.+\]|[^:"]*):(\d+)"?$/.exec(text.trim()) ?? [];
-  if (port === undefined) throw cannotStart(`${flag}: expected HOST:PORT or :PORT, not "${text}"`);
+  if (port === undefined || Number(port) > 65_535)
+    throw cannotStart(`${flag}: expected HOST:PORT or :PORT, not "${text}"`);
   return { host: host?.replace(/^\[|\]$/g, "") || undefined, port };
 }

@@ -1,7 +1,8 @@
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
-import { SECRET_MIN_CHARS } from "../../core/access-key.ts";
+import { ANONYMOUS, SECRET_MIN_CHARS } from "../../core/access-key.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
@@ -40,13 +41,17 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
       : minio.get("MINIO_BROWSER_REDIRECT_URL"),
   CASK_SSL_CERT: (start) => (isSet(start.env, "CASK_SSL_CERTIFICATE") ? undefined : tlsFile(start, "public.crt")),
   CASK_SSL_KEY: (start) => tlsFile(start, "private.key"),
+  CASK_SSL_CA: authoritiesFolder,
   CASK_ALLOWED_HOSTS: ({ minio }) => ["*", ...listIn(minio.get("MINIO_DOMAIN"))].join().replaceAll(/:\d+/g, ""),
   CASK_S3_API_ORIGINS: ({ minio }) => minio.get("MINIO_API_CORS_ALLOW_ORIGIN") ?? "*",
   CASK_S3_API_REGION: ({ minio }) => minio.get("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME"),
   CASK_PUBLIC_METRICS: ({ minio }) =>
     /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : "none",
-  CASK_BUCKETS: ({ minio, folder, warn }) =>
-    [...bucketsIn(folder, warn), ...defaultBuckets(minio).map((entry) => entry.split(":")[0])].join(),
+  CASK_BUCKETS: ({ minio }) =>
+    defaultBuckets(minio)
+      .map((entry) => entry.split(":")[0])
+      .join(),
+  CASK_INITIAL_BUCKETS: ({ env, folder, warn }) => (isSet(env, "CASK_BUCKETS") ? "" : bucketsIn(folder, warn).join()),
   CASK_INITIAL_PUBLIC_FOLDERS: ({ minio, env }) =>
     (isSet(env, "CASK_PUBLIC_FOLDERS") ? [] : defaultBuckets(minio))
       .filter((entry) => /:(?!(none|private|)$)/.test(entry))
@@ -61,6 +66,7 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
     minio.get("MINIO_KMS_AUTO_ENCRYPTION") && String(!minio.isOff("MINIO_KMS_AUTO_ENCRYPTION")),
   CASK_WEBHOOKS: ({ minio }) => webhooksIn(minio),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
+  CASK_MINIO_COMPAT: () => "hint",
   CASK_HISTORY_GIVES_WAY: () => "true",
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
   CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskBytes(folder) / 20)))),
@@ -121,16 +127,20 @@ export function serverSettings(words: readonly string[], env: Environment): Give
     );
   }
   const warnings = new Set<string>();
-  const made = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
+  const { made, origins } = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
   const ignored = minio.unread();
   if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
-  return { env: { ...env, ...made }, warnings: [...warnings] };
+  return { env: { ...env, ...made }, origins, warnings: [...warnings] };
 }
 
-function apply(start: Source): Environment {
+function apply(start: Source): Record<"made" | "origins", Environment> {
   try {
     const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
-    return Object.fromEntries(rows.map(([name, translate]) => [name, translate(start)]));
+    const traced = rows.map(([name, translate]) => [name, ...start.minio.traced(() => translate(start))] as const);
+    return {
+      made: Object.fromEntries(traced.map(([name, value]) => [name, value])),
+      origins: Object.fromEntries(traced.map(([name, , variables]) => [name, variables.join(", ")])),
+    };
   } catch (error) {
     if (error instanceof CaskError || systemCode(error) === undefined) throw error;
     throw cannotStart(
@@ -174,10 +184,12 @@ function adminKey({ env, minio, warn }: Source): string | undefined {
     const [name, secret] = [minio.secret(ofName), minio.secret(ofSecret)];
     if (name === undefined && secret === undefined) continue;
     if (name === undefined || secret === undefined) throw cannotStart(`set both ${ofName} and ${ofSecret}`);
-    if (name.includes(":")) throw cannotStart(`${ofName}: expected a name without a colon`);
-    if (secret.length < SECRET_MIN_CHARS)
+    if (name === ANONYMOUS) throw cannotStart(`${ofName}: cask reserves the name ${ANONYMOUS}; choose another`);
+    const needsQuotes = /[ :,]/.test(name);
+    if (needsQuotes && name.includes('"')) throw cannotStart(`${ofName}: expected a name without double quotes`);
+    if (Buffer.byteLength(secret) < SECRET_MIN_CHARS)
       throw cannotStart(`${ofSecret}: expected at least ${SECRET_MIN_CHARS} characters`);
-    return `${name}:${secret}`;
+    return needsQuotes ? `"${name}":${secret}` : `${name}:${secret}`;
   }
   if (isSet(env, "CASK_ACCESS_KEYS")) return undefined;
   warn("EVERYBODY KNOWS THE ADMIN KEY minioadmin:minioadmin. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD");
@@ -187,13 +199,21 @@ function adminKey({ env, minio, warn }: Source): string | undefined {
 /** The variables with `NUMBER` are those of Bitnami's image. */
 function addressesOf(flags: Flags, minio: MinioVariables) {
   const ofS3 = flags.address ?? minio.get("MINIO_ADDRESS") ?? `:${minio.get("MINIO_API_PORT_NUMBER") ?? 9000}`;
-  const s3 = readAddress(ofS3, "--address");
+  const s3 = readAddress(
+    ofS3,
+    flags.address ? "--address" : minio.get("MINIO_ADDRESS") ? "MINIO_ADDRESS" : "MINIO_API_PORT_NUMBER",
+  );
   const ofPages = flags["console-address"] ?? minio.get("MINIO_CONSOLE_ADDRESS");
-  if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, "--console-address"), isConsolePortSet: true };
+  const origin = flags["console-address"] ? "--console-address" : "MINIO_CONSOLE_ADDRESS";
+  if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, origin), isConsolePortSet: true };
   const given = minio.get("MINIO_CONSOLE_PORT_NUMBER");
   // Another port for S3 often means several servers on one machine.
   const port = given ?? (s3.port === "9000" ? "9001" : "0");
-  return { s3, pages: { host: s3.host, port }, isConsolePortSet: given !== undefined };
+  return {
+    s3,
+    pages: { ...readAddress(`:${port}`, "MINIO_CONSOLE_PORT_NUMBER"), host: s3.host },
+    isConsolePortSet: given !== undefined,
+  };
 }
 
 /** Clients may resolve `localhost` to ::1. Linux lacks this file if it has no IPv6. */
@@ -201,10 +221,25 @@ function allInterfaces(): string {
   return process.platform !== "linux" || existsSync("/proc/net/if_inet6") ? "::" : "0.0.0.0";
 }
 
-function tlsFile({ env, flags, minio, warn }: Source, name: string): string | undefined {
+function certsFolder({ env, flags, minio }: Source) {
   const isRequired = minio.get("MINIO_SCHEME") === "https";
   const named = flags["certs-dir"] ?? minio.get("MINIO_CERTS_DIR") ?? (isRequired ? "/certs" : undefined);
   const folder = named ?? path.join(flags["config-dir"] ?? path.join(env["HOME"] ?? "/", ".minio"), "certs");
+  return { isRequired, named, folder };
+}
+
+/** MinIO creates this folder, so it is often empty. */
+function authoritiesFolder(start: Source): string | undefined {
+  const folder = path.join(certsFolder(start).folder, "CAs");
+  try {
+    return existsSync(folder) && certificatesInFolder(folder).length > 0 ? folder : undefined;
+  } catch (error) {
+    return void start.warn(`the certificate authorities in ${folder} are not trusted: ${messageOf(error)}`);
+  }
+}
+
+function tlsFile(start: Source, name: string): string | undefined {
+  const { isRequired, named, folder } = certsFolder(start);
   // A named folder that can't be read must stop the start.
   const exists = (file: string) => (named ? statSync(file, { throwIfNoEntry: false }) : existsSync(file));
   const missing = ["public.crt", "private.key"].filter((each) => !exists(path.join(folder, each)));
@@ -212,7 +247,7 @@ function tlsFile({ env, flags, minio, warn }: Source, name: string): string | un
   const problem = `${folder} lacks ${missing.join(" and ")}`;
   if (isRequired) throw cannotStart(`MINIO_SCHEME is https, but ${problem}`);
   if (missing.length === 1) throw cannotStart(`${problem}. Add the file, or name another folder with --certs-dir`);
-  if (named) warn(`${problem}, so requests are not encrypted`);
+  if (named) start.warn(`${problem}, so requests are not encrypted`);
   return undefined;
 }
 

@@ -20,7 +20,7 @@ const OFF = /^(off|false|no|0|disabled?)$/i;
 /** The `MINIO_*` variables. Remembers which were read, so that none is ignored silently. */
 export class MinioVariables {
   private readonly values = new Map<string, string>();
-  private readonly read = new Set<string>();
+  private readonly read: string[] = [];
   private readonly secretsFolder: string;
 
   /** `secretsFolder`: where Docker mounts secrets. Throws BAD_CONFIG. */
@@ -39,7 +39,7 @@ export class MinioVariables {
 
   /** Returns the value of the first variable that is set. */
   get(...names: readonly string[]): string | undefined {
-    for (const name of names) this.read.add(name);
+    this.read.push(...names);
     return names.map((name) => this.values.get(name)).find((value) => value !== undefined);
   }
 
@@ -53,8 +53,14 @@ export class MinioVariables {
     return OFF.test(this.get(name)?.trim() ?? "");
   }
 
+  /** Returns the result of `translate`, and the variables that it read and that are set. */
+  traced<T>(translate: () => T): [result: T, names: string[]] {
+    const [count, result] = [this.read.length, translate()];
+    return [result, [...new Set(this.read.slice(count))].filter((name) => this.values.has(name))];
+  }
+
   unread(): string[] {
-    return [...this.values.keys()].filter((name) => !this.read.has(name)).sort();
+    return [...this.values.keys()].filter((name) => !this.read.includes(name)).sort();
   }
 
   private add(env: Environment): void {

@@ -1,7 +1,7 @@
+import { typeOf } from "../../core/content-type.ts";
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { type Html, html } from "../../http/html.ts";
-import { typeOf } from "../../http/transfer/content-type.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathOfFile, pathTo } from "../../protocol/routes.ts";

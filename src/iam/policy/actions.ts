@@ -89,6 +89,7 @@ const GROUPS = [
     on: "bucket",
     actions: [
       "s3:DeleteBucket",
+      "s3:ForceDeleteBucket",
       "s3:PutBucketAcl",
       "s3:PutBucketCORS",
       "s3:PutBucketPolicy",

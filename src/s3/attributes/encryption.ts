@@ -6,11 +6,17 @@ import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
+import { latin1Of, textOf } from "../headers.ts";
+import type { S3Request } from "../request.ts";
 
 export const ALGORITHM = "AES256";
 
+/** Its key id names a master key, as with MinIO's static key. */
+export const KMS = "aws:kms";
+
 /** Requests server-side encryption, and confirms it in a response. */
 export const ENCRYPTION = "x-amz-server-side-encryption";
+export const KMS_KEY_ID = `${ENCRYPTION}-aws-kms-key-id`;
 
 function keyHeaders(prefix: string) {
   return [`${prefix}-customer-algorithm`, `${prefix}-customer-key`, `${prefix}-customer-key-md5`] as const;
@@ -27,9 +33,11 @@ type Exchange = Pick<S3Exchange, "context" | "request">;
 /** Returns whether cask must encrypt. Without encryption keys, CASK_ENCRYPTED_DISKS leaves that to the disks. */
 export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: S3Context): boolean {
   if (asked === undefined) return false;
-  if (String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
-  if (asked !== ALGORITHM) throw invalidArgument(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
+  if (asked !== KMS && String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
+  if (asked !== KMS && asked !== ALGORITHM)
+    throw invalidArgument(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
   if (!objects.keyring.isEmpty || objects.keySelector.status().length > 0) return true;
+  if (asked === KMS) throw notImplemented(`the encryption ${KMS} without a master key. Set CASK_ENCRYPTION_KEYS`);
   if (hasEncryptedDisks) return false;
   throw notImplemented(
     `${ALGORITHM} without a key. Set CASK_ENCRYPTION_KEYS, or CASK_ENCRYPTED_DISKS=true if all disks are encrypted`,
@@ -42,13 +50,51 @@ export function checkContradictions(headers: S3Exchange["request"]["headers"]): 
   if (asked !== undefined && headers[CUSTOMER_KEY_HEADERS[0]] !== undefined) {
     throw invalidArgument(`send ${ENCRYPTION} or the key of a client, not both`);
   }
-  if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== undefined && !String(asked).startsWith("aws:kms")) {
+  if (headers[KMS_KEY_ID] !== undefined && !String(asked).startsWith("aws:kms")) {
     throw invalidArgument(`${ENCRYPTION}-aws-kms-key-id is not allowed without the encryption aws:kms`);
   }
 }
 
 export function encryptionIn(exchange: Exchange): EncryptionRequest {
-  return checkEncryption(exchange.request.headers[ENCRYPTION], exchange.context) ? "master" : customerKeyIn(exchange);
+  const [{ context }, { headers }] = [exchange, exchange.request];
+  if (!checkEncryption(headers[ENCRYPTION], context)) return customerKeyIn(exchange);
+  return masterKeyFor(context, headers[KMS_KEY_ID]?.toString());
+}
+
+/** Without a key id, the newest master key is meant. Throws if the id names none. */
+export function masterKeyFor(context: S3Context, kmsKeyId: string | undefined): EncryptionRequest {
+  if (!kmsKeyId) return "master";
+  const id = masterIdOf(context, kmsKeyId);
+  if (id) return `master:${id}`;
+  throw new S3Error(400, "KMS.NotFoundException", `Invalid keyId ${kmsKeyId}: name a key of CASK_ENCRYPTION_KEYS`);
+}
+
+function masterIdOf({ objects }: S3Context, kmsKeyId: string): string | undefined {
+  return objects.keyring.idOf(textOf(kmsKeyId).replace(/^arn:aws:kms:/, ""));
+}
+
+/** Adds the bucket's default `aws:kms` to an upload that asks for no encryption. */
+export function withDefaultKey({ objects }: S3Context, request: S3Request): S3Request {
+  const { bucket, headers } = request;
+  const id = objects.buckets.kmsKeyId(bucket);
+  if (id === undefined || [ENCRYPTION, ...CUSTOMER_KEY_HEADERS].some((name) => name in headers)) return request;
+  return { ...request, headers: { ...headers, [ENCRYPTION]: KMS, [KMS_KEY_ID]: latin1Of(id) } };
+}
+
+/** The headers to store with a new object, so that it is reported as it was requested. */
+export function kmsHeadersIn({ headers }: S3Request): Record<string, string> {
+  const id = headers[KMS_KEY_ID]?.toString();
+  return headers[ENCRYPTION] === KMS ? { [ENCRYPTION]: KMS, ...(id && { [KMS_KEY_ID]: id }) } : {};
+}
+
+/** Describes an object's master key, if it has one. After a key rotation, that is not the one that its upload named. */
+export function masterKeyHeaders(context: S3Context, object: Pick<ObjectVersion, "details">): Record<string, string> {
+  const { encryption, headers } = object.details;
+  if (!encryption || hasCustomerKey(object)) return {};
+  if (headers[ENCRYPTION] !== KMS) return { [ENCRYPTION]: ALGORITHM };
+  const named = headers[KMS_KEY_ID] ?? "";
+  const isSame = masterIdOf(context, named) === encryption.key;
+  return { [ENCRYPTION]: KMS, [KMS_KEY_ID]: isSame ? named : latin1Of(context.objects.keyring.nameOf(encryption.key)) };
 }
 
 export function customerKeyIn(
@@ -91,4 +137,6 @@ export function confirmEncryption(exchange: S3Exchange, object?: Pick<ObjectVers
     ? object.details.encryption
     : encryptionIn(exchange) || context.objects.keySelector.isRequired(request.bucket);
   if (isEncrypted || context.hasEncryptedDisks) response.setHeader(ENCRYPTION, ALGORITHM);
+  if (isEncrypted)
+    response.setHeaders(new Map(Object.entries(object ? masterKeyHeaders(context, object) : kmsHeadersIn(request))));
 }

@@ -9,9 +9,10 @@ import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts"
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { findObject } from "../read-object.ts";
 import { countIn } from "../request.ts";
-import { listOf, malformed, type XmlElements } from "../xml.ts";
+import { listOf, malformed, textIn, type XmlElements } from "../xml.ts";
 import { aclIn, aclInXml, grantsOf } from "./acl.ts";
-import { ALGORITHM, checkEncryption, unlocked } from "./encryption.ts";
+import { ALGORITHM, checkEncryption, KMS, masterKeyFor, unlocked } from "./encryption.ts";
+import { storageClassOf } from "./storage-class.ts";
 import { type Tags, tagsInXml } from "./tags.ts";
 
 /** Reads the ACL of a `PUT …?acl` from its headers or its body. */
@@ -97,7 +98,7 @@ export const putBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"));
   await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { tags });
-  sendEmpty(exchange, 204);
+  sendEmpty(exchange, 200);
 };
 
 export const deleteBucketTagging: Answer = async (exchange) => {
@@ -109,10 +110,15 @@ export const deleteBucketTagging: Answer = async (exchange) => {
 export const getEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
   const { objects, hasEncryptedDisks } = exchange.context;
-  const { isEncrypted } = await objects.bucketRequests.settings(exchange.request.bucket);
+  const { isEncrypted, kmsKeyId } = await objects.bucketRequests.settings(exchange.request.bucket);
   if (!isEncrypted && !objects.keySelector.isForAll && !hasEncryptedDisks)
     throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
-  const rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: ALGORITHM } };
+  const rule = {
+    ApplyServerSideEncryptionByDefault: {
+      SSEAlgorithm: kmsKeyId === undefined ? ALGORITHM : KMS,
+      KMSMasterKeyID: kmsKeyId || undefined,
+    },
+  };
   sendXml(exchange, "ServerSideEncryptionConfiguration", { Rule: rule });
 };
 
@@ -126,9 +132,10 @@ export const putEncryption: Answer = async (exchange) => {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
     if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
       throw notImplemented("BlockedEncryptionTypes: use a policy");
-    if (byDefault["KMSMasterKeyID"]) throw invalidArgument("KMSMasterKeyID is only for aws:kms");
-    await objects.keySelector.choose(bucket, "master"); // otherwise each upload would fail
-    await objects.bucketRequests.set(bucket, { isEncrypted: true });
+    const kmsKeyId = byDefault["SSEAlgorithm"] === KMS ? (textIn(byDefault["KMSMasterKeyID"]) ?? "") : undefined;
+    if (byDefault["KMSMasterKeyID"] && !kmsKeyId) throw invalidArgument("KMSMasterKeyID is only for aws:kms");
+    await objects.keySelector.choose(bucket, masterKeyFor(exchange.context, kmsKeyId)); // otherwise each upload would fail
+    await objects.bucketRequests.set(bucket, { isEncrypted: true, kmsKeyId });
   }
   sendEmpty(exchange, 200);
 };
@@ -137,7 +144,8 @@ export const putEncryption: Answer = async (exchange) => {
 export const deleteEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
   const [{ bucketRequests }, { bucket }] = [exchange.context.objects, exchange.request];
-  if ((await bucketRequests.settings(bucket)).isEncrypted) await bucketRequests.set(bucket, { isEncrypted: undefined });
+  if ((await bucketRequests.settings(bucket)).isEncrypted)
+    await bucketRequests.set(bucket, { isEncrypted: undefined, kmsKeyId: undefined });
   sendEmpty(exchange, 204);
 };
 
@@ -155,7 +163,7 @@ export const getAttributes: Answer = async (exchange) => {
     ETag: etag,
     Checksum: checksums ? checksumElements(checksums) : undefined,
     ObjectParts: etag.includes("-") && wanted.includes("ObjectParts") ? partsOf(exchange, version) : undefined,
-    StorageClass: "STANDARD",
+    StorageClass: storageClassOf(version),
     ObjectSize: version.sizeBytes,
   };
   exchange.response.setHeader("last-modified", new Date(modifiedMs).toUTCString());

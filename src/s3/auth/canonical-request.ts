@@ -6,25 +6,39 @@ export const CONTENT_HASH = "x-amz-content-sha256";
 const UNSIGNED = "UNSIGNED-PAYLOAD";
 const EMPTY_HASH = createHash("sha256").digest("hex");
 
-/**
- * Returns the SigV4 canonical request, in Latin-1. `path` and `host` must be spelled as the client signed them.
- * `keepsOrder` is for MinIO's clients, which don't sort the values of a repeated parameter.
- */
+/** How the signed request may differ from the received one. */
+export interface Spelling {
+  readonly host?: string;
+  /** MinIO's clients don't sort the values of a repeated parameter. */
+  readonly keepsOrder?: boolean;
+  /** False if the signed headers that did not arrive were empty. */
+  readonly implies?: boolean;
+}
+
+/** Returns the SigV4 canonical request, in Latin-1. `path` must be spelled as the client signed it. */
 export function canonicalRequest(
   { method, query, parameters, headers, http }: S3Request,
   { headers: names, expiresSeconds }: Signed,
   path: string,
-  host?: string,
-  keepsOrder = false,
+  { host, keepsOrder = false, implies = true }: Spelling = {},
 ): string {
   // Node.js drops repeated headers, or joins them with a space that the client did not sign.
   const sent = http.rawHeaders.length === 2 * Object.keys(http.headers).length ? http.headers : http.headersDistinct;
   let lines = "";
-  for (const name of names)
-    lines += `${name}:${String((name === "host" ? host : undefined) ?? sent[name] ?? "").replace(/[ \t]+/g, " ")}\n`;
+  for (const name of names) {
+    const value = (name === "host" ? host : undefined) ?? sent[name] ?? (implies ? impliedValue(name, headers) : "");
+    lines += `${name}:${String(value).replace(/[ \t]+/g, " ")}\n`;
+  }
   const isInUrl = query.has("X-Amz-Content-Sha256") || names.includes(CONTENT_HASH);
   const hash = expiresSeconds === null || isInUrl ? (headers[CONTENT_HASH] ?? EMPTY_HASH) : UNSIGNED;
   return `${method}\n${path}\n${canonicalQuery(parameters, keepsOrder)}\n${lines}\n${names.join(";")}\n${hash}`;
+}
+
+/** The value of a signed header that a proxy has dropped, or that the SDK has moved into the URL. */
+function impliedValue(name: string, headers: S3Request["headers"]): string {
+  if (name === "expect") return "100-continue";
+  if (name === "content-length" && headers["transfer-encoding"] === undefined) return "0";
+  return String(headers[name] ?? "").replace(/^ +| +$/g, "");
 }
 
 function canonicalQuery(parameters: S3Request["parameters"], keepsOrder: boolean): string {

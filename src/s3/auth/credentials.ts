@@ -1,5 +1,6 @@
 import { parseDate } from "../../http/transfer/dates.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
+import { textOf } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 
 /** The signature fields of an `Authorization` header or a presigned URL. */
@@ -17,7 +18,7 @@ const SCHEME = "AWS4-HMAC-SHA256";
 const COMPONENTS = ["Credential", "SignedHeaders", "Signature"];
 const PARAMETERS = ["Algorithm", "Credential", "Date", "Expires", "SignedHeaders", "Signature"];
 
-const USUAL = /^AWS4-HMAC-SHA256 Credential=([^ ,]+), ?SignedHeaders=([^ ,]+), ?Signature=([^ ,]+)$/;
+const USUAL = /^AWS4-HMAC-SHA256 Credential=(.+?\/aws4_request), ?SignedHeaders=([^ ,]+), ?Signature=([^ ,]+)$/;
 
 const ISO_DATE = /^\d{8}T\d{6}Z$/;
 
@@ -34,7 +35,12 @@ export function signedInHeader({ http }: S3Request, service = "s3"): Signed | nu
   const [credential = "", headers = "", signature = ""] = USUAL.exec(header)?.slice(1) ?? componentsIn(header);
   const date = dateIn(http.headers["x-amz-date"]?.toString() ?? http.headers.date ?? "");
   if (!ISO_DATE.test(date)) throw new S3Error(403, "AccessDenied", "x-amz-date or Date is missing or malformed");
-  const { accessKey, region } = parseCredential(credential, date, malformedHeader, service);
+  const { accessKey, region } = parseCredential(
+    /[^ -~]/.test(credential) ? textOf(credential) : credential,
+    date,
+    malformedHeader,
+    service,
+  );
   return { accessKey, region, date, headers: headers.split(";"), signature, expiresSeconds: null };
 }
 

@@ -65,7 +65,7 @@ export function checkPolicy(fields: Fields, nowMs: number): SizeRange {
     }
     const field = String(name).replace(/^\$/, "").toLowerCase();
     if (!isMet(condition, field, fields.get(field) ?? "")) {
-      throw refused(`Policy Condition failed: ${JSON.stringify(condition)}`);
+      throw refused(`Policy Condition failed: [${condition.map((each) => JSON.stringify(each)).join(", ")}]`);
     }
     allowed.add(field);
   }

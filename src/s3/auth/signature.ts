@@ -1,20 +1,22 @@
 import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../access/access.ts";
 import { isoDate, parseDate } from "../../http/transfer/dates.ts";
+import { STORAGE_CLASS } from "../attributes/storage-class.ts";
 import type { ChunkSigner } from "../content/aws-chunked.ts";
 import { hashIn } from "../content/body.ts";
 import { denied, expired, invalidArgument, S3Error } from "../errors.ts";
 import { HINTS, headersInUrl, namesOf, textOf } from "../headers.ts";
+import { FORCE_DELETE, isForced } from "../minio/extensions.ts";
 import { hostSpellings, type S3Request } from "../request.ts";
-import { CONTENT_HASH, canonicalPath, canonicalRequest } from "./canonical-request.ts";
+import { CONTENT_HASH, canonicalPath, canonicalRequest, type Spelling } from "./canonical-request.ts";
 import { malformedUrl, type Signed, signedInHeader, signedInUrl } from "./credentials.ts";
 import { signUrlV2, signV2 } from "./signature-v2.ts";
 import { SigningKeys } from "./signing-key.ts";
 
 const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
 const PRESIGNED_MAX_SECONDS = 604_800;
-/** Proxies and SDKs add these after a request is signed. They change nothing. */
-const MAY_BE_UNSIGNED = namesOf([...HINTS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
+/** Proxies and SDKs add these after a request is signed. They change no data and no permission. */
+const MAY_BE_UNSIGNED = namesOf([...HINTS, STORAGE_CLASS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
 const KEYS = new SigningKeys();
 
 export interface Signature {
@@ -41,12 +43,14 @@ export function verifySignature(
   service = "s3",
 ): Signature | null {
   const old = signUrlV2(request, secretOf, nowMs);
+  const hasHeaderV2 = request.http.headers.authorization?.startsWith("AWS ");
+  if ((old || hasHeaderV2) && isForced(request)) throw notSigned(FORCE_DELETE); // SigV2 can't sign it
   if (old) {
     const { accessKey, expected, signature, text } = old;
     if (isEqualSignature(expected, signature)) return { accessKey, chunks: null };
     throw wrongSignature({ accessKey, signature }, { StringToSign: textOf(text) });
   }
-  if (request.http.headers.authorization?.startsWith("AWS ")) return verifyHeaderV2(request, secretOf, nowMs);
+  if (hasHeaderV2) return verifyHeaderV2(request, secretOf, nowMs);
   const signed = signedInHeader(request, service) ?? signedInUrl(request);
   if (!signed) return null;
   hashIn(request.headers[CONTENT_HASH]?.toString() ?? "UNSIGNED-PAYLOAD");
@@ -57,16 +61,18 @@ export function verifySignature(
   checkHeaders(request, signed);
   checkBodyIsSigned(request, signed);
   const scope = `${date}\n${day}/${region}/${service}/aws4_request`;
-  const attempt = (path: string, host?: string, keepsOrder = false) => {
-    const canonical = canonicalRequest(request, signed, path, host, keepsOrder);
+  const attempt = (path: string, spelling?: Spelling) => {
+    const canonical = canonicalRequest(request, signed, path, spelling);
     const text = `AWS4-HMAC-SHA256\n${scope}\n${hash("sha256", Buffer.from(canonical, "latin1"))}`;
     return { canonical, text, isRight: isEqualSignature(sign(text), signature) };
   };
   const { canonical, text, isRight } = attempt(canonicalPath(request));
   const paths = () => [canonicalPath(request), request.rawPath];
-  const isRespelled = () => hostSpellings(request).some((host) => paths().some((path) => attempt(path, host).isRight));
-  const isUnsorted = () => request.query.has("events") && attempt(canonicalPath(request), undefined, true).isRight;
-  if (isRight || attempt(request.rawPath).isRight || isRespelled() || isUnsorted())
+  const isRespelled = () =>
+    hostSpellings(request).some((host) => paths().some((path) => attempt(path, { host }).isRight));
+  const isUnsorted = () => request.query.has("events") && attempt(canonicalPath(request), { keepsOrder: true }).isRight;
+  const hadEmptyHeaders = () => paths().some((path) => attempt(path, { implies: false }).isRight);
+  if (isRight || attempt(request.rawPath).isRight || isRespelled() || isUnsorted() || hadEmptyHeaders())
     return { accessKey, chunks: { signature, scope, sign } };
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }
@@ -116,18 +122,19 @@ function timeOf(date: string): number {
 }
 
 /** An unsigned header could be added by anybody who sees the request. */
-function checkHeaders({ http, query }: S3Request, { headers }: Signed): void {
+function checkHeaders(request: S3Request, { headers }: Signed): void {
+  const { http, query } = request;
   const unsigned = Object.keys(http.headers).filter((name) => {
     if (!name.startsWith("x-amz-") || name === CONTENT_HASH || headers.includes(name)) return false;
     return !MAY_BE_UNSIGNED.test(name) && http.headers[name] !== (new Map(headersInUrl(query)).get(name) ?? "");
   });
   if (!headers.includes("host")) unsigned.push("host"); // it may name the bucket
-  if (unsigned.length > 0) {
-    const HeadersNotSigned = unsigned.join(", ");
-    throw denied(`There were headers present in the request which were not signed: ${HeadersNotSigned}`, {
-      HeadersNotSigned,
-    });
-  }
+  if (isForced(request) && !headers.includes(FORCE_DELETE)) unsigned.push(FORCE_DELETE);
+  if (unsigned.length > 0) throw notSigned(unsigned.join(", "));
+}
+
+function notSigned(HeadersNotSigned: string): S3Error {
+  return denied("There were headers present in the request which were not signed", { HeadersNotSigned });
 }
 
 /** Without a payload hash header, the signature covers only an empty body. */

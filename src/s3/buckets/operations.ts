@@ -10,9 +10,10 @@ import {
 } from "../attributes/operations.ts";
 import { type Operation, row, type S3Exchange, sendXml } from "../context.ts";
 import { ACL, CHECKSUMS, WITH_BODY } from "../headers.ts";
+import { deleteBucketAndContents } from "../minio/force-delete.ts";
 import { RenderedXml } from "../xml.ts";
 import { ABSENT_FEATURES } from "./absent-features.ts";
-import { createBucket, deleteBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
+import { createBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
 import { deleteCors, getCors, putCors } from "./cors.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./policy.ts";
 import {
@@ -34,7 +35,7 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
     headers: ["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership", ...ACL, ...CHECKSUMS],
   }),
   row("HeadBucket", "HEAD /bucket", "s3:ListBucket", headBucket),
-  row("DeleteBucket", "DELETE /bucket", "s3:DeleteBucket", deleteBucket),
+  row("DeleteBucket", "DELETE /bucket", "s3:DeleteBucket", deleteBucketAndContents),
   row("GetBucketLocation", "GET /bucket?location", "s3:GetBucketLocation", getLocation),
   row("GetPublicAccessBlock", "GET /bucket?publicAccessBlock", "s3:GetBucketPublicAccessBlock", getPublicAccessBlock),
   row(

@@ -4,12 +4,14 @@ import { etagOf, isDeleteMarker, type ObjectVersion, versionIdOf } from "../../m
 import type { Listing } from "../../metadata/store/lists.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
+import { storageClassOf } from "../attributes/storage-class.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { algorithmElements } from "../content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
 import { invalidArgument, notImplemented } from "../errors.ts";
-import { countIn, isUrlEncoded, type Query } from "../request.ts";
+import { asksForMetadata, metadataElements } from "../minio/list-metadata.ts";
+import { countIn, isUrlEncoded, type Query, urlEncoded } from "../request.ts";
 import { isVersionId } from "../versions/versioning.ts";
 import { children, escaped, RenderedXml, type XmlElements } from "../xml.ts";
 
@@ -22,6 +24,8 @@ interface Asked {
   /** Applied to all object keys and prefixes in the response. */
   readonly encode: (name: string) => string;
   readonly isEncoded: boolean;
+  /** Further elements of each object. */
+  readonly more: ((object: ObjectVersion) => XmlElements) | null;
 }
 
 export const listObjects: Answer = async (exchange) => {
@@ -97,7 +101,7 @@ export const listVersions: Answer = async (exchange) => {
 async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery) => Promise<Listing>) {
   await mustExist(exchange);
   const { context, request } = exchange;
-  const asked = parse(request.query);
+  const asked = parse(exchange);
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
@@ -116,25 +120,33 @@ async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery)
   return { asked, common, ...listing };
 }
 
-function parse(query: Query): Asked {
+function parse(exchange: S3Exchange): Asked {
+  const { query } = exchange.request;
   const maxKeys = countIn(query, "max-keys") ?? KEYS_MAX_COUNT;
   const isEncoded = isUrlEncoded(query);
   return {
     prefix: query.get("prefix") ?? "",
     delimiter: query.get("delimiter") ?? "",
     maxKeys: Math.min(maxKeys, KEYS_MAX_COUNT),
-    encode: isEncoded ? (name) => encodeURIComponent(name).replaceAll("%2F", "/") : (name) => name,
+    encode: isEncoded ? urlEncoded : (name) => name,
     isEncoded,
+    more: asksForMetadata(exchange) ? (object) => metadataElements(exchange, object) : null,
   };
 }
 
 /** Renders one element `name` per object, each including the `common` elements. */
-function rendered(name: string, files: readonly ObjectVersion[], { encode }: Asked, common: XmlElements): RenderedXml {
+function rendered(
+  name: string,
+  files: readonly ObjectVersion[],
+  { encode, more }: Asked,
+  common: XmlElements,
+): RenderedXml {
   const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
   let text = "";
   for (const object of files) {
     text += `${begin}${escaped(encode(object.name))}</Key><LastModified>${formatDate(object)}</LastModified>`;
-    text += `<ETag>&quot;${escaped(etagOf(object))}&quot;</ETag><Size>${object.sizeBytes}</Size><StorageClass>STANDARD</StorageClass>`;
+    text += `<ETag>&quot;${escaped(etagOf(object))}&quot;</ETag><Size>${object.sizeBytes}</Size><StorageClass>${storageClassOf(object)}</StorageClass>`;
+    if (more) text += children(more(object));
     text += object.details.checksums ? children(algorithmElements(object)) + end : end;
   }
   return new RenderedXml(text);

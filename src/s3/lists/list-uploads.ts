@@ -1,12 +1,13 @@
 import { keyAfter } from "../../metadata/object-key.ts";
 import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { customerKeyIn } from "../attributes/encryption.ts";
+import { storageClassOf } from "../attributes/storage-class.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
 import { invalidArgument } from "../errors.ts";
 import { findUpload } from "../multipart/multipart.ts";
-import { countIn, isUrlEncoded, type Query } from "../request.ts";
+import { countIn, isUrlEncoded, type Query, urlEncoded } from "../request.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
 
 const PAGE_COUNT = 1_000;
@@ -50,7 +51,7 @@ export const listUploads: Answer = async (exchange) => {
   const entries = groupByPrefix(uploadsAfter(uploads, query), prefix, delimiter);
   const page = entries.slice(0, limit);
   const last = entries.length > limit ? page.at(-1) : undefined;
-  const encode = isUrlEncoded(query) ? encodeURIComponent : (name: string) => name;
+  const encode = isUrlEncoded(query) ? urlEncoded : (name: string) => name;
   sendXml(exchange, "ListMultipartUploadsResult", {
     Bucket: request.bucket,
     KeyMarker: encode(query.get("key-marker") ?? ""),
@@ -87,7 +88,7 @@ function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
     UploadId: upload.id,
     Initiator: owner,
     Owner: owner,
-    StorageClass: "STANDARD",
+    StorageClass: storageClassOf(upload),
     ChecksumAlgorithm: mode?.algorithm.toUpperCase(),
     ChecksumType: mode?.type,
   };

@@ -75,6 +75,7 @@ export const uploadPart: Answer = async (exchange) => {
   const customerKey = customerKeyIn(exchange);
   const part = await context.multipart.putPart({ id: found.id, number, customerKey }, upload, closeSignal(response));
   setDetails(exchange, part);
+  confirmEncryption(exchange, found);
   sendEmpty(exchange, 200);
 };
 
@@ -111,12 +112,22 @@ function numberIn({ request }: S3Exchange): number {
   throw invalidArgument(`the part number must be from 1 to ${PARTS_MAX_COUNT}`);
 }
 
+/** Clean-up code also aborts uploads that it has completed. That succeeds, and the object stays. */
 export const abortUpload: Answer = async (exchange) => {
+  const { context, request } = exchange;
+  await abort(exchange).catch(async (error: unknown) => {
+    const hasEnded = error instanceof S3Error && error.code === "NoSuchUpload";
+    const object = hasEnded ? await context.multipart.finished(uploadIdIn(exchange)) : null;
+    if (object?.bucket !== request.bucket || object.name !== request.key) throw error;
+  });
+  sendEmpty(exchange, 204);
+};
+
+async function abort(exchange: S3Exchange): Promise<void> {
   const { id, details } = await findUpload(exchange, "findAbortable");
   const time = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
   if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
     throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
   }
   await exchange.context.multipart.abort(id).catch(asNoSuchUpload);
-  sendEmpty(exchange, 204);
-};
+}

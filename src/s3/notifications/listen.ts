@@ -14,6 +14,9 @@ import { checkKinds } from "./kinds.ts";
 const [PING_SECONDS, PING_MAX_SECONDS] = [10, 60];
 const PING = '{"Records":null}\n';
 
+/** `mc mirror --watch` asks for these too. They are accepted beside other types, but never sent. */
+const OF_BUCKETS = /^s3:Bucket(Created|Removed):\*$/;
+
 /** The most events buffered for one listener. */
 const PAGE_COUNT = 100;
 
@@ -72,6 +75,7 @@ function filterIn({ parameters }: S3Request): EventFilter {
     return all(name)[0] ?? "";
   };
   const events = [...new Set(all("events"))];
-  checkKinds(events);
+  const ofObjects = events.filter((event) => !OF_BUCKETS.test(event));
+  checkKinds(ofObjects.length > 0 ? ofObjects : events);
   return { events, prefix: one("prefix"), suffix: one("suffix") };
 }

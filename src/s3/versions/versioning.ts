@@ -12,12 +12,16 @@ import { checkElements, malformed } from "../xml.ts";
 export const VERSION_ID = "x-amz-version-id";
 export const DELETE_MARKER = "x-amz-delete-marker";
 
+/** The form of MinIO's version ids, which applications may have stored. */
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 export const putVersioning: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "VersioningConfiguration");
-  checkElements(body, ["Status", "MfaDelete"]);
-  const { Status: versioning, MfaDelete = "Disabled" } = body;
+  checkElements(body, ["Status", "MfaDelete", "MFADelete", "ExcludeFolders"]); // the last two are MinIO's
+  const { Status: versioning, MFADelete = "Disabled", MfaDelete = MFADelete, ExcludeFolders = "false" } = body;
+  if (ExcludeFolders !== "false") throw notImplemented("ExcludeFolders");
   if (MfaDelete !== "Disabled") throw notImplemented("MfaDelete");
   if (versioning !== "Enabled" && versioning !== "Suspended") throw malformed();
   await configure(exchange, { versioning });
@@ -47,7 +51,7 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
-  if (!isVersionId(id)) throw invalidArgument("Invalid version id specified");
+  if (!isVersionId(id) && !UUID.test(id)) throw invalidArgument("Invalid version id specified");
   if (objects.buckets.hasVersioning(place.bucket) || id === "null") return null;
   throw noSuchVersion(id);
 }

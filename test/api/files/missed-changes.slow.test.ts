@@ -155,7 +155,7 @@ describe("of the completion and the abort of one upload", () => {
     const { complete, abort } = await beginUpload("/docs/raced");
     const completed = beforeWrite(["end", "abandon"], complete);
     expect([(await abort()).status, await completed, (await send(s3(0, "/docs/raced"))).text]).toEqual([
-      404,
+      204,
       200,
       "new",
     ]);

@@ -1,4 +1,4 @@
-import { typeOf } from "../../../src/http/transfer/content-type.ts";
+import { typeOf } from "../../../src/core/content-type.ts";
 
 test.each([
   ["docs/page.html", "text/html; charset=utf-8"],

@@ -49,7 +49,7 @@ describe.each([
   ["lifecycle", lifecycle(rule(1)), 200],
   ["cors", cors(ORIGIN, METHOD), 200],
   ["policy", policy(), 204],
-  ["tagging", tags(pair("a")), 204],
+  ["tagging", tags(pair("a")), 200],
 ])("?%s", (name, body, stored) => {
   test("is stored, returned and deleted", async () => {
     const statuses = [(await send(`PUT /docs?${name}`, body)).status];
@@ -113,7 +113,7 @@ test.each([
     400,
     ['{"Other":1}', policy({ Other: 1 }), policy({ Principal: { AWS: ["b", "a"] } }), policy({ Principal: "a" })],
   ],
-  ["PUT /docs?tagging", 204, [tags(), manyTags(50), tags(pair("k".repeat(128), "v".repeat(256)))]],
+  ["PUT /docs?tagging", 200, [tags(), manyTags(50), tags(pair("k".repeat(128), "v".repeat(256)))]],
   [
     "PUT /docs?tagging",
     400,

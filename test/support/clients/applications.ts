@@ -100,7 +100,7 @@ const at = (url) => new Client({ endPoint: "127.0.0.1", port: Number(new URL(url
 const [client, bytes] = [at(one), require("node:fs").readFileSync(path)];
 async function post(maxBytes) {
   const policy = client.newPostPolicy();
-  policy.bucketRequests.set("minio-js");
+  policy.setBucket("minio-js");
   policy.setKey("posted");
   policy.setContentType("image/png");
   policy.setContentLengthRange(1, maxBytes);
@@ -115,13 +115,19 @@ client.makeBucket("minio-js").then(async () => {
   assert(bytes.equals(await buffer(await at(two).getObject("minio-js", "posted"))));
   await client.setObjectTagging("minio-js", "posted", { kind: "picture" });
   assert.match(JSON.stringify(await at(two).getObjectTagging("minio-js", "posted")), /picture/);
+  await client.setBucketTagging("minio-js", { team: "shop" });
+  await client.putObject("minio-js", "menu/today's + ü.txt", "soup");
+  const names = () => at(two).listObjectsV2("minio-js", "menu/", true).map(({ name }) => name).toArray();
+  assert.deepEqual(await names(), ["menu/today's + ü.txt"]);
+  await client.removeObject("minio-js", "menu/", { forceDelete: true });
+  assert.deepEqual(await names(), []);
 });
 `;
 
 async function checkMinioJs(run: ClientRun): Promise<string> {
   const options = { env: { NODE_PATH: process.env["NODE_PATH"] ?? "" }, cwd: process.cwd() };
   await command(run, ["node", "-e", MINIO_JS, run.s3[0], run.s3[1], join(run.files, "folder/medium")], options);
-  return "form upload with a size limit, tags";
+  return "form upload with a size limit, tags, listing of special keys, forced deletion";
 }
 
 const DJANGO = `

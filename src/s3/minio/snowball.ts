@@ -1,0 +1,133 @@
+/** MinIO's snowball uploads: a tar archive whose files become objects. */
+import { hash } from "node:crypto";
+import { posix } from "node:path";
+import { setImmediate as turn } from "node:timers/promises";
+import { promisify } from "node:util";
+import { gunzip } from "node:zlib";
+import { putAs } from "../../access/add-only.ts";
+import { verdictOf } from "../../access/caller.ts";
+import { messageOf, systemCode } from "../../core/errors.ts";
+import { checkObjectKey } from "../../metadata/object-key.ts";
+import { auditItem } from "../../serving/audit/audit.ts";
+import { checkAccess, checkNewObject } from "../auth/check-access.ts";
+import { mustExist } from "../buckets/buckets.ts";
+import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
+import { notImplemented, S3Error } from "../errors.ts";
+import { checkedHeader, latin1Of, textOf } from "../headers.ts";
+import { bodyOfExchange, newObject, putObject, uploaderOf } from "../objects.ts";
+import { lockIn } from "../versions/object-lock.ts";
+import { isSnowball } from "./extensions.ts";
+import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
+
+/** An archive is held in memory, because nothing may be stored before its signature and checksums are verified. */
+const [ARCHIVE_MAX_BYTES, ARCHIVES_MAX_COUNT] = [64 * 2 ** 20, 4];
+const STEP_COUNT = 8;
+
+const OPTION = "x-amz-meta-minio-snowball-";
+const METADATA_RECORD = "minio.metadata.";
+
+/** Headers that describe one file. Those of the request describe the archive. */
+const OF_FILE = /^(x-amz-meta-|content-|cache-control$|expires$)/;
+
+/** The first bytes of S2, zstd, LZ4 and bzip2. */
+const OTHER_COMPRESSION = /^(ff060000|28b52ffd|04224d18|425a683.3141)/;
+
+let archiveCount = 0;
+
+export const putObjectOrArchive: Answer = (exchange) =>
+  isSnowball(exchange.request) ? putArchive(exchange) : putObject(exchange);
+
+async function putArchive(exchange: S3Exchange): Promise<void> {
+  const refused = Object.keys(exchange.request.headers).find((name) => name.startsWith("if-"));
+  if (refused) throw notImplemented(`the header ${refused} in a snowball upload`);
+  await mustExist(exchange);
+  if (archiveCount === ARCHIVES_MAX_COUNT) throw new S3Error(503, "SlowDown", "too many snowball uploads: try again");
+  archiveCount++;
+  try {
+    const { bytes, etag } = await receive(exchange);
+    await extract(exchange, await decompressed(bytes));
+    exchange.response.setHeader("etag", `"${etag}"`);
+    sendEmpty(exchange, 200);
+  } finally {
+    archiveCount--;
+  }
+}
+
+async function receive(exchange: S3Exchange) {
+  const body = bodyOfExchange(exchange, null);
+  if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  for await (const chunk of "whole" in body ? [await body.whole()] : body.chunks) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
+    chunks.push(Buffer.from(chunk)); // it may be a pooled buffer
+  }
+  return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
+}
+
+async function decompressed(bytes: Buffer): Promise<Buffer> {
+  const start = bytes.toString("hex", 0, 6);
+  if (OTHER_COMPRESSION.test(start)) throw notImplemented("this compression of a snowball archive: use gzip, or none");
+  if (!start.startsWith("1f8b")) return bytes;
+  return promisify(gunzip)(bytes, { maxOutputLength: ARCHIVE_MAX_BYTES }).catch((error: unknown) => {
+    throw error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE"
+      ? tooLarge()
+      : invalidArchive(messageOf(error));
+  });
+}
+
+function tooLarge(): S3Error {
+  return notImplemented(`snowball archives of more than ${ARCHIVE_MAX_BYTES} bytes: send several smaller ones`);
+}
+
+/** Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. */
+async function extract(exchange: S3Exchange, archive: Buffer): Promise<void> {
+  const { http } = exchange.request;
+  const [uploader, lock, verdict] = [uploaderOf(exchange), await lockIn(exchange), verdictOf(http)];
+  const files = new Map<string, { object: ReturnType<typeof newObject>; bytes: Buffer }>();
+  for (const entry of tarEntries(archive)) {
+    const key = keyOf(exchange, entry);
+    if (key !== null) files.set(key, { object: admitted(exchange, key, entry), bytes: entry.bytes });
+    await turn();
+  }
+  const all = [...files.values()];
+  for (let at = 0; at < all.length; at += STEP_COUNT) {
+    uploader.signal.throwIfAborted();
+    const storing = all.slice(at, at + STEP_COUNT).map(async ({ object, bytes }) => {
+      await putAs(uploader, { ...object, ...lock }, { ...uploadOf(bytes), requested: uploader.requested });
+      auditItem(http, { verdict: verdict && { ...verdict, scope: object.name }, status: 200 });
+    });
+    await Promise.all(storing);
+  }
+}
+
+function uploadOf(bytes: Buffer) {
+  async function* chunks() {
+    yield Buffer.from(bytes); // a cached view would keep the whole archive in memory
+  }
+  const complete = async () => ({ etag: hash("md5", bytes) });
+  return { chunks: chunks(), sizeBytes: bytes.length, expected: undefined, complete };
+}
+
+/** Returns null for an entry that becomes no object. */
+function keyOf({ request: { headers } }: S3Exchange, { path, isFolder }: TarEntry): string | null {
+  const own = posix.join("/", path, isFolder ? "/" : "");
+  if (isFolder && (own === "/" || headers[`${OPTION}ignore-dirs`] === "true")) return null;
+  return posix.join("/", textOf(String(headers[`${OPTION}prefix`] ?? "")), own).slice(1);
+}
+
+function admitted(exchange: S3Exchange, key: string, { records }: TarEntry) {
+  const { request } = exchange;
+  checkObjectKey(key);
+  const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OF_FILE.test(name)));
+  for (const [record, value] of records) {
+    const name = record.slice(METADATA_RECORD.length).toLowerCase();
+    if (record.startsWith(METADATA_RECORD) && OF_FILE.test(name)) headers[name] = checkedHeader(name, latin1Of(value));
+    else if (/^(minio|GNU\.sparse)\./.test(record)) throw notImplemented(`${record} in a snowball archive`);
+  }
+  const put = { ...exchange, request: { ...request, key, headers } };
+  checkAccess(put, { action: "s3:PutObject", bucket: request.bucket, scope: key, isNew: true });
+  checkNewObject(put);
+  return newObject(put);
+}
