@@ -6,6 +6,7 @@ import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
 import type { Action } from "../iam/policy/actions.ts";
 import type { ObjectEvent } from "../metadata/store/events/event.ts";
+import { cursorExpired } from "../notifications/feed-cursor.ts";
 
 export interface Watching {
   readonly access: Access;
@@ -28,8 +29,11 @@ export class Watcher {
     this.visible([]);
   }
 
-  /** Throws if the request may see no name, for example because its key was removed. */
-  visible(events: readonly ObjectEvent[]): ObjectEvent[] {
+  /**
+   * Throws if the request may see no name, for example because its key was removed. `isResumed`: the client may know the
+   * objects of a deleted bucket, so it gets CURSOR_EXPIRED instead of missing their events.
+   */
+  visible(events: readonly ObjectEvent[], isResumed = false): ObjectEvent[] {
     const { access, req, bucket, prefix, action } = this.watching;
     const caller = withConditions(this.watching.caller(), { prefix, delimiter: undefined });
     const views = [action, "s3:ListBucket" as const].map((each) => {
@@ -41,6 +45,8 @@ export class Watcher {
     });
     const isShown = (name: string) => views.every((names) => names.isAll || (names.has(name) && isBelow("", name)));
     const isHidden = access.history.hiddenFrom(caller);
+    if (isResumed && events.some(({ version }) => isHidden(version)))
+      throw cursorExpired("the bucket was deleted after it, and this access key may not read its history");
     return events.filter(
       ({ version }) => version.name.startsWith(prefix) && isShown(version.name) && !isHidden(version),
     );

@@ -90,6 +90,22 @@ describe("the history of a deleted bucket", () => {
   });
 });
 
+test("the feed answers 410 to a reader who has lost the history of a deleted bucket", async () => {
+  const [kept, changed] = [await node.keyWith("kept", ALL), await node.keyWith("changed", ALL)];
+  const feed = (who: Who, cursor: string) => node.http(who, `GET /files/docs/?events&cursor=${cursor}`);
+  await must("PUT /docs/logo");
+  const { cursor } = JSON.parse((await feed(changed, "now")).body);
+  for (const line of ["DELETE /docs/logo", "DELETE /docs", "PUT /docs"]) await must(line);
+  await node.operate("/policies/", { name: "changed", policy: policy(ALL, NO_PAY) });
+  expect((await feed(kept, cursor)).body).toContain("logo");
+  expect((await feed(changed, cursor)).status).toBe(410);
+  for (const from of [
+    JSON.parse((await feed(changed, "now")).body).cursor,
+    new Date(Date.now() - 600_000).toISOString(),
+  ])
+    expect(JSON.parse((await feed(changed, from)).body).events).toEqual([]);
+});
+
 test("an upload that outlasts its bucket does not create it again", async () => {
   const headers = { authorization: `Bearer ${BOSS.secret}`, expect: "100-continue", "content-length": 1 };
   const upload = request(`${node.url}/files/docs/late`, { method: "PUT", headers });
@@ -156,6 +172,24 @@ describe("a restore", () => {
       [200, 404],
       [403, 200],
     ]);
+  });
+
+  const from = (network: string) => allow("GetObject", "docs/*", { IpAddress: { "aws:SourceIp": network } });
+  const onlyFrom = (network: string) => deny("GetObject", "docs/*", { NotIpAddress: { "aws:SourceIp": network } });
+  const [HERE, ELSEWHERE] = ["127.0.0.0/8", "10.0.0.0/8"];
+  test.each([
+    ["an Allow for another network", [from(ELSEWHERE)], [from(HERE)], [200, 403]],
+    ["a Deny for another network", [onlyFrom(ELSEWHERE)], [onlyFrom(HERE)], [404, 403]],
+    ["a Deny of plain HTTP", [deny("GetObject", "docs/*", { Bool: { "aws:SecureTransport": false } })], [], [404, 403]],
+    ["the same conditions", [from(HERE), onlyFrom(HERE)], [from(HERE), onlyFrom(HERE)], [200, 200]],
+    ["an Allow without conditions", [PUBLIC], [from(HERE)], [200, 200]],
+  ])("admits no new client if the saved policy had %s", async (_, saved, present, expected) => {
+    await fill(...saved);
+    const run = await backup();
+    await must("DELETE /docs/logo");
+    await must("PUT /docs?policy", forEverybody(...present, NO_PAY));
+    await run();
+    expect([...(await reads(BOSS, "logo")), ...(await reads(null, "logo"))]).toEqual(expected);
   });
 
   test("gives no access key another policy of the same name, and keeps the links of other keys", async () => {

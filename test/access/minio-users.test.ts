@@ -84,6 +84,14 @@ describe("a user policy", () => {
     ]);
   });
 
+  test("tests the source of a copied part", async () => {
+    await giveAnn(allow("*", "*"), deny("PutObject", "*", { StringLike: { "s3:x-amz-copy-source": "docs/bob/*" } }));
+    const id = /<UploadId>(.*?)</.exec((await node.s3(ANN, "POST /docs/copy?uploads")).body)?.[1];
+    const copy = async (source: string) =>
+      (await node.s3(ANN, `PUT /docs/copy?partNumber=1&uploadId=${id}`, "", { "x-amz-copy-source": source })).status;
+    expect([await copy("docs/ann/a"), await copy("docs/bob/a")]).toEqual([200, 403]);
+  });
+
   test("tests S3's headers only in the API that carries them out", async () => {
     const headers = { "x-amz-storage-class": "STANDARD" };
     await giveAnn(allow("PutObject", "docs/*", { StringEquals: { "s3:x-amz-storage-class": "STANDARD" } }));

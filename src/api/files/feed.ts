@@ -25,13 +25,16 @@ export async function answerFeed({ context, req, res }: FileExchange, bucket: st
     limit: numberIn(query, "limit", 1, FEED_PAGE_MAX_COUNT) ?? FEED_PAGE_MAX_COUNT,
     waitMs: 1_000 * (numberIn(query, "wait", 0, WAIT_MAX_SECONDS) ?? 0),
     signal: closeSignal(res),
-    select: (events: readonly ObjectEvent[]) => watcher.visible(events.filter(isWanted)),
   };
   const from = query.get("cursor") ?? "now";
   const fromMs = /^\d{4}-\d\d-\d\d/.test(from) ? parseDate(from) : Number.NaN;
   const opened = await feed.open(bucket, Number.isFinite(fromMs) ? fromMs : from);
+  const select = (events: readonly ObjectEvent[]) =>
+    watcher.visible(events, opened.fromMs === undefined).filter(isWanted);
   const isOnlyCursor = from === "now" && asked.waitMs === 0;
-  const page = isOnlyCursor ? { events: [], cursor: opened, hasMore: false } : await feed.next(opened, asked);
+  const page = isOnlyCursor
+    ? { events: [], cursor: opened, hasMore: false }
+    : await feed.next(opened, { ...asked, select });
   const answer: ChangesAnswer = {
     events: page.events.map(shown),
     cursor: textOfCursor(page.cursor),

@@ -1,10 +1,14 @@
 import { haveSameAccess } from "../../buckets/restrictions.ts";
 import { type BucketSettings, statementsInEffect } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
-import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
+import type { Action } from "../../iam/policy/actions.ts";
+import { applies, type Condition, type Statement } from "../../iam/policy/evaluate.ts";
 import type { RestoredObject } from "../../objects/restore.ts";
 
 const PROTECTED = ["s3:GetObject", "s3:GetObjectVersion", "s3:DeleteObject", "s3:DeleteObjectVersion"] as const;
+
+/** The senders that meet all of these conditions. */
+type Senders = readonly Condition["text"][];
 
 /** Keeps restored objects as closed as they were in the backup, in buckets whose access settings differ from it. */
 export class AccessGuard {
@@ -29,28 +33,34 @@ export class AccessGuard {
     const { bucket, name: scope } = object;
     const { saved, present } = this.buckets.get(bucket) ?? {};
     if (!saved || !present) return object;
-    // Conditions on the sender are tried both ways.
-    const decisions = (action: (typeof PROTECTED)[number]) =>
-      (["some", undefined] as const).map((client) => {
-        const decide = (statements: readonly Statement[]) =>
-          evaluate(
-            { key: [], anonymous: [], bucket: statements },
-            { action, bucket, scope, file: object },
-            { isSecure: true, client },
-          );
-        return { before: decide(saved), after: decide(present) };
+    const sendersOf = (statements: readonly Statement[], effect: "Allow" | "Deny", action: Action): Senders[] =>
+      statements.flatMap(({ conditions = [], ...statement }) => {
+        const forAll = { ...statement, conditions: conditions.filter((each) => !isOnSender(each)) };
+        const hasEffect = effect === (statement.denies ? "Deny" : "Allow");
+        if (!hasEffect || !applies(forAll, { action, bucket, scope, file: object }, {})) return [];
+        return [conditions.filter(isOnSender).map(({ text }) => text)];
       });
-    const lifted = PROTECTED.find((action) =>
-      decisions(action).some(({ before, after }) => before.statement?.denies && !after.statement?.denies),
+    const lifted = PROTECTED.find(
+      (action) => !covers(sendersOf(present, "Deny", action), sendersOf(saved, "Deny", action)),
     );
     if (lifted) {
       const advice = "add that Deny again, or restore the whole bucket with --replace";
       throw new CaskError("BAD_REQUEST", `left out, because only the saved bucket policy denies ${lifted}: ${advice}`);
     }
-    if (decisions("s3:GetObject").every(({ before, after }) => before.isAllowed || !after.isAllowed)) return object;
+    const harmless = [...sendersOf(saved, "Allow", "s3:GetObject"), ...sendersOf(present, "Deny", "s3:GetObject")];
+    if (covers(harmless, sendersOf(present, "Allow", "s3:GetObject"))) return object;
     if (!this.noted.has(bucket))
       this.onNote(`${bucket}: objects that were not public, such as ${scope}, get the ACL private`);
     this.noted.add(bucket);
     return { ...object, acl: "private" };
   }
+}
+
+function isOnSender({ conditionKey }: Condition): boolean {
+  return conditionKey === "client" || conditionKey === "isSecure";
+}
+
+/** Whether each sender of `some` is certainly among `all`. Conditions that are spelled differently count as unrelated. */
+function covers(all: readonly Senders[], some: readonly Senders[]): boolean {
+  return some.every((narrow) => all.some((wide) => wide.every((condition) => narrow.includes(condition))));
 }

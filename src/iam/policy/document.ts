@@ -169,9 +169,10 @@ function resourceOf(arn: string, variables?: Variables): Pattern {
 
 function conditionOf(operator: string, key: string, given: unknown, variables?: Variables): Condition {
   const name = key.toLowerCase();
+  const text = JSON.stringify([operator, name, [given].flat()]);
   if (name === "aws:sourceip" && /^(Not)?IpAddress$/.test(operator)) {
     const values = [{ matches: inNetworks(textsOf(given, key)), cost: 0, head: "" }];
-    return { conditionKey: "client", test: operator === "IpAddress" ? "matches" : "differs", values };
+    return { text, conditionKey: "client", test: operator === "IpAddress" ? "matches" : "differs", values };
   }
   const [known, not, kind, ifExists] = /^(?:String(Not)?(Equals|Like)(IfExists)?|Null|Bool)$/.exec(operator) ?? [];
   if (!known) throw refusal(`the condition ${shown(operator)} is not supported`);
@@ -189,6 +190,7 @@ function conditionOf(operator: string, key: string, given: unknown, variables?: 
     kind ? Pattern.read(each, kind === "Like", variables) : Pattern.exact(each.toLowerCase()),
   );
   return {
+    text,
     ...subject,
     ...(ifExists && { ifExists: true }),
     test: operator === "Null" ? "absent" : not ? "differs" : "matches",

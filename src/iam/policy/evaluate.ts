@@ -29,6 +29,8 @@ export interface ConditionValues {
 }
 
 export interface Condition {
+  /** As the policy spells it, for comparing two policies. */
+  readonly text: string;
   readonly conditionKey: Exclude<keyof ConditionValues, "isContinued">;
   /** For `client` and `s3Headers`. Without it, the client's address is tested. */
   readonly header?: string | undefined;
@@ -102,7 +104,7 @@ export function evaluate(sources: Sources, question: Question, context: Conditio
   return { isAllowed: statement !== undefined, statement };
 }
 
-function applies(statement: Statement, question: Question, context: ConditionValues): boolean {
+export function applies(statement: Statement, question: Question, context: ConditionValues): boolean {
   if (!statement.actions.has(question.action)) return false;
   const { prefix, onlyAdds, objectAcl, conditions } = statement;
   const { scope, isNew, isWhole, file } = question;
@@ -154,8 +156,10 @@ function holds(
   }
   if (conditionKey === "isSecure") return values.some((each) => each.matches(String(context.isSecure === true)));
   const isOfList = conditionKey === "prefix" || conditionKey === "delimiter";
-  if (scope === ANY_PREFIX || (context.isContinued && !isOfList)) return undefined;
-  if (conditionKey === "s3Headers") return passes(condition, context.s3Headers?.[header as string]?.toString());
+  // A part has headers of its own, such as the source of a copy.
+  const sent = header && context.s3Headers?.[header]?.toString();
+  if (scope === ANY_PREFIX || (context.isContinued && !isOfList && sent === undefined)) return undefined;
+  if (conditionKey === "s3Headers") return passes(condition, sent);
   // A list without a prefix is the same as one with an empty prefix.
   const given = isOfList ? (LISTS.has(action) ? (context[conditionKey] ?? "") : undefined) : context[conditionKey];
   return passes(condition, given);
