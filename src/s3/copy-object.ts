@@ -100,7 +100,7 @@ function sourceIn(header: string) {
     const name = rest.join("/");
     checkBucket(bucket);
     checkObjectKey(name);
-    return { bucket, name, versionId };
+    return { bucket, name, versionId: versionId || undefined };
   } catch (_malformed) {
     throw invalidArgument(`${SOURCE} must be BUCKET/KEY, with percent-encoding`);
   }

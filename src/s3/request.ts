@@ -41,7 +41,7 @@ export function parseRequest(
 ): S3Request {
   const [rawPath, search] = cutAt(http.url as string, "?");
   const parameters = search === "" ? [] : parseQuery(search);
-  const query = search === "" ? NO_QUERY : new Map(parameters);
+  const query = search === "" ? NO_QUERY : new Map(parameters.filter((pair) => !isUnset(http, pair)));
   const inHost = bucketInHost(http.headers.host ?? "", hosts);
   const basePath = s3ApiPath !== "" && `${rawPath}/`.startsWith(`${s3ApiPath}/`) ? s3ApiPath : "";
   const path = rawPath.slice(basePath.length + 1);
@@ -59,6 +59,11 @@ export function parseRequest(
     headers: headersIn(http, query),
     http,
   };
+}
+
+/** Clients send fields that are set to "". A write is refused, because it might change another version than intended. */
+function isUnset({ method }: IncomingMessage, [name, value]: readonly string[]): boolean {
+  return value === "" && (name === "versionId" || name === "partNumber") && (method === "GET" || method === "HEAD");
 }
 
 /** Throws KeyTooLongError, by which clients recognise the cause. */
@@ -143,7 +148,7 @@ export function countIn(query: Query, name: string): number | null {
 
 /** Whether the object keys in a listing must be URL-encoded. Throws InvalidArgument. */
 export function isUrlEncoded(query: Query): boolean {
-  const type = query.get("encoding-type") || undefined;
+  const type = query.get("encoding-type")?.toLowerCase() || undefined;
   if (type === undefined || type === "url") return type !== undefined;
   throw invalidArgument("Invalid Encoding Method specified in Request: use encoding-type=url");
 }

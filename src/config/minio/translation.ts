@@ -181,7 +181,7 @@ function adminKey({ env, minio, warn }: Source): string | undefined {
     ["MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"],
   ] as const;
   for (const [ofName, ofSecret] of pairs) {
-    const [name, secret] = [minio.secret(ofName), minio.secret(ofSecret)];
+    const [name, secret] = [minio.secret(ofName)?.trim(), minio.secret(ofSecret)];
     if (name === undefined && secret === undefined) continue;
     if (name === undefined || secret === undefined) throw cannotStart(`set both ${ofName} and ${ofSecret}`);
     if (name === ANONYMOUS) throw cannotStart(`${ofName}: cask reserves the name ${ANONYMOUS}; choose another`);
@@ -189,6 +189,8 @@ function adminKey({ env, minio, warn }: Source): string | undefined {
     if (needsQuotes && name.includes('"')) throw cannotStart(`${ofName}: expected a name without double quotes`);
     if (Buffer.byteLength(secret) < SECRET_MIN_CHARS)
       throw cannotStart(`${ofSecret}: expected at least ${SECRET_MIN_CHARS} characters`);
+    // It stays, because clients may use it and cluster secrets are derived from it.
+    if (secret !== secret.trim()) warn(`${ofSecret} begins or ends with white space, which MinIO drops and cask keeps`);
     return needsQuotes ? `"${name}":${secret}` : `${name}:${secret}`;
   }
   if (isSet(env, "CASK_ACCESS_KEYS")) return undefined;

@@ -42,7 +42,8 @@ export const listObjects: Answer = async (exchange) => {
 
 export const listObjectsV2: Answer = async (exchange) => {
   const { query } = exchange.request;
-  if (query.get("list-type") !== "2") throw notImplemented("list-type other than 2");
+  if (query.get("list-type") === "1") return listObjects(exchange);
+  if (query.get("list-type") !== "2") throw notImplemented("list-type other than 1 or 2");
   const token = query.get("continuation-token");
   const after = query.get("start-after") ?? "";
   const from = token === undefined ? startAfter(after, query) : fromToken(token);

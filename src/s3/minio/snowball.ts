@@ -1,4 +1,5 @@
 /** MinIO's snowball uploads: a tar archive whose files become objects. */
+
 import { hash } from "node:crypto";
 import { posix } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
@@ -8,6 +9,7 @@ import { putAs } from "../../access/add-only.ts";
 import { verdictOf } from "../../access/caller.ts";
 import { messageOf, systemCode } from "../../core/errors.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
+import { copiesOf } from "../../replica/opened.ts";
 import { auditItem } from "../../serving/audit/audit.ts";
 import { checkAccess, checkNewObject } from "../auth/check-access.ts";
 import { mustExist } from "../buckets/buckets.ts";
@@ -56,12 +58,12 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
 async function receive(exchange: S3Exchange) {
   const body = bodyOfExchange(exchange, null);
   if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
-  const chunks: Buffer[] = [];
+  const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
-  for await (const chunk of "whole" in body ? [await body.whole()] : body.chunks) {
+  for await (const chunk of copiesOf("whole" in body ? [await body.whole()] : body.chunks)) {
     sizeBytes += chunk.length;
     if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
-    chunks.push(Buffer.from(chunk)); // it may be a pooled buffer
+    chunks.push(chunk);
   }
   return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
 }

@@ -122,3 +122,11 @@ test("the abort of a completed upload succeeds, and the object stays", async () 
   expect((await boss.s3(`DELETE ${path}?uploadId=${upload.id}`)).status).toBe(204);
   expect((await boss.s3(`GET ${path}`)).body).toBe("x");
 });
+
+test("an empty version id means the current version in a read, and is refused in a deletion", async () => {
+  const path = `/${await newBucket()}/a`;
+  await boss.s3(`PUT ${path}`, "x");
+  expect((await boss.s3(`DELETE ${path}?versionId=`)).status).toBe(400);
+  await boss.s3(`PUT ${path}2`, "", { "x-amz-copy-source": `${path}?versionId=` });
+  expect((await boss.s3(`GET ${path}2?partNumber=&versionId=`)).body).toBe("x");
+});
