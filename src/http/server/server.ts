@@ -62,6 +62,7 @@ export class HttpServer {
     });
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
+      if (options.tls) keepParsing(request.socket);
       this.fastPath?.begun(request, response);
       turns.handle(request, response);
     };
@@ -140,6 +141,16 @@ export class HttpServer {
     cancel();
     cancelLook();
   }
+}
+
+/**
+ * Node.js pauses its parser if a request arrives before the last response has drained. TLS still delivers the records
+ * that it has read, and the connection fails with HPE_PAUSED. `PipelinedRequests` limits such requests instead.
+ */
+function keepParsing(socket: Socket & { _paused?: boolean }): void {
+  if (!socket._paused) return;
+  socket._paused = false;
+  socket.resume();
 }
 
 /** Clients that were configured for a proxy send the whole URL (RFC 9112, section 3.2.2). */

@@ -260,3 +260,24 @@ describe("a server with a manual clock", () => {
     expect(queues[0]).toMatchObject({ requestTimeout: 0, connectionsCheckingInterval: 5_000 });
   },
 );
+
+(hasOpenssl ? test : test.skip)("over TLS, an upload may arrive before the last response has drained", async () => {
+  const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
+  const handler: RequestListener = async (req, res) => {
+    if (req.method === "PUT") return void res.end(`got ${Buffer.concat(await req.toArray()).length}`);
+    res.end(Buffer.alloc(2 ** 24));
+    socket.write(
+      `PUT / HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 40000\r\n\r\n${"x".repeat(40_000)}`,
+    );
+  };
+  const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
+  const server = new HttpServer({
+    ...options,
+    tls: { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") },
+  });
+  const socket = await SILENT.https(await server.start());
+  socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  const received = Buffer.concat(await socket.toArray());
+  await server.stop();
+  expect(received.subarray(-9).toString()).toBe("got 40000");
+});
