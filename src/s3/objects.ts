@@ -86,6 +86,7 @@ export function bodyOfExchange({ context, request, signature, body }: S3Exchange
 
 /** Adds the response headers that describe how a new object is stored. */
 export function confirmStored(exchange: S3Exchange, version: ObjectVersion): void {
+  exchange.response.setHeader("etag", `"${etagOf(version)}"`); // MinIO's clients read it here even after a copy
   confirmEncryption(exchange, version);
   confirmVersion(exchange, version);
 }
@@ -99,7 +100,6 @@ export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): vo
 export function setDetails(exchange: S3Exchange, version: ObjectVersion): void {
   const { response } = exchange;
   confirmStored(exchange, version);
-  response.setHeader("etag", `"${etagOf(version)}"`);
   const { checksums = {} } = unlocked(exchange, version).details;
   for (const [name, value] of Object.entries(checksums)) response.setHeader(name, value);
 }

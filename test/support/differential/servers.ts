@@ -1,0 +1,43 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { freePorts } from "../processes/free-ports.ts";
+import { INHERITED, until } from "../processes/processes.ts";
+import { sendSigned } from "../s3/signed-request.ts";
+
+export const ROOT = { name: "root", secret: "secret-of-root" };
+
+const VARIABLES = {
+  MINIO_ROOT_USER: ROOT.name,
+  MINIO_ROOT_PASSWORD: ROOT.secret,
+  MINIO_KMS_SECRET_KEY: `main:${btoa("a master key for this campaign..")}`,
+  MINIO_BROWSER: "off",
+  MINIO_UPDATE: "off",
+  CASK_MINIO_COMPAT: "true",
+};
+
+/** Starts MinIO or cask on loopback, with the same command line and variables. */
+export async function startServer(program: string, ...first: string[]) {
+  const folder = await mkdtemp(join(tmpdir(), "cask-differential-"));
+  const [address, pages] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const line = [...first, "server", join(folder, "data"), `--address=${address}`, `--console-address=${pages}`];
+  const child = spawn(program, line, { env: { ...INHERITED, ...VARIABLES, HOME: folder }, stdio: "ignore" });
+  const exited = once(child, "exit");
+  const url = `http://${address}`;
+  const stop = async () => {
+    child.kill();
+    await exited;
+    await rm(folder, { recursive: true, force: true });
+  };
+  const probe = { method: "GET", path: "/minio/admin/v3/list-canned-policies" };
+  await until(
+    `${program} answers`,
+    async () => (await sendSigned(url, probe, ROOT).catch(() => null))?.status === 200,
+  ).catch(async (error) => {
+    await stop();
+    throw error;
+  });
+  return { url, stop };
+}
