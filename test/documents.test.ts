@@ -5,6 +5,7 @@ import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
 import { ERROR_CODES } from "../src/core/errors.ts";
 import { STATUS_OF_CODE } from "../src/http/transfer/responses.ts";
+import { DIFFERENCES } from "./support/differential/differences.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
@@ -150,4 +151,14 @@ test("docs/troubleshooting.md lists every worker", () => {
   const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\bworker\(\s*)"([\w ]+)"/g)].map(([, name]) => name);
   const [, table = ""] = /^## Workers\n(.*?)\nTrimming/ms.exec(readFileSync("docs/troubleshooting.md", "utf8")) ?? [];
   expect([...table.matchAll(/^\| `([\w ]+)`/gm)].map(([, name]) => name).sort()).toEqual(made.sort());
+});
+
+test("the manual lists exactly the differences from MinIO that the differential campaign excuses", () => {
+  const table = /### What differs.*?--- \|\n(.*?)\n\n/s.exec(readFileSync("docs/moving.md", "utf8"))?.[1] ?? "";
+  expect(
+    table
+      .split("\n")
+      .map((row) => row.split("|")[1]?.trim())
+      .sort(),
+  ).toEqual(Object.keys(DIFFERENCES).sort());
 });

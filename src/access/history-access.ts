@@ -95,6 +95,6 @@ export class HistoryAccess {
   }
 }
 
-function isAdministrator({ key }: Caller): boolean {
+export function isAdministrator({ key }: Caller): boolean {
   return key !== null && administersAll(key);
 }

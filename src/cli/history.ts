@@ -1,6 +1,6 @@
 import { ROLLBACK_CONCURRENCY } from "../client/cask.ts";
 import type { Cask } from "../client/cask-on-node.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { forAll, leaveOut } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";
@@ -74,7 +74,11 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   terminal.note(`to repeat it and spare newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
   terminal.note(`to undo it, roll back to ${localTime((await files.times(prefix)).now)}`);
   await forAll(terminal, { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
-    const outcome = await files.undo(item);
+    const outcome = await files.undo(item).catch((error: unknown) => {
+      if (hasCode(error, "FORBIDDEN")) return error; // a Deny may cover only some of the objects
+      throw error;
+    });
+    if (typeof outcome !== "string") return leaveOut(terminal, `${bucket}/${item.name}`, outcome.message);
     if (outcome === "undone") return item;
     return leaveOut(
       terminal,

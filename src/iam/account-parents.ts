@@ -1,4 +1,4 @@
-import type { AccessKey } from "../core/access-key.ts";
+import { type AccessKey, administersAll } from "../core/access-key.ts";
 import type { SealedKey } from "./iam-records.ts";
 
 /** Returns the stored parent of a service account. A later user of the same name is not its parent. */
@@ -15,7 +15,7 @@ export function withParents(
   return keys.flatMap((key) => {
     const { account } = key;
     if (!account) return key;
-    const candidates = account.parentId === "" ? configured : parentOf(key, rows) ? keys : [];
+    const candidates = account.parentId === "" ? configured.filter(administersAll) : parentOf(key, rows) ? keys : [];
     const parent = candidates.find(({ name }) => name === account.parent);
     if (!parent || parent.account) return [];
     const { right, buckets, grants, policies } = parent;

@@ -24,6 +24,8 @@ export interface SealedKey extends Omit<AccessKey, "secret" | "claims"> {
   /** Random, because a name can be used again. */
   readonly id: string;
   readonly createdMs: number;
+  /** When a key of this name was last removed or got a new secret. It grows with each revocation. */
+  readonly revokedMs?: number;
   /** The encrypted secret. */
   readonly sealed: Sealed;
 }
@@ -33,8 +35,6 @@ export type KeyChanges = Pick<SealedKey, "isUser" | "account" | "endsMs">;
 export interface StoredKey extends SealedKey {
   /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
   readonly isCorrupt?: true;
-  /** When a key of this name was last removed or got a new secret. It grows with each revocation. */
-  readonly revokedMs?: number;
   /** A policy that was removed while another node attached it. The key is disabled until it is detached. */
   readonly removedPolicy?: string;
 }
@@ -95,7 +95,9 @@ export class IamRecords {
     });
   }
 
-  async add({ name, sealed, policies = [], isDisabled, ...key }: SealedKey): Promise<void> {
+  async add({ name, sealed, policies = [], isDisabled, revokedMs, ...key }: SealedKey): Promise<void> {
+    if (revokedMs !== undefined && this.records.get(KEY_REVOCATIONS, name).state === "absent")
+      await this.records.put(KEY_REVOCATIONS, name, { ms: revokedMs });
     for (const policy of policies) await this.setAttached(key.id, policy, true);
     if (isDisabled) await this.setDisabled(key.id, true);
     for (const [sealId, text] of Object.entries(sealed)) await this.addSecret(key.id, sealId, text);

@@ -221,7 +221,7 @@ export class StoredKeys {
       .all()
       .map(intact)
       .sort((a, b) => Number(Boolean(a.account)) - Number(Boolean(b.account)));
-    return rows.flatMap(({ revokedMs: _revoked, removedPolicy: _removed, ...row }) => {
+    return rows.flatMap(({ removedPolicy: _removed, ...row }) => {
       const parent = parentOf(row, rows);
       if (row.account?.parentId && !parent) return [];
       // A restore gives the parent a new id.
@@ -244,7 +244,11 @@ export class StoredKeys {
   async restore(row: SealedKey): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret !== null)
-      return this.store({ ...keyIn(await this.withPresentParent(row)), secret }, row.createdMs, false);
+      return this.store(
+        { ...keyIn(await this.withPresentParent(row)), secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) },
+        row.createdMs,
+        false,
+      );
     const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
     throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
   }
@@ -352,7 +356,7 @@ export class StoredKeys {
   }
 
   private async addRow(
-    { secret, ...key }: AccessKey,
+    { secret, ...key }: AccessKey & Pick<SealedKey, "revokedMs">,
     createdMs: number,
     others: readonly SealedKey[],
   ): Promise<SealedKey> {
@@ -368,7 +372,11 @@ export class StoredKeys {
     return row;
   }
 
-  private async store(key: AccessKey, createdMs: number, needsPermissions: boolean): Promise<void> {
+  private async store(
+    key: AccessKey & Pick<SealedKey, "revokedMs">,
+    createdMs: number,
+    needsPermissions: boolean,
+  ): Promise<void> {
     this.checkSettings();
     checkKey(key, needsPermissions);
     checkSecret(key.secret, key);
@@ -479,7 +487,7 @@ export class StoredKeys {
     return Number.isFinite(endMs) && endMs <= this.options.metastore.clock.wallMs();
   }
 
-  isConfigured(name: string): boolean {
+  private isConfigured(name: string): boolean {
     return this.configured.some((key) => key.name === name);
   }
 }

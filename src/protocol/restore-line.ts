@@ -140,6 +140,7 @@ const SEALED_KEY = fields<SealedKey>({
     }),
   ),
   createdMs: time,
+  revokedMs: optional(time),
   sealed: mapOf(text),
 });
 

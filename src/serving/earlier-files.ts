@@ -1,4 +1,5 @@
 import { restorable } from "../access/copies.ts";
+import { isAdministrator } from "../access/history-access.ts";
 import { PAST } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
@@ -19,7 +20,9 @@ export function checkRestoring(
   { bucket, name: scope }: Pick<ObjectVersion, "bucket" | "name">,
 ): void {
   access.check(req, { action: "s3:PutObject", bucket, scope });
-  access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
+  // For an administrator, that depends on the version: see `admitRestoring`.
+  if (!isAdministrator(access.callerOf(req)))
+    access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
 }
 
 export function ofDeletedBucket(): CaskError {
@@ -39,7 +42,7 @@ export async function admitRestoring(
       access.check(req, { action: "s3:PutBucketPolicy", bucket }),
     );
     checkRestoring(exchange, version);
-  }
+  } else access.check(req, { action: "s3:GetObjectVersion", bucket, scope: version.name, ...PAST });
   return restorable(access, caller, version);
 }
 

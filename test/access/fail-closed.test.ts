@@ -84,9 +84,11 @@ describe("the history of a deleted bucket", () => {
     await must("PUT /docs?policy", forEverybody(PUBLIC));
     expect(await status(BOSS, "POST /files/docs/logo?undelete")).toBe(201);
     expect(await reads(null, "logo")).toEqual([403]);
-    expect(await status(BOSS, "POST /files/docs/pay/1?undelete")).toBe(403);
-    await must("DELETE /docs?policy");
     expect(await status(BOSS, "POST /files/docs/pay/1?undelete")).toBe(201);
+    expect(await reads(reader, "logo", "pay/1")).toEqual([200, 403]);
+    await must("DELETE /docs?policy");
+    expect(await status(BOSS, `POST ${paths[0]?.replace("version_id", "restore")}`)).toBe(200);
+    expect(await reads(reader, "pay/1")).toEqual([200]);
   });
 });
 
@@ -210,6 +212,18 @@ describe("a restore", () => {
     await node.http(BOSS, `POST ${pathTo("encryption")}`);
     await run({ replace: true });
     expect((await node.s3(BOSS, "HEAD /docs/logo")).headers["x-amz-server-side-encryption"]).toBe("AES256");
+  });
+
+  test("revives no link of an access key that was added again", async () => {
+    await fill();
+    const share = async () =>
+      JSON.parse((await node.http(await node.keyWith("app", ALL), "GET /files/docs/?share=logo")).body).path;
+    const revoked = await share();
+    await node.operate("/keys/remove/", { name: "app" });
+    const [valid, run] = [await share(), await backup()];
+    await loseDisk();
+    await run({ keys: true });
+    expect([await status(null, `GET ${revoked}`), await status(null, `GET ${valid}`)]).toEqual([403, 200]);
   });
 
   test("without the master key names the objects that need one, and restores the rest", async () => {

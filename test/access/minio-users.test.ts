@@ -205,6 +205,12 @@ describe("a service account", () => {
     expect(await add({ accessKey: "own" }, ANN)).toBe(403);
   });
 
+  test("needs a parent with an identity, or an administrator", async () => {
+    await node.stop();
+    await start({ CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,app:secret-of-app:read" });
+    expect([await add({ targetUser: "app" }), await add({ targetUser: "nobody" })]).toEqual([400, 404]);
+  });
+
   test("is restored only together with its parent", async () => {
     await giveAnn(allow("*", "*"));
     await add({ targetUser: "ann", policy: limit("docs/ann/*") });

@@ -206,7 +206,9 @@ test.each([
     keyFor: ({ method }: IncomingMessage) => method && key,
     keyOf: () => key,
     isOpenBucket: () => false,
-    isSecure: () => false,
+    callerOf: () => ({ conditionValues: {} }),
+    sign: (_key: unknown, text: string) => text,
+    verify: (_key: unknown, text: string, signature: string) => text === signature,
     decide: () => ({ isAllowed: true }),
     check: () => undefined,
   };

@@ -168,10 +168,15 @@ async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, 
 async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, body: string) {
   const given = newAccountIn(parseJsonObject(body));
   const [parent, rows] = [userFor(caller, given.targetUser), await storedKeys.current()];
-  const parentId = storedKeys.isConfigured(parent)
-    ? ""
-    : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
-  if (parentId === undefined || parent === ANONYMOUS) throw noSuchAccessKey(parent);
+  const configured = (await storedKeys.list()).find(({ name, createdMs }) => name === parent && createdMs === null);
+  // Such a key has no identity, so its name may get greater permissions for somebody else.
+  if (configured && !administersAll(configured))
+    throw new CaskError(
+      "BAD_REQUEST",
+      `${parent} is in CASK_ACCESS_KEYS, where only admin keys can have service accounts`,
+    );
+  const parentId = configured ? "" : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
+  if (parentId === undefined) throw noSuchAccessKey(parent);
   if (!administersAll(caller) && accountsOf(rows, parent).length >= SELF_MADE_MAX_COUNT)
     throw new CaskError("BAD_REQUEST", `a user can create at most ${SELF_MADE_MAX_COUNT} service accounts: remove one`);
   const account = {

@@ -12,6 +12,8 @@ export interface Disagreement {
   readonly done: readonly Step[];
 }
 
+const FIRST_RANDOM_STEP = 9;
+
 /**
  * The deliberate differences, by the first column of the table in docs/moving.md. Each test is as narrow as the
  * difference, so that it hides no other.
@@ -52,23 +54,34 @@ export const DIFFERENCES: Record<string, (seen: Disagreement) => boolean> = {
     differsOnlyIn(seen, /delete-?marker|version-id/i),
   "An upload without a content type": (seen) =>
     seen.minio.shown.includes("type=binary/octet-stream") && differsOnlyIn(seen, /^type=/),
-  "A prefix with only deleted objects": (seen) =>
-    seen.minio.shown.length > seen.cask.shown.length &&
-    seen.done.some(({ operation }) => /^DeleteObjects?$/.test(operation)) &&
-    differsOnlyIn(seen, /CommonPrefixes|KeyCount/),
-  "The storage class of a copy": (seen) =>
-    seen.minio.shown.length > seen.cask.shown.length &&
-    differsOnlyIn(seen, /REDUCED_REDUNDANCY/) &&
-    wasDone(seen, "CopyObject"),
+  "A prefix with only deleted objects": (seen) => {
+    const { step, minio, cask } = seen;
+    if (!step.query?.["delimiter"] || !wasDone(seen, /^DeleteObjects?$/) || !wasDone(seen, /PutBucketVersioning/))
+      return false;
+    const hasMore = minio.shown.some(
+      (fact) => /CommonPrefixes|IsTruncated=true/.test(fact) && !cask.shown.includes(fact),
+    );
+    // On a short page, the prefix takes the place of an object.
+    return hasMore && differsOnlyIn(seen, step.query["max-keys"] ? /./ : /CommonPrefixes|KeyCount/);
+  },
+  "A copy": (seen) => {
+    const wasDenied = seen.done.some(({ body }) => /Deny[^}]*(Tagging|\*\\?")/.test(JSON.stringify(body ?? "")));
+    const lost = wasDenied ? /REDUCED_REDUNDANCY|^type=|tagging-count|TagSet/ : /REDUCED_REDUNDANCY|^type=/;
+    return wasDone(seen, /CopyObject/) && seen.minio.shown.length > seen.cask.shown.length && differsOnlyIn(seen, lost);
+  },
   "A repeated request": (seen) =>
-    is(seen, /remove-user/, "404 200") || (is(seen, /Complete/, "404 200") && wasDone(seen, "CompleteMultipartUpload")),
-  "Edge cases": (seen) =>
+    is(seen, /remove-user/, "404 200") ||
+    (is(seen, /Complete/, "404 200") && isRepeated(seen)) ||
+    (is(seen, /DeleteObject/, "204 204") && isRepeated(seen)),
+  "A change of versioning": (seen) =>
+    is(seen, /Complete|CopyObject/, "200 200") &&
+    differsOnlyIn(seen, /version-id/) &&
+    seen.done.slice(FIRST_RANDOM_STEP).some(({ operation }) => operation === "PutBucketVersioning"),
+  "Other status codes": (seen) =>
     is(seen, /CopyObject/, "405 400") ||
     is(seen, /GetObject/, "416 412") ||
     (is(seen, /GetObject/, "206 200") && seen.cask.shown.includes("size=0")) ||
-    (is(seen, /Complete/, "200 200") &&
-      differsOnlyIn(seen, /version-id/) &&
-      seen.done.some(({ body }) => `${body}`.includes("Suspended"))) ||
+    (is(seen, /Abort/, "204 404") && wasDone(seen, /Complete/)) ||
     (seen.minio.code === "XMinioAdminNoSuchUser" &&
       seen.done.some(
         ({ query }) => query?.["status"] === "disabled" && query["accessKey"] === seen.step.query?.["userOrGroup"],
@@ -96,8 +109,15 @@ function is({ step, minio, cask }: Disagreement, operation: RegExp, statuses: st
   return operation.test(step.operation) && `${minio.status} ${cask.status}` === statuses;
 }
 
-function wasDone({ done }: Disagreement, operation: string): boolean {
-  return done.some((step) => step.operation === operation);
+function wasDone({ done }: Disagreement, operation: RegExp): boolean {
+  return done.some((step) => operation.test(step.operation));
+}
+
+function isRepeated({ step: { operation, query = {} }, done }: Disagreement): boolean {
+  return (
+    Object.keys(query).length > 0 &&
+    done.some((step) => step.operation === operation && isDeepStrictEqual(step.query, query))
+  );
 }
 
 function isStricter({ minio, cask }: Disagreement): boolean {

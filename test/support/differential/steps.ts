@@ -114,7 +114,7 @@ export class Steps {
       if (isRisky && this.chance(0.95)) continue;
       yield step;
       // MinIO reports a delete marker even if it has added none, so the responses don't show that the states differ.
-      if (isRisky && step.operation === "DeleteObjects" && this.done.at(-1) === step) return;
+      if (isRisky && step.operation !== "DeleteBucket" && this.done.at(-1) === step) return;
     }
     yield this.s3("DeleteBucketPolicy DELETE", { who: ROOT, query: { policy: "" } });
     yield this.s3("ListObjectVersions GET", { who: ROOT, query: { versions: "" } });
