@@ -3,7 +3,7 @@ import { settingsRenewal } from "../../src/node/renewal.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const configOf = (more: object) => loadConfig({ CASK_CLUSTER_SECRET: "the first secret", ...more }).config;
-const ALL = "members secrets access stored wake sessions viewers";
+const ALL = "members secrets access stored seals wake sessions viewers";
 
 test.each([
   ["true", { CASK_CLUSTER_SECRET: "the second secret" }, ALL, "reloaded the secrets"],
@@ -26,6 +26,7 @@ test.each([
           secrets: { renew: note("secrets") },
           access: { renew: note("access") },
           storedKeys: { renew: note("stored") },
+          backupSeals: { renew: note("seals") },
           keysWorker: { wake: note("wake") },
           sessions: { end: note("sessions") },
         },

@@ -52,6 +52,7 @@ describe("the steps of a change", () => {
         buckets: {
           ...steps.slow({ set: null, remove: null }),
           ...steps.instant("checkQuota"),
+          deleted: { isOrphaned: () => false },
           rule: () => ({ ttlSeconds: 1 }),
           isPublic: () => false,
           list: () => [],

@@ -83,6 +83,7 @@ function setUp() {
     encrypts: () => false,
     isPublic: () => false,
     checkQuota: jest.fn(),
+    deleted: { isOrphaned: () => false },
     ...steps.slow({ set: null, remove: null }),
   };
   const ownNode = { uuid: "a", version: "0.2.0", live: true };
@@ -429,7 +430,7 @@ test("a stored key has limits, and is taken back if too few nodes note it", asyn
     ["majority"],
   ]);
   steps.answer("spread", new CaskError("TOO_FEW_COPIES", "b is full"), 1);
-  expect(await add("a")).toBe("put put spread spread deleteObserved deleteObserved !TOO_FEW_COPIES");
+  expect(await add("a")).toBe("put put spread spread atomically deleteObserved !TOO_FEW_COPIES");
   expect(String(steps.result)).toContain("b is full. The key was not added");
 });
 
