@@ -14,6 +14,7 @@ export function checkExtensions(request: S3Request, operation: string): void {
   for (const name in headers) {
     if (!name.startsWith("x-minio-") || FALSE.test(String(headers[name]))) continue;
     if (name === FORCE_DELETE && (operation === "DeleteObject" || operation === "DeleteBucket")) continue;
+    if (name === "x-minio-extract" && !(key || query.get("prefix"))?.includes(".zip/")) continue;
     throw notImplemented(`MinIO's header ${name} in this request`);
   }
   for (const name of query.keys()) {

@@ -19,12 +19,12 @@ interface Scope {
   readonly isExact?: boolean;
 }
 
-/** With force, deletes all versions of the object `a`, and of all objects under `a/`. */
+/** With force, deletes all versions of the object `a`, and of all objects under `a/`, unless one version is named. */
 export const deleteObjectOrPrefix: Answer = async (exchange) => {
   const { key, query, headers } = exchange.request;
-  if (!isForced(exchange.request)) return deleteObject(exchange);
-  if (query.has("versionId") || Object.keys(headers).some((name) => /^(x-amz-)?if-/.test(name)))
-    throw notImplemented(`${FORCE_DELETE} with a version id or a condition`);
+  if (!isForced(exchange.request) || query.has("versionId")) return deleteObject(exchange);
+  if (Object.keys(headers).some((name) => /^(x-amz-)?if-/.test(name)))
+    throw notImplemented(`${FORCE_DELETE} with a condition`);
   if ((await currentSettings(exchange)).objectLock) throw new S3Error(400, "InvalidRequest", LOCKED);
   await deleteAll(
     exchange,

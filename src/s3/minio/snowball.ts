@@ -15,7 +15,7 @@ import { checkAccess, checkNewObject } from "../auth/check-access.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
-import { checkedHeader, latin1Of, textOf } from "../headers.ts";
+import { checkedHeader, textOf } from "../headers.ts";
 import { bodyOfExchange, newObject, putObject, uploaderOf } from "../objects.ts";
 import { lockIn } from "../versions/object-lock.ts";
 import { isSnowball } from "./extensions.ts";
@@ -125,7 +125,7 @@ function admitted(exchange: S3Exchange, key: string, { records }: TarEntry) {
   const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OF_FILE.test(name)));
   for (const [record, value] of records) {
     const name = record.slice(METADATA_RECORD.length).toLowerCase();
-    if (record.startsWith(METADATA_RECORD) && OF_FILE.test(name)) headers[name] = checkedHeader(name, latin1Of(value));
+    if (record.startsWith(METADATA_RECORD) && OF_FILE.test(name)) headers[name] = checkedHeader(name, value);
     else if (/^(minio|GNU\.sparse)\./.test(record)) throw notImplemented(`${record} in a snowball archive`);
   }
   const put = { ...exchange, request: { ...request, key, headers } };

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { notImplemented, S3Error } from "../errors.ts";
 
 const BLOCK_BYTES = 512;
@@ -7,7 +8,7 @@ export interface TarEntry {
   readonly path: string;
   readonly isFolder: boolean;
   readonly bytes: Buffer;
-  /** Its pax records. */
+  /** Its pax records. Values other than the path are bytes, in Latin-1. */
   readonly records: ReadonlyMap<string, string>;
 }
 
@@ -16,7 +17,7 @@ export function* tarEntries(archive: Buffer): Iterable<TarEntry> {
   let records = new Map<string, string>();
   for (let at = 0; at < archive.length; ) {
     const header = archive.subarray(at, at + BLOCK_BYTES);
-    if (header.every((byte) => byte === 0)) return;
+    if (archive.subarray(at, at + 2 * BLOCK_BYTES).every((byte) => byte === 0)) return;
     const { path, size, type } = parseHeader(header);
     const bytes = archive.subarray(at + BLOCK_BYTES, at + BLOCK_BYTES + size);
     if (bytes.length !== size) throw invalidArchive("it ends within a file");
@@ -24,9 +25,9 @@ export function* tarEntries(archive: Buffer): Iterable<TarEntry> {
     if (/[xL]/.test(type) && (size > EXTENSION_MAX_BYTES || records.size > 0))
       throw invalidArchive("a header is too long");
     if (type === "x") records = new Map(paxRecords(bytes));
-    else if (type === "L") records.set("path", textIn(bytes));
+    else if (type === "L") records.set("path", utf8Of(textIn(bytes)));
     else if (type === "0" || type === "5") {
-      yield { path: records.get("path") ?? path, isFolder: type === "5", bytes, records };
+      yield { path: records.get("path") ?? utf8Of(path), isFolder: type === "5", bytes, records };
       records = new Map();
     } else if (type !== "g") throw notImplemented("links and special files in a snowball archive");
   }
@@ -46,15 +47,22 @@ function parseHeader(header: Buffer) {
 function* paxRecords(bytes: Buffer): Iterable<[string, string]> {
   for (let at = 0; at < bytes.length; ) {
     const end = at + Number.parseInt(bytes.toString("latin1", at, at + 10), 10);
-    const [, name, value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(bytes.toString("utf8", at, end)) ?? [];
+    const [, name, value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(bytes.toString("latin1", at, end)) ?? [];
     if (name === undefined) throw invalidArchive("a pax record is damaged");
-    yield [name, value];
+    yield [name, name === "path" ? utf8Of(value) : value];
     at = end;
   }
 }
 
 function textIn(bytes: Buffer): string {
-  return bytes.toString().split("\0", 1)[0] as string;
+  return bytes.toString("latin1").split("\0", 1)[0] as string;
+}
+
+/** With replacement characters, different files would get the same object key. */
+function utf8Of(path: string): string {
+  const bytes = Buffer.from(path, "latin1");
+  if (!isUtf8(bytes)) throw invalidArchive("a file name is not UTF-8");
+  return bytes.toString();
 }
 
 export function invalidArchive(why: string): S3Error {

@@ -64,6 +64,14 @@ describe("a forced deletion", () => {
     expect(await keysIn(bucket)).toEqual(["a"]);
   });
 
+  test("with a version id removes only that version", async () => {
+    const bucket = await bucketWith(["a", "a", "a/1"]);
+    const ids = async () => textsIn(await boss.s3(`GET /${bucket}?versions`), "VersionId");
+    const [first, ...others] = await ids();
+    expect((await boss.s3(`DELETE /${bucket}/a?versionId=${first}`, "", FORCE)).status).toBe(204);
+    expect(await ids()).toEqual(others);
+  });
+
   test("must be signed", async () => {
     const request = { method: "DELETE", path: `/${await bucketWith(["a/1"])}/a` };
     const change = ({ path, headers }: Signed) => ({ path, headers: { ...headers, ...FORCE } });
@@ -97,6 +105,9 @@ describe("a snowball upload", () => {
     const [bucket, bytes] = [await newBucket(), await archive()];
     expect((await upload(bucket, bytes, { "x-amz-content-sha256": sha256("other") })).status).toBe(400);
     expect((await upload(bucket, bytes.subarray(0, 700))).status).toBe(400);
+    expect((await upload(bucket, Buffer.from(bytes).fill(0, 512, 1024))).status).toBe(400);
+    const notUtf8 = bytes.toString("latin1").replaceAll("\xc3\xbc", "\xbc\xc3"); // keeps the checksums
+    expect((await upload(bucket, Buffer.from(notUtf8, "latin1"))).status).toBe(400);
     expect((await upload(bucket, Buffer.concat(Array(65).fill(gzipSync(Buffer.alloc(2 ** 20)))))).status).toBe(501);
     await setPolicy(bucket, ["Deny", "s3:PutObject", "/in/*"]);
     expect((await upload(bucket, bytes)).status).toBe(403);
@@ -123,7 +134,13 @@ test("a listing with metadata has only what the caller may read", async () => {
   expect(await listed(null, "list-type=2&metadata=true")).toEqual(["b"]);
 });
 
+test("x-minio-extract asks for nothing outside a ZIP file", async () => {
+  const bucket = await bucketWith(["a.zip"]);
+  expect((await boss.s3(`GET /${bucket}/a.zip`, "", { "x-minio-extract": "true" })).body).toBe("x");
+});
+
 test.each([
+  ["GET", "?list-type=2&prefix=a.zip%2F", "x-minio-extract"],
   ["GET", "/a.zip/b", "x-minio-extract"],
   ["PUT", "/a", "x-minio-source-mtime"],
   ["POST", "?delete", "x-minio-force-delete"],
