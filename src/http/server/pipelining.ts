@@ -26,6 +26,10 @@ export class PipelinedRequests {
     else socket.destroy();
   }
 
+  hasWaiting(socket: Socket): boolean {
+    return Boolean(this.waiting.get(socket)?.length);
+  }
+
   private begin(socket: Socket, [request, response]: Request): void {
     response.once("close", () => this.next(socket));
     this.handler(request, response);

@@ -62,7 +62,7 @@ export class HttpServer {
     });
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
-      if (options.tls) keepParsing(request.socket);
+      if (options.tls && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
       this.fastPath?.begun(request, response);
       turns.handle(request, response);
     };
@@ -145,7 +145,8 @@ export class HttpServer {
 
 /**
  * Node.js pauses its parser if a request arrives before the last response has drained. TLS still delivers the records
- * that it has read, and the connection fails with HPE_PAUSED. `PipelinedRequests` limits such requests instead.
+ * that it has read, and the connection fails with HPE_PAUSED. Call this only for the first request that waits: nothing
+ * but the pause limits requests that Node.js answers itself, such as those with an unknown Expect.
  */
 function keepParsing(socket: Socket & { _paused?: boolean }): void {
   if (!socket._paused) return;

@@ -281,3 +281,29 @@ describe("a server with a manual clock", () => {
   await server.stop();
   expect(received.subarray(-9).toString()).toBe("got 40000");
 });
+
+(hasOpenssl ? test : test.skip)("over TLS, a client that pipelines without reading is not read either", async () => {
+  const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
+  const request = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+  const isPaused = Promise.withResolvers<boolean>();
+  const handler: RequestListener = (req, res) => {
+    res.end(Buffer.alloc(2 ** 24));
+    req.socket.once("pause", () => setImmediate(() => isPaused.resolve(req.socket.isPaused())));
+    socket.write(request.repeat(2));
+  };
+  const tls = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
+  const server = new HttpServer({
+    handler,
+    tls,
+    host: AT.host,
+    port: 0,
+    headTimeoutMs: 30_000,
+    clock: new StopClock(),
+  });
+  const socket = await SILENT.https(await server.start());
+  socket.write(request);
+  await isPaused.promise;
+  socket.destroy();
+  await server.stop();
+  expect(await isPaused.promise).toBe(true);
+});
