@@ -69,6 +69,13 @@ describe("a user policy", () => {
     ]);
   });
 
+  test("without ListBucket allows no forced deletion of a prefix", async () => {
+    const purge = async (key: string) =>
+      (await node.s3(ANN, `DELETE /docs/${key}`, "", { "x-minio-force-delete": "true" })).status;
+    await giveAnn(allow("DeleteObject", "docs/*"));
+    expect([await purge("bob/"), await purge("ann/a"), await reads(BOSS)]).toEqual([403, 204, [404, 200]]);
+  });
+
   test("gives each user a prefix by a variable", async () => {
     await giveAnn(allow("GetObject", "docs/${aws:username}/* docs/${jwt:sub}*"));
     await node.operate("/keys/", {

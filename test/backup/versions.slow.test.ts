@@ -200,7 +200,7 @@ test("does not publish the files of a bucket that was created again", async () =
   await to.create();
   await to.put("private", "text");
   await to.restore();
-  expect(to.notes).toContainEqual(expect.stringContaining("docs keeps its policy"));
+  expect(to.notes).toContainEqual(expect.stringContaining("docs gets the stricter"));
   await expect(to.s3.send(new S3.GetBucketPolicyCommand({ Bucket }))).rejects.toHaveProperty(
     "name",
     "NoSuchBucketPolicy",

@@ -1,4 +1,5 @@
 /** A forced deletion does only what the caller could do with one request for each version. */
+import { withConditions } from "../../access/caller.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { versionIdOf } from "../../metadata/object-version.ts";
@@ -64,7 +65,15 @@ async function pageOf({ context, request }: S3Exchange, { prefix, isExact }: Sco
 
 async function authorizePage(exchange: S3Exchange, scope: Scope, from: string): Promise<string | null> {
   const { versions, isVersioned, last } = await pageOf(exchange, scope, from);
+  const lister = withConditions(exchange, { prefix: scope.prefix });
+  const listable = exchange.context.access.listFilter(lister, {
+    action: "s3:ListBucket",
+    bucket: exchange.request.bucket,
+  });
   for (const { bucket, name } of versions) {
+    // Otherwise it would delete objects whose keys the caller can't know.
+    if (name !== exchange.request.key && !listable.has(name))
+      throw new S3Error(403, "AccessDenied", "the forced deletion of a prefix needs s3:ListBucket");
     checkAccess(exchange, { action: "s3:DeleteObject", bucket, scope: name });
     if (isVersioned) checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
   }

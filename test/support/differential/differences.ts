@@ -70,12 +70,10 @@ export const DIFFERENCES: Record<string, (seen: Disagreement) => boolean> = {
     return wasDone(seen, /CopyObject/) && seen.minio.shown.length > seen.cask.shown.length && differsOnlyIn(seen, lost);
   },
   "A repeated request": (seen) =>
-    is(seen, /remove-user/, "404 200") ||
-    (is(seen, /Complete/, "404 200") && isRepeated(seen)) ||
-    (is(seen, /DeleteObject/, "204 204") && isRepeated(seen)),
+    is(seen, /remove-user/, "404 200") || (is(seen, /Complete/, "404 200") && isRepeated(seen)),
   "A change of versioning": (seen) =>
-    is(seen, /Complete|CopyObject/, "200 200") &&
-    differsOnlyIn(seen, /version-id/) &&
+    (is(seen, /Complete|CopyObject/, "200 200") || is(seen, /DeleteObject/, "204 204")) &&
+    differsOnlyIn(seen, /version-id|delete-marker/) &&
     seen.done.slice(FIRST_RANDOM_STEP).some(({ operation }) => operation === "PutBucketVersioning"),
   "Other status codes": (seen) =>
     is(seen, /CopyObject/, "405 400") ||

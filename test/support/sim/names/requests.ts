@@ -98,7 +98,13 @@ export async function completeFile(run: NodeRun, { id, name, parts, expected }: 
   const request = { method: "POST", bucket: BUCKET, key: name, query: new Map([["uploadId", id]]), headers, http };
   const { objects, multipart, clock } = run;
   const context = { objects, multipart, clock, access: { may: () => true }, readTimeoutMs: 60_000, hosts: [] };
-  const response = { writeHead: () => response, end: () => response, setHeader: () => response, once: () => response };
+  const response = {
+    writeHead: () => response,
+    end: () => response,
+    setHeader: () => response,
+    setHeaders: () => response,
+    once: () => response,
+  };
   const exchange = { context, request, response, signature: null, key: null } as unknown as S3Exchange;
   await completeUpload(exchange).catch((error: unknown) => {
     const answer = asS3Error(error); // as the handler of all requests does
