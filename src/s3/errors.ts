@@ -60,9 +60,9 @@ export function asS3Error(error: unknown): S3Error {
 }
 
 /** The elements that name what an error is about. Text that XML can't represent is left out. */
-export function subjectOf(bucket: string, key: string, uploadId = ""): S3Error["more"] {
+export function subjectOf(bucket: string, key: string): S3Error["more"] {
   const valid = (text: string) => (/^[\t\n\r -\ufffd]+$/.test(text) ? text : undefined);
-  return { Key: valid(key), BucketName: valid(bucket), UploadId: valid(uploadId) };
+  return { Key: valid(key), BucketName: valid(bucket) };
 }
 
 /** AccessDenied with one of S3's other messages. Clients match on it, so nothing is appended. */

@@ -170,7 +170,7 @@ function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerRespon
   else context.log.debug({ err: thrown }, `S3 API: ${code}: ${message}`);
   const resource = pathOf(req);
   const requestId = String(res.getHeader("x-amz-request-id") ?? "");
-  const subject = "BucketName" in elements ? {} : subjectIn(context, req);
+  const subject = status === 403 || "BucketName" in elements ? {} : subjectIn(context, req);
   const body = xmlOf("Error", { ...elements, ...subject, Resource: resource, RequestId: requestId })
     .replace(/ xmlns="[^"]*"/, "")
     .replaceAll("&quot;", '"');
@@ -185,8 +185,8 @@ function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerRespon
 
 function subjectIn(context: S3Context, req: IncomingMessage): S3Error["more"] {
   try {
-    const { bucket, key, query } = withObjectKey(context, parseRequest(req, context));
-    return subjectOf(bucket, key, query.get("uploadId"));
+    const { bucket, key } = withObjectKey(context, parseRequest(req, context));
+    return subjectOf(bucket, key);
   } catch (_malformed) {
     return {};
   }

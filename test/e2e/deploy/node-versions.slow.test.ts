@@ -98,6 +98,12 @@ async function storeAndFetch(cluster: ProcessCluster, program: string): Promise<
   const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const docsAt = ({ url }: { readonly url: string }) => new Cask(url).bucket("docs");
   await docsAt(first).put("a.txt", "old", { ifAbsent: true });
+  // A new node counts for the quorum only after it has compared its metadata with all others.
+  for (const node of [first, second])
+    await until(
+      "the metadata is complete",
+      async () => (await node.json<{ names: { complete: boolean } }>("/status/")).names.complete,
+    );
   await third.kill();
   await docsAt(second).put("a.txt", "new");
   expect(await docsAt(first).delete("a.txt")).toBe(true);
