@@ -38,7 +38,7 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
   if (locked && !given && (current === undefined || keys.keyring.isEmpty)) {
     const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
     throw cannotStart(
-      `${lockedSecret(locked.folder, locked.lockedBy)}. To do without it, save the output of "cask secret" as .cask/cluster-secret. If it is lost, add ${lost} instead. Stored access keys may then stop working`,
+      `${lockedSecret(locked.folder, locked.lockedBy)}. To do without it, see "The cluster secret" in docs/encryption.md. If it is lost, add ${lost} instead. Stored access keys may then stop working`,
     );
   }
   if (current === undefined) {
