@@ -4,7 +4,7 @@ import { backUp } from "../../src/backup/back-up.ts";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
-import { openEnvelope } from "../../src/s3/admin/envelope.ts";
+import { openEnvelope } from "../../src/protocol/envelope.ts";
 import { sealed } from "../support/access/envelope.ts";
 import {
   allow,

@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { openEnvelope, sealEnvelope } from "../../src/s3/admin/envelope.ts";
+import { openEnvelope, sealEnvelope } from "../../src/protocol/envelope.ts";
 import {
   allow,
   BOSS,

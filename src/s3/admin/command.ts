@@ -2,7 +2,7 @@ import type { AccessKey } from "../../core/access-key.ts";
 import type { S3Context } from "../../serving/context.ts";
 
 export interface Command {
-  /** The request and response bodies are encrypted (`envelope.ts`). */
+  /** The request and response bodies are encrypted (`protocol/envelope.ts`). */
   readonly isEncrypted?: true;
   /** Clients insist on 204 for some commands. Default: 200. */
   readonly status?: 204;

@@ -7,6 +7,7 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
 import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { noSuchPolicy } from "../../iam/stored-policies.ts";
+import { openEnvelope, sealEnvelope } from "../../protocol/envelope.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
@@ -14,7 +15,6 @@ import { CONTENT_HASH } from "../auth/canonical-request.ts";
 import { asS3Error, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { COMMANDS } from "./commands.ts";
-import { openEnvelope, sealEnvelope } from "./envelope.ts";
 import { mayManageOwnAccounts } from "./service-accounts.ts";
 
 const PATH = /^admin\/v[34]\//;

@@ -3,10 +3,10 @@
  * fragments as in github.com/secure-io/sio-go.
  */
 import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
-import { Semaphore } from "../../core/async/semaphore.ts";
-import { CaskError } from "../../core/errors.ts";
-import type { Random } from "../../core/random.ts";
-import { programBeside, Thread } from "../../core/threads/thread.ts";
+import { Semaphore } from "../core/async/semaphore.ts";
+import { CaskError } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import { programBeside, Thread } from "../core/threads/thread.ts";
 
 const [SALT_BYTES, NONCE_BYTES, TAG_BYTES, FRAGMENT_BYTES] = [32, 8, 16, 16_384];
 const HEAD_BYTES = SALT_BYTES + 1 + NONCE_BYTES;
