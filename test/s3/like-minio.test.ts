@@ -37,6 +37,17 @@ test("only a browser without a key is led to the console", async () => {
   expect((await usual.boss.s3("GET /", "", page)).status).toBe(200);
 });
 
+test.each(["GET /", "GET /minio/index.html", "HEAD /minio/login", "GET /minio/"])(
+  "%s leads a health check with a browser's user agent to the console",
+  async (line) => {
+    const status = async (headers = {}) => (await usual.clientOf(null).s3(line, "", headers)).status;
+    const agent = { "user-agent": "Mozilla/5.0" };
+    expect(await status(agent)).toBe(307);
+    expect(await status()).not.toBe(307);
+    expect(await status({ ...agent, origin: "https://app.test" })).not.toBe(307);
+  },
+);
+
 test("reports its region", async () => {
   const { body, headers } = await wide.boss.s3("GET /site?location");
   expect([body, headers["x-amz-bucket-region"]]).toEqual([
