@@ -10,6 +10,7 @@ import { MachineAddress } from "../node/machine-address.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
 import { SUPERVISED, send } from "../node/supervised.ts";
+import { logBanner } from "./banner.ts";
 import { Gateway } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
@@ -48,7 +49,12 @@ export async function runServer(words: readonly string[], env: Environment, log:
   // The only node runs in this process, which saves the memory and the start of a second one.
   const only = await machine.prepare(0);
   const drive = new OwnDrive(only.drive, (id) => void machine.noteClusterId(id));
-  return runNode({ read: () => serverSettings(only.words, only.env), drive });
+  return runNode({
+    read: () => serverSettings(only.words, only.env),
+    drive,
+    onStart: ({ port, s3ApiPort }) =>
+      logBanner({ ...machine.config, CASK_PORT: port, CASK_S3_API_PORT: s3ApiPort }, log),
+  });
 }
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
@@ -69,6 +75,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
+  logBanner(machine.config, services.log);
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,

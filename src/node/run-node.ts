@@ -23,6 +23,8 @@ export interface RunOptions extends Pick<Machine, "drive" | "address"> {
   readonly read?: () => GivenSettings;
   /** Whether a `Supervisor` has started this process. */
   readonly isSupervised?: boolean;
+  /** Called once the ports are open. */
+  readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => void;
 }
 
 const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
@@ -39,7 +41,7 @@ function loadOrExit(read: () => GivenSettings) {
   }
 }
 
-async function main({ read = fromEnvironment, isSupervised, drive, address }: RunOptions): Promise<void> {
+async function main({ read = fromEnvironment, isSupervised, drive, address, onStart }: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
@@ -72,7 +74,8 @@ async function main({ read = fromEnvironment, isSupervised, drive, address }: Ru
   }
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
-  const { port } = await node.start();
+  const { port, s3ApiPort } = await node.start();
+  onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(
       node,

@@ -9,13 +9,17 @@ import { sendSigned } from "../../support/s3/signed-request.ts";
 const KEY = { name: "ops@example.com", secret: "p:a,s s-word" };
 const folders = new TemporaryFolders();
 let [folder, s3, pages] = ["", "", ""];
+let output = "";
 let child: ChildProcess;
 let ended: Promise<unknown[]>;
 
 async function start(): Promise<void> {
   const env = { MINIO_ROOT_USER: KEY.name, MINIO_ROOT_PASSWORD: KEY.secret, MINIO_DEFAULT_BUCKETS: "docs" };
   const words = ["minio", "server", folder, "--address", s3, `--console-address=${pages}`];
-  child = spawn(process.execPath, ["dist/cli/cask.js", ...words], { env, stdio: "ignore" });
+  child = spawn(process.execPath, ["dist/cli/cask.js", ...words], { env, stdio: ["ignore", "pipe", "ignore"] });
+  child.stdout?.on("data", (chunk) => {
+    output += chunk;
+  });
   ended = once(child, "exit");
   await until("the server is live", async () => (await fetch(`http://${s3}/minio/health/live`)).ok);
 }
@@ -33,6 +37,18 @@ beforeAll(async () => {
 afterAll(async () => {
   await stop();
   await folders.removeAll();
+});
+
+test("the first lines name the S3 endpoint, the console and the user, but not the password", async () => {
+  await until("the user is named", async () => output.includes("Root user"));
+  const messages = output
+    .trim()
+    .split("\n", 6)
+    .map((line) => JSON.parse(line).msg);
+  expect(messages).toEqual(
+    expect.arrayContaining([`S3 API: http://${s3}`, `Console: http://${pages}`, `Root user: ${KEY.name}`]),
+  );
+  expect(output).not.toContain(KEY.secret);
 });
 
 test("a server is closed to strangers, and keeps files and added keys over a restart", async () => {
