@@ -10,7 +10,7 @@ render() {
     --set image=cask,nodes=4,open=true,existingSecret=cask \
     --set backup.target=s3://my-backups/cask,backup.endpoint=https://s3.example.org)
   echo "# deploy/render-manifests.sh makes this file from the chart."
-  printf '%s\n' "$text" | grep -v -e '^# Source: ' -e '^$'
+  printf '%s\n' "$text" | grep -v -e '^# Source: ' -e '^$' -e 'helm.sh/chart:' -e 'managed-by: Helm'
 }
 
 render cask.yaml >"$target/cask.yaml"

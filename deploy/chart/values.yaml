@@ -1,6 +1,12 @@
 # Build the image from the repository, and push it to your registry.
 image: cask:latest
+imagePullPolicy: ""
 imagePullSecrets: []
+
+# Objects are named after the release: RELEASE, or as a subchart RELEASE-cask. These give RELEASE-NAME and NAME.
+# The volumes belong to the name, so don't change it after the installation.
+nameOverride: ""
+fullnameOverride: ""
 
 # With three or more nodes, one may be down. Drain the last nodes before you lower the number.
 nodes: 1
@@ -23,18 +29,49 @@ publicFolders: []
 adminSecret: ""
 # More keys, such as { name: app, secret: A-LONG-SECRET, right: write, bucket: uploads }. Without a bucket: all buckets.
 keys: []
-# Your own secret with "cluster-secret" and "access-keys" (NAME:SECRET:RIGHT on each line), in place of the two above.
-# Tools that only render the chart, such as Argo CD, need it: they would make new random secrets each time.
+# Nodes authenticate each other and encrypt stored access keys with it. By default, it is derived from adminSecret at the
+# installation, or else random.
+clusterSecret: ""
+# Your own secret with "cluster-secret" and "access-keys" (NAME:SECRET:RIGHT on each line), in place of the three above.
+# Tools that only render the chart, such as Argo CD, need this or adminSecret: random secrets would change at each sync.
 existingSecret: ""
 # True: there are no keys, and everybody who reaches a node may read and write.
 open: false
 
 # More CASK_* variables. They win over those of the chart. With IPv6, set CASK_HOST: "::".
 settings: {}
+# As in a pod, such as { name: CASK_ENCRYPTION_KEYS, valueFrom: { secretKeyRef: { name: my-keys, key: cask } } }.
+extraEnv: []
+# Such as { secretRef: { name: my-settings } }. The variables of the chart win over these.
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# For all objects.
+commonLabels: {}
+# For the StatefulSet, and for its pods.
+annotations: {}
+podLabels: {}
+podAnnotations: {}
+
+# Pods run as the user 1000, and meet the "restricted" Pod Security Standard. A field here replaces the default, and null
+# removes it. OpenShift needs { runAsUser: null, fsGroup: null }.
+podSecurityContext: {}
+securityContext: {}
+serviceAccountName: ""
 
 resources: {}
 nodeSelector: {}
 tolerations: []
+affinity: {}
+topologySpreadConstraints: []
+priorityClassName: ""
+
+# The service for clients, with S3 and the console.
+service:
+  # ClusterIP unless you choose NodePort or LoadBalancer.
+  type: ""
+  annotations: {}
 
 # There is an ingress if you name a host.
 ingress:

@@ -7,6 +7,9 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: cask-backup
+  labels:
+    app.kubernetes.io/instance: cask
+    app.kubernetes.io/name: cask
 spec:
   schedule: "0 2 * * *"
   concurrencyPolicy: Forbid
@@ -17,14 +20,29 @@ spec:
       template:
         metadata:
           # Not "cask": the services would send requests to this pod.
-          labels: { app: cask-backup }
+          labels:
+            app: cask-backup
+            app.kubernetes.io/instance: cask
+            app.kubernetes.io/name: cask
         spec:
-          restartPolicy: Never
+          # Kubernetes would set CASK_PORT=tcp://… for a service named "cask".
           enableServiceLinks: false
-          securityContext: { runAsNonRoot: true, runAsUser: 1000 }
+          securityContext:
+            fsGroup: 1000
+            fsGroupChangePolicy: OnRootMismatch
+            runAsNonRoot: true
+            runAsUser: 1000
+            seccompProfile:
+              type: RuntimeDefault
+          restartPolicy: Never
           containers:
             - name: backup
               image: "cask"
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
               command: [node, /app/dist/cli/cask.js]
               args:
                 - backup

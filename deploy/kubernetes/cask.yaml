@@ -4,6 +4,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: cask
+  labels:
+    app.kubernetes.io/instance: cask
+    app.kubernetes.io/name: cask
 spec:
   # Only one pod at a time may be evicted, so that at most one replica of a blob is unavailable.
   maxUnavailable: 1
@@ -14,6 +17,9 @@ kind: Service
 metadata:
   # Headless: each pod has a DNS name, and the name of the service resolves to all pods. Not "cask": see enableServiceLinks.
   name: cask-nodes
+  labels:
+    app.kubernetes.io/instance: cask
+    app.kubernetes.io/name: cask
 spec:
   clusterIP: None
   # Nodes must find each other before they are ready.
@@ -29,6 +35,9 @@ kind: Service
 metadata:
   # For clients: any ready node.
   name: cask-clients
+  labels:
+    app.kubernetes.io/instance: cask
+    app.kubernetes.io/name: cask
 spec:
   selector: { app: cask }
   ports:
@@ -39,6 +48,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: cask
+  labels:
+    app.kubernetes.io/instance: cask
+    app.kubernetes.io/name: cask
 spec:
   serviceName: cask-nodes
   replicas: 4
@@ -48,26 +60,38 @@ spec:
   selector: { matchLabels: { app: cask } }
   template:
     metadata:
-      labels: { app: cask }
+      labels:
+        app: cask
+        app.kubernetes.io/instance: cask
+        app.kubernetes.io/name: cask
     spec:
       # Kubernetes would set CASK_PORT=tcp://… for a service named "cask".
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
         runAsNonRoot: true
         runAsUser: 1000
-        fsGroup: 1000
-        # Otherwise Kubernetes changes the owner of each file at each start, which takes long with many files.
-        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 30
       affinity:
         podAntiAffinity:
-          # Replicas on the same machine would be lost together.
           requiredDuringSchedulingIgnoredDuringExecution:
-            - labelSelector: { matchLabels: { app: cask } }
-              topologyKey: kubernetes.io/hostname
+          - labelSelector:
+              matchLabels:
+                app: cask
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: cask
           image: "cask"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+          # Without arguments, a MINIO_* variable would start `cask server`, which has other ports.
+          args: [/app/dist/main.js]
           ports:
             - { name: http, containerPort: 8080 }
             - { containerPort: 9000 }

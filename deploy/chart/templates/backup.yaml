@@ -1,8 +1,10 @@
+{{- $name := include "cask.fullname" . }}
 {{- if .Values.backup.target }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ $name }}-backup
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -13,17 +15,13 @@ spec:
       template:
         metadata:
           # Not "cask": the services would send requests to this pod.
-          labels: { app: {{ .Release.Name }}-backup }
+          labels: {{- include "cask.labels" (list $ (dict "app" (print $name "-backup"))) | nindent 12 }}
         spec:
+          {{- include "cask.pod" . | nindent 10 }}
           restartPolicy: Never
-          enableServiceLinks: false
-          securityContext: { runAsNonRoot: true, runAsUser: 1000 }
-          {{- with .Values.imagePullSecrets }}
-          imagePullSecrets: {{ toJson . }}
-          {{- end }}
           containers:
             - name: backup
-              image: {{ quote .Values.image }}
+              {{- include "cask.container" . | nindent 14 }}
               command: [node, /app/dist/cli/cask.js]
               args:
                 - backup
@@ -37,7 +35,7 @@ spec:
                 - secretRef: { name: {{ .Values.backup.existingSecret }} }
               env:
                 - name: CASK_URL
-                  value: http://{{ .Release.Name }}-clients
+                  value: http://{{ $name }}-clients
                 - name: CASK_CLUSTER_SECRET
                   valueFrom: { secretKeyRef: { name: {{ include "cask.secret" . }}, key: cluster-secret } }
 {{- end }}

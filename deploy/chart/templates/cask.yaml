@@ -1,9 +1,9 @@
+{{- $name := include "cask.fullname" . }}
 {{- $nodes := int .Values.nodes }}
-{{- if lt $nodes 1 }}{{ fail "nodes must be 1 or more" }}{{ end }}
 {{- $disks := int (.Values.disks | default 1) }}
 {{- $several := gt $disks 1 }}
-{{- if and $several .Values.open }}{{ fail "several disks need keys: set open to false" }}{{ end }}
-{{- $replication := get .Values.settings "CASK_REPLICATION" | default (min 3 (mul $nodes $disks)) }}
+{{- if and $several (include "cask.isOn" .Values.open) }}{{ fail "several disks need keys: set open to false" }}{{ end }}
+{{- $replication := get (.Values.settings | default dict) "CASK_REPLICATION" | default (min 3 (mul $nodes $disks)) }}
 {{- $env := dict "CASK_REPLICATION" $replication "CASK_S3_API_PORT" 9000 "CASK_DISK_BACKEND_ROOT" "/data/node" }}
 {{- /* More than half of the nodes keeps reads consistent. The default is all replicas. */}}
 {{- $majority := add1 (div $nodes 2) }}
@@ -12,29 +12,32 @@
 {{- /* `cask server` runs a node for each disk, and sets the quorums. */}}
 {{- if $several }}{{ $env = dict "CASK_REPLICATION" $replication "CASK_PORT" 8080 "CASK_HISTORY_GIVES_WAY" "false" "CASK_PUBLIC_METRICS" "main" }}{{ end }}
 {{- /* A node with neighbors is not ready until it has met one. */}}
-{{- if gt $nodes 1 }}{{ $_ := set $env "CASK_NEIGHBORS" (printf "%s-nodes:7946" .Release.Name) }}{{ end }}
+{{- if gt $nodes 1 }}{{ $_ := set $env "CASK_NEIGHBORS" (printf "%s-nodes:7946" $name) }}{{ end }}
 {{- /* The name of the service lists only running pods. Empty ones must wait for all others before they found a cluster. */}}
 {{- if and $several (gt $nodes 1) }}{{ range $i := until $nodes }}
-{{- $_ := set $env "CASK_NEIGHBORS" (printf "%s,http://%s-%d.%s-nodes:8080" $env.CASK_NEIGHBORS $.Release.Name $i $.Release.Name) }}
+{{- $_ := set $env "CASK_NEIGHBORS" (printf "%s,http://%s-%d.%s-nodes:8080" $env.CASK_NEIGHBORS $name $i $name) }}
 {{- end }}{{ end }}
-{{- with .Values.buckets }}{{ $_ := set $env "CASK_BUCKETS" (join "," .) }}{{ end }}
-{{- with .Values.publicFolders }}{{ $_ := set $env "CASK_PUBLIC_FOLDERS" (join "," .) }}{{ end }}
+{{- with .Values.buckets }}{{ $_ := set $env "CASK_BUCKETS" (include "cask.list" .) }}{{ end }}
+{{- with .Values.publicFolders }}{{ $_ := set $env "CASK_PUBLIC_FOLDERS" (include "cask.list" .) }}{{ end }}
 {{- with .Values.ingress }}
 {{- with list .s3Host .consoleHost | compact }}{{ $_ := set $env "CASK_ALLOWED_HOSTS" (join "," .) }}{{ end }}
 {{- if .consoleHost }}{{ $_ := set $env "CASK_CONSOLE_URL" (printf "%s://%s" (ternary "http" "https" (empty .tlsSecret)) .consoleHost) }}{{ end }}
 {{- end }}
-{{- if not .Values.open }}{{ $_ := set $env "CASK_ACCESS_KEYS_FILE" "/run/secrets/cask/access-keys" }}{{ end }}
-{{- range $name, $value := .Values.settings }}{{ $_ := set $env $name $value }}{{ end }}
+{{- if not (include "cask.isOn" .Values.open) }}{{ $_ := set $env "CASK_ACCESS_KEYS_FILE" "/run/secrets/cask/access-keys" }}{{ end }}
+{{- range $key, $value := .Values.settings }}{{ $_ := set $env $key $value }}{{ end }}
+{{- range .Values.extraEnv }}{{ $_ := unset $env .name }}{{ end }}
+{{- $service := .Values.service | default dict }}
 apiVersion: v1
 kind: Service
 metadata:
   # Headless: each pod has a DNS name, and the name of the service resolves to all pods. Not "cask": see enableServiceLinks.
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
 spec:
   clusterIP: None
   # Nodes must find each other before they are ready.
   publishNotReadyAddresses: true
-  selector: { app: {{ .Release.Name }} }
+  selector: { app: {{ $name }} }
   ports:
     - { name: http, port: 8080 }
     - { name: gossip-tcp, port: 7946, protocol: TCP }
@@ -44,9 +47,16 @@ apiVersion: v1
 kind: Service
 metadata:
   # For clients: any ready node.
-  name: {{ .Release.Name }}-clients
+  name: {{ $name }}-clients
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations: {{- include "cask.texts" (list .) | nindent 4 }}
+  {{- end }}
 spec:
-  selector: { app: {{ .Release.Name }} }
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
+  selector: { app: {{ $name }} }
   ports:
     - { name: http, port: 80, targetPort: 8080 }
     - { name: s3, port: 9000 }
@@ -54,62 +64,64 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
 spec:
   # Only one pod at a time may be evicted, so that at most one replica of a blob is unavailable.
   maxUnavailable: 1
-  selector: { matchLabels: { app: {{ .Release.Name }} } }
+  selector: { matchLabels: { app: {{ $name }} } }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
+  {{- with .Values.annotations }}
+  annotations: {{- include "cask.texts" (list .) | nindent 4 }}
+  {{- end }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ $nodes }}
   # A restarted node gets what it has missed, before the next one stops.
   minReadySeconds: 15
   podManagementPolicy: Parallel
-  selector: { matchLabels: { app: {{ .Release.Name }} } }
+  selector: { matchLabels: { app: {{ $name }} } }
   template:
     metadata:
-      labels: { app: {{ .Release.Name }} }
-      {{- if not .Values.existingSecret }}
-      # Nodes restart when keys change.
-      annotations: { checksum/keys: {{ list .Values.adminSecret .Values.keys | toJson | sha256sum | trunc 8 | quote }} }
+      labels: {{- include "cask.labels" (list $ .Values.podLabels (dict "app" $name)) | nindent 8 }}
+      {{- /* Nodes restart when keys change. */}}
+      {{- $checksum := dict "checksum/keys" (list .Values.adminSecret .Values.keys | toJson | sha256sum | trunc 8) }}
+      {{- with list .Values.podAnnotations (ternary $checksum dict (empty .Values.existingSecret)) | compact }}
+      annotations: {{- include "cask.texts" . | nindent 8 }}
       {{- end }}
     spec:
-      # Kubernetes would set CASK_PORT=tcp://… for a service named "cask".
-      enableServiceLinks: false
+      {{- include "cask.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        fsGroup: 1000
-        # Otherwise Kubernetes changes the owner of each file at each start, which takes long with many files.
-        fsGroupChangePolicy: OnRootMismatch
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
       {{- with .Values.nodeSelector }}
-      nodeSelector: {{ toJson . }}
+      nodeSelector: {{- include "cask.texts" (list .) | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{ toJson . }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
       {{- end }}
-      {{- if .Values.oneNodePerMachine }}
-      affinity:
-        podAntiAffinity:
-          # Replicas on the same machine would be lost together.
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - labelSelector: { matchLabels: { app: {{ .Release.Name }} } }
-              topologyKey: kubernetes.io/hostname
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
+      {{- /* Replicas on the same machine would be lost together. */}}
+      {{- if include "cask.isOn" .Values.oneNodePerMachine }}
+      {{- $rule := dict "labelSelector" (dict "matchLabels" (dict "app" $name)) "topologyKey" "kubernetes.io/hostname" }}
+      {{- $apart := $affinity.podAntiAffinity | default dict }}
+      {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $_ := set $affinity "podAntiAffinity" (set $apart $required (append (get $apart $required | default list) $rule)) }}
+      {{- end }}
+      {{- with $affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
       containers:
         - name: cask
-          image: {{ quote .Values.image }}
+          {{- include "cask.container" . | nindent 10 }}
           {{- if $several }}
           args: [server, "/disk{1...{{ $disks }}}"]
+          {{- else }}
+          # Without arguments, a MINIO_* variable would start `cask server`, which has other ports.
+          args: [/app/dist/main.js]
           {{- end }}
           ports:
             - { name: http, containerPort: 8080 }
@@ -123,19 +135,25 @@ spec:
             - { name: CASK_ZONE, value: $(CASK_UUID) }
             {{- end }}
             - name: CASK_BASE_URL
-              value: http://$(CASK_UUID).{{ .Release.Name }}-nodes:8080
+              value: http://$(CASK_UUID).{{ $name }}-nodes:8080
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: CASK_GOSSIP_ADVERTISE # the DNS name of a new pod may not resolve yet
               value: "[$(POD_IP)]:7946" # the brackets are for IPv6
-            {{- range $name, $value := $env }}
-            - name: {{ $name }}
+            {{- range $key, $value := $env }}
+            - name: {{ $key }}
               value: {{ include "cask.text" $value | replace "$" "$$" | quote }}
             {{- end }}
             - name: CASK_CLUSTER_SECRET_FILE
               value: /run/secrets/cask/cluster-secret
             - name: CASK_CLUSTER_SECRET_OLD_FILE # exists only while the secret is being changed
               value: /run/secrets/cask/cluster-secret-old
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           {{- with .Values.resources }}
           resources: {{ toJson . }}
           {{- end }}
@@ -158,9 +176,15 @@ spec:
             - { name: data{{ if $several }}{{ add1 $i }}{{ end }}, mountPath: {{ ternary (print "/disk" (add1 $i)) "/data" $several }} }
             {{- end }}
             - { name: secrets, mountPath: /run/secrets/cask, readOnly: true }
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: secrets
           secret: { secretName: {{ include "cask.secret" . }} }
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     {{- range $i := until $disks }}
     - metadata: { name: data{{ if $several }}{{ add1 $i }}{{ end }} }

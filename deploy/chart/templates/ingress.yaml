@@ -1,10 +1,12 @@
+{{- $name := include "cask.fullname" . }}
 {{- with .Values.ingress }}
 {{- if or .s3Host .consoleHost }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ $.Release.Name }}
-  annotations: {{ toJson .annotations }}
+  name: {{ $name }}
+  labels: {{- include "cask.labels" (list $) | nindent 4 }}
+  annotations: {{- include "cask.texts" (list .annotations) | nindent 4 }}
 spec:
   {{- with .className }}
   ingressClassName: {{ quote . }}
@@ -22,7 +24,7 @@ spec:
         paths:
           - path: /
             pathType: Prefix
-            backend: { service: { name: {{ $.Release.Name }}-clients, port: { name: {{ $port }} } } }
+            backend: { service: { name: {{ $name }}-clients, port: { name: {{ $port }} } } }
     {{- end }}
     {{- end }}
 {{- end }}

@@ -1,11 +1,12 @@
-{{- if .Values.metrics.podMonitor }}
+{{- $name := include "cask.fullname" . }}
+{{- if include "cask.isOn" .Values.metrics.podMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ toJson .Values.metrics.labels }}
+  name: {{ $name }}
+  labels: {{- include "cask.labels" (list $ .Values.metrics.labels) | nindent 4 }}
 spec:
-  selector: { matchLabels: { app: {{ .Release.Name }} } }
+  selector: { matchLabels: { app: {{ $name }} } }
   jobLabel: app
   podMetricsEndpoints:
     - { port: http, path: /metrics }

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadConfig } from "../../../src/config/config.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -10,8 +10,8 @@ if (!hasHelm) console.log("the tests of the chart are skipped: helm is not insta
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-const helm = (command: string, values: object) =>
-  execFileSync("helm", [...command.split(" "), "deploy/chart", "--values", "-"], {
+const helm = (command: string, values: object, chart = "deploy/chart") =>
+  execFileSync("helm", [...command.split(" "), chart, "--values", "-"], {
     input: JSON.stringify(values),
     encoding: "utf8",
     stdio: "pipe",
@@ -82,6 +82,73 @@ const ALL = {
   test("refuses keys that would be ignored, or would get more than was meant", () => {
     expect(() => configOf({ ...ALL, open: true })).toThrow("have no effect");
     expect(() => configOf({ keys: [{ name: "a", secret: "b", right: "write", buckets: ["c"] }] })).toThrow("has only");
+  });
+
+  test.each([
+    ["false", false],
+    ["No", false],
+    ["0", false],
+    ["true", true],
+    [1, true],
+  ])("reads the switch %j as %j", (given, meant) => {
+    const render = (on: unknown) =>
+      helm("template cask", { existingSecret: "own", open: on, oneNodePerMachine: on, metrics: { podMonitor: on } });
+    expect(render(given)).toBe(render(meant));
+  });
+
+  test.each([
+    { open: "never" },
+    { replicas: 4 },
+    { disks: "two" },
+    { storage: { class: "fast" } },
+    { buckets: [{ name: "a" }] },
+    { settings: { CASK_BUCKETS: ["a"] } },
+  ])("refuses %j", (values) => {
+    expect(() => helm("template cask", values)).toThrow("schema");
+  });
+
+  test("takes numbers and lists as strings, and names as numbers", () => {
+    expect(configOf({ nodes: "3", buckets: "one,two" })).toMatchObject({
+      CASK_REPLICATION: 3,
+      CASK_BUCKETS: ["one", "two"],
+    });
+    expect(configOf({ buckets: [20260101] }).CASK_BUCKETS).toEqual(["20260101"]);
+  });
+
+  test("renders a cluster secret that depends only on the given secrets", () => {
+    const secretOf = (values: object) => atob(/cluster-secret: "(.*)"/.exec(helm("template cask", values))?.[1] ?? "");
+    const derived = secretOf({ adminSecret: "first-secret" });
+    expect(derived).toBe("ed72bccba67cc7c58914ac6703127d696f7857a840326d95b5e9c196917df6c4");
+    expect(secretOf({ adminSecret: "other-secret" })).not.toBe(derived);
+    expect(secretOf({ adminSecret: "other-secret", clusterSecret: derived })).toBe(derived);
+    expect(secretOf({})).not.toBe(secretOf({}));
+  });
+
+  test("takes the name of the release, unless it is a subchart or has an override", async () => {
+    const parent = await folders.make();
+    cpSync("deploy/chart", join(parent, "charts/cask"), { recursive: true });
+    writeFileSync(join(parent, "Chart.yaml"), "apiVersion: v2\nname: shop\nversion: 1.0.0\n");
+    const namesOf = (values: object, chart?: string) => {
+      const names = helm("template shop", values, chart).match(/(?<=^ {2}name: |\bapp: |secretName: )[\w-]+/gm);
+      return [...new Set(names?.map((name) => name.replace(/-(nodes|clients)$/, "")))];
+    };
+    expect(namesOf({ podLabels: { app: "other" } })).toEqual(["shop"]);
+    expect(namesOf({ global: { a: 1 }, cask: { enabled: true } }, parent)).toEqual(["shop-cask"]);
+    expect(namesOf({ nameOverride: "s3" })).toEqual(["shop-s3"]);
+    expect(namesOf({ cask: { fullnameOverride: "minio" } }, parent)).toEqual(["minio"]);
+  });
+
+  test("keeps both kinds of pods restricted when single fields are replaced or removed", () => {
+    const text = helm("template cask", { ...ALL, podSecurityContext: { runAsUser: null, fsGroup: 5 } });
+    for (const part of [
+      "runAsNonRoot: true",
+      "RuntimeDefault",
+      "allowPrivilegeEscalation: false",
+      "- ALL",
+      "fsGroup: 5",
+    ])
+      expect(text.split(part)).toHaveLength(3);
+    expect(text).not.toContain("runAsUser");
   });
 
   test("is the source of the plain manifests", async () => {
