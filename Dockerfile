@@ -8,7 +8,8 @@ COPY src src
 COPY deploy/join-server.mjs deploy/
 # docker build --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" … shows the commit beside the version.
 ARG CASK_COMMIT
-RUN npm run build
+# COPY keeps the modes of the clone, which a strict umask closes to other users.
+RUN npm run build && chmod -R a+rX dist
 
 # Without development packages.
 FROM node:24-bookworm-slim AS modules
@@ -17,19 +18,24 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev && npm cache clean --force
 
 FROM node:24-bookworm-slim
-ENV NODE_ENV=production
-# For health checks.
-RUN apt-get update && apt-get install -y --no-install-recommends curl wget && rm -rf /var/lib/apt/lists/*
+# Like MinIO, cask trusts the certificate authorities in /etc/ssl/certs.
+ENV NODE_ENV=production NODE_USE_SYSTEM_CA=1
+# Health checks use curl and wget. Scripts written for MinIO's images expect sh to be bash.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl wget && rm -rf /var/lib/apt/lists/* \
+  && ln -sf bash /bin/sh
 COPY --from=modules /app/node_modules /app/node_modules
 COPY --from=build /app/dist /app/dist
 COPY package.json LICENSE /app/
 COPY deploy/healthcheck.mjs deploy/make-bucket.mjs /app/deploy/
 COPY deploy/image /app/deploy/image
+# The build context may have Windows line endings, and any modes.
+RUN find /app/deploy/image -type f -exec sed -i 's/\r$//' {} + \
+  && chmod -R 755 /app/deploy && chmod 644 /app/package.json /app/LICENSE
 # Any user may write in a new volume. With the copy of setpriv, only root can become node, also without capabilities.
 RUN ln -s /app/deploy/image/bin/* /usr/bin/ && ln -s /app/deploy/image/entrypoint /usr/bin/docker-entrypoint.sh \
   && install -d -o node -g node -m 777 /data \
   && install -d -m 700 /usr/local/libexec/cask && install -o node -m 4555 /usr/bin/setpriv /usr/local/libexec/cask/
-# Only root can write in a folder that Docker has just made. The entry point runs all but `cask server` as node.
+# Only root can write in a folder that Docker has just made. The entry point runs all but `cask server` and mc as node.
 USER root:node
 # The default data folder is relative (data/…), so it is in the volume /data.
 WORKDIR /
