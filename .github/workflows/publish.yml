@@ -3,11 +3,16 @@
 name: publish
 on:
   push:
-    tags: ["v*"]
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
 permissions:
-  contents: write
+  contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
   publish:
+    needs: test
+    permissions:
+      contents: write
     runs-on: ubuntu-latest
     env:
       REGISTRY: ${{ vars.REGISTRY }}
@@ -29,12 +34,16 @@ jobs:
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
           image=$REGISTRY/cask:${GITHUB_REF_NAME#v}
+          charts=${REGISTRY/#docker.io/registry-1.docker.io}
           printenv PASSWORD | docker login "${REGISTRY%%/*}" --username "$NAME" --password-stdin
-          printenv PASSWORD | helm registry login "${REGISTRY%%/*}" --username "$NAME" --password-stdin
-          docker buildx build --platform linux/amd64,linux/arm64 --build-arg CASK_COMMIT="${GITHUB_SHA::8}" --tag "$image" --push .
+          printenv PASSWORD | helm registry login "${charts%%/*}" --username "$NAME" --password-stdin
+          docker buildx build --platform linux/amd64,linux/arm64 --build-arg CASK_COMMIT="${GITHUB_SHA::8}" \
+            --tag "$image" --tag "$REGISTRY/cask:latest" --push .
           sed -i "s|^image: .*|image: $image|" deploy/chart/values.yaml
+          # Helm appends the chart's name to the path. Docker Hub allows only OWNER/NAME, and the image is OWNER/cask.
+          sed -i 's|^name: cask$|name: cask-chart|' deploy/chart/Chart.yaml
           helm package deploy/chart --destination release
-          helm push release/cask-*.tgz "oci://$REGISTRY/charts"
+          helm push release/cask-chart-*.tgz "oci://$charts"
       - name: Publish the package
         env:
           GH_TOKEN: ${{ github.token }}
