@@ -13,6 +13,9 @@ const commandAt = words.findIndex((word) => !/^(-q|--quiet|--json|--anonymous|--
 if (words[commandAt] === "server") {
   const { server } = await import("./server.ts");
   await server(words.toSpliced(commandAt, 1));
+} else if (words[commandAt] === "mc") {
+  const { main } = await import("./mc/main.ts");
+  await main(words.toSpliced(commandAt, 1));
 } else {
   keepYoungGenerationSmall();
   const { run } = await import("./run.ts");

@@ -55,11 +55,15 @@ export function program(env: Environment = environment()): Command {
     .option("--nodes <number>", "how many, without folders", wholeNumber)
     .option("--sample", "store a sample and fetch it from another node")
     .action((folders, options) => start(terminal(), folders, options, withSecrets(env)));
-  // Only for the help and the completion: cask.ts starts a server without loading the other commands.
+  // Only for the help and the completion: cask.ts starts these two without loading the other commands.
   cask
     .command("server <folder>")
     .description("start one node with the command line and the variables of MinIO")
     .action(() => cask.error("cask: write `server` before all options"));
+  cask
+    .command("mc [command...]")
+    .description("run a command of MinIO's client, as set-up scripts do; `cask mc --help` lists them")
+    .action(() => cask.error("cask: write `mc` before all options"));
   cask
     .command("secret <folder>")
     .description("print the cluster secret that `cask server` stores on a drive (CASK_ENCRYPTION_KEYS)")

@@ -1,14 +1,11 @@
 import { environment } from "../config/config.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
+import { exitWhenOutputFails } from "./output.ts";
 import { program, USUAL_NODE } from "./program.ts";
 
 export async function run(argv: readonly string[]): Promise<void> {
-  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code === "EPIPE") process.exit(0); // the reader of a pipe may stop early, such as `head`
-    process.stderr.write(`cask: cannot write the output: ${error.message}\n`);
-    process.exit(1);
-  });
+  exitWhenOutputFails();
   const cask = program();
   try {
     await cask.parseAsync(argv);

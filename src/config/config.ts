@@ -2,6 +2,7 @@ import path from "node:path";
 import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
 import { readEnvironment } from "./environment.ts";
+import { processVariables } from "./process-variables.ts";
 import { conflicts, mistypedKeys, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
@@ -29,12 +30,12 @@ const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 
 /** Must be called before the first asynchronous file access, when libuv reads the variable. */
 export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">): void {
-  if (threads !== undefined) process.env["UV_THREADPOOL_SIZE"] = String(threads);
+  if (threads !== undefined) processVariables()["UV_THREADPOOL_SIZE"] = String(threads);
 }
 
-/** The only reader of process.env. Throws BAD_CONFIG if a file of `node --env-file` has unclear lines. */
+/** Throws BAD_CONFIG if a file of `node --env-file` has unclear lines. */
 export function environment(): Environment {
-  return readEnvironment(process.env, process.execArgv);
+  return readEnvironment(processVariables(), process.execArgv);
 }
 
 /** Throws BAD_CONFIG with a list of all invalid variables, their values, and what is expected. */

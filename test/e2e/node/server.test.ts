@@ -71,5 +71,5 @@ test("the image's mc waits, checks the key, makes buckets, and refuses other com
   expect((await mc("ready", "s")).stdout).toContain("is ready");
   await mc("mb", "--ignore-existing", "s/docs", "s/made");
   await expect(mc("mb", "s/made")).rejects.toThrow("BucketAlreadyOwnedByYou");
-  await expect(mc("anonymous", "set", "none", "s/made")).rejects.toThrow("stand-in");
+  await expect(mc("replicate", "ls", "s/made")).rejects.toThrow("stand-in");
 });

@@ -19,11 +19,15 @@ const VARIABLES = {
 };
 
 /** Starts MinIO or cask on loopback, with the same command line and variables. */
-export async function startServer(program: string, ...first: string[]) {
+export function startServer(program: string, ...first: string[]) {
+  return startServerWith({}, program, ...first);
+}
+
+export async function startServerWith(more: Record<string, string>, program: string, ...first: string[]) {
   const folder = await mkdtemp(join(tmpdir(), "cask-differential-"));
   const [address, pages] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const line = [...first, "server", join(folder, "data"), `--address=${address}`, `--console-address=${pages}`];
-  const child = spawn(program, line, { env: { ...INHERITED, ...VARIABLES, HOME: folder }, stdio: "ignore" });
+  const child = spawn(program, line, { env: { ...INHERITED, ...VARIABLES, ...more, HOME: folder }, stdio: "ignore" });
   const exited = once(child, "exit");
   const url = `http://${address}`;
   const stop = async () => {

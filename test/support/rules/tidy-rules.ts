@@ -8,7 +8,11 @@ interface Ban {
 }
 
 const BANS: readonly Ban[] = [
-  { pattern: /\bprocess\.env\b/, reason: "settings are read in config.ts", allowed: ["src/config/config.ts"] },
+  {
+    pattern: /\bprocess\.env\b/,
+    reason: "settings are read in config.ts",
+    allowed: ["src/config/process-variables.ts"],
+  },
   {
     pattern: /\bDate\.now\(|\bnew Date\(\)|\bperformance\.now\(/,
     reason: "take a Clock",
@@ -24,7 +28,7 @@ const BANS: readonly Ban[] = [
   {
     pattern: /\bprocess\.exit\(/,
     reason: "return, or throw",
-    allowed: ["src/core/check-node.ts", "src/node/run-node.ts", "src/cli/run.ts"],
+    allowed: ["src/core/check-node.ts", "src/node/run-node.ts", "src/cli/output.ts"],
   },
   { pattern: /\bexport default\b/, reason: "use named exports", allowed: [] },
   { pattern: /\bexport \* from\b/, reason: "barrel files are not allowed", allowed: [] },

@@ -1,0 +1,66 @@
+import { once } from "node:events";
+import type { Environment } from "../../config/config.ts";
+import type { Clock } from "../../core/async/clock.ts";
+import { fieldsOf, messageOf } from "../../core/errors.ts";
+
+export interface Surroundings {
+  readonly env: Environment;
+  readonly clock: Clock;
+  readonly stdin: () => NodeJS.ReadableStream;
+  readonly stdout: NodeJS.WritableStream;
+  readonly stderr: NodeJS.WritableStream;
+}
+
+/** One run of `cask mc`: its flags and its output. Scripts search that output, so it has mc's wording. */
+export class Call {
+  readonly flags = new Map<string, string[]>();
+  readonly io: Surroundings;
+  exitCode = 0;
+
+  constructor(io: Surroundings) {
+    this.io = io;
+  }
+
+  value(flag: string): string | undefined {
+    return this.flags.get(flag)?.at(-1);
+  }
+
+  has(flag: string): boolean {
+    return /^(true|1)$/i.test(this.value(flag) ?? "");
+  }
+
+  async write(data: string | Uint8Array): Promise<void> {
+    if (!this.io.stdout.write(data)) await once(this.io.stdout, "drain");
+  }
+
+  print(json: object, ...lines: string[]): Promise<void> {
+    return this.write(`${this.has("json") ? JSON.stringify({ status: "success", ...json }) : lines.join("\n")}\n`);
+  }
+
+  warn(text: string): void {
+    this.io.stderr.write(`mc (cask): ${text}\n`);
+  }
+
+  async fail(error: unknown, subject?: string): Promise<void> {
+    this.exitCode = 1;
+    const { Code } = fieldsOf(error);
+    const message = `${subject ? `\`${subject}\`: ` : ""}${messageOf(error)}${Code ? ` (${Code})` : ""}`;
+    if (!this.has("json")) return this.warn(`<ERROR> ${message}`);
+    await this.print({ status: "error", error: { message, cause: { message: messageOf(error), error: { Code } } } });
+  }
+}
+
+/** Makes a command that goes on with its other targets when one fails. */
+export function forEachTarget(work: (call: Call, target: string) => Promise<void>) {
+  return async (call: Call, ...targets: string[]): Promise<void> => {
+    for (const target of targets) await work(call, target).catch((error: unknown) => call.fail(error, target));
+  };
+}
+
+/** Returns a rejection handler that swallows these error codes of S3 or of the system, and rethrows all others. */
+export function unless(...codes: string[]) {
+  return (error: unknown): undefined => {
+    const { name, code } = fieldsOf(error);
+    if (!codes.some((each) => each === name || each === code)) throw error;
+  };
+}

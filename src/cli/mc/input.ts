@@ -1,0 +1,39 @@
+import { readFile } from "node:fs/promises";
+import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
+import type { Call } from "./call.ts";
+
+const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
+
+/** /dev/stdin can't be opened if it is a socket or another user's pipe. */
+export function readText(call: Call, file: string): Promise<string> {
+  return file === "-" || file === "/dev/stdin" ? text(call.io.stdin()) : readFile(file, "utf8");
+}
+
+/** Reads what is missing of an access key and its secret from the standard input, one on each line. */
+export async function completeCredentials(call: Call, given: readonly string[]) {
+  const all = [...given];
+  if (all.length < 2) {
+    const lines = createInterface({ input: call.io.stdin() });
+    for await (const line of lines) if (all.push(line) === 2) break;
+    lines.close();
+  }
+  return { accessKey: all[0] ?? "", secretKey: all[1] ?? "" };
+}
+
+export function durationMsOf(call: Call, flag: string): number | undefined {
+  const given = call.value(flag);
+  if (given === undefined) return undefined;
+  if (!/^(\d+[smhdw])+$/.test(given)) throw new Error(`--${flag} ${given}: expected a duration such as 7d10h`);
+  return [...given.matchAll(/(\d+)(\D)/g)].reduce(
+    (ms, [, count, unit]) => ms + Number(count) * UNITS_MS[unit as "s"],
+    0,
+  );
+}
+
+export function dateOf(call: Call, flag: string): Date | undefined {
+  const given = call.value(flag);
+  if (given === undefined) return undefined;
+  if (/^\d{4}-\d\d-\d\d/.test(given) && Date.parse(given) >= 0) return new Date(given);
+  throw new Error(`--${flag} ${given}: expected a date such as 2030-12-24`);
+}
