@@ -7,16 +7,24 @@ import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
 import type { Cask } from "../client/cask-on-node.ts";
+import type { Environment } from "../config/config.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
+import { Keyring } from "../encryption/keyring.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const MB = 1e6;
 
 /** Time to remove unfinished uploads and the lock after Ctrl-C. */
 const CLEAN_UP_MS = 10_000;
+
+const NOT_FOR_EXPORTS = [
+  ["replace", "never replaces a file"],
+  ["keys", "writes no access keys"],
+  ["expired", "always writes expired objects too"],
+] as const;
 
 interface Options {
   readonly endpoint?: string;
@@ -194,12 +202,7 @@ export async function runRestore(
   const target = openTarget(from, options);
   if (options.keys && place !== undefined)
     throw new CaskError("BAD_REQUEST", `--keys: keys are not in ${place}, leave that out`);
-  if (options.exact && !/.\/./s.test(place ?? ""))
-    throw new CaskError("BAD_REQUEST", "--exact: name a file, such as docs/a.txt");
-  const onPlanned = options.dryRun
-    ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
-    : undefined;
-  const chosen = { ...options, onPlanned, cask, target, place, bytesPerSecond: rateIn(options) };
+  const chosen = { ...choiceIn(terminal, place, options), cask, target };
   const result = await terminal.progress("restore", null, (onProgress) =>
     restore({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
@@ -217,6 +220,50 @@ export async function runRestore(
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
+}
+
+export async function runExport(
+  env: Environment,
+  terminal: Terminal,
+  [from, place]: readonly [from: string, place: string | undefined],
+  options: RestoreCommandOptions & { readonly to: string },
+): Promise<void> {
+  const { to } = options;
+  for (const [name, why] of NOT_FOR_EXPORTS)
+    if (options[name]) throw new CaskError("BAD_REQUEST", `--${name} is not for --to, which ${why}`);
+  if (/^$|^\w+:\/\//.test(to)) throw new CaskError("BAD_REQUEST", `--to ${to}: expected a folder`);
+  // They load SQLite, about which Node.js 22 prints a warning.
+  const { exportSnapshot } = await import("../backup/exporting/export.ts");
+  const { masterKeysIn } = await import("../launch/cluster-secret.ts");
+  const onEscaped = (object: string, path: string) =>
+    terminal.result({ object, path }, `escaped ${JSON.stringify(object)} as ${JSON.stringify(path)}`);
+  const chosen = {
+    ...choiceIn(terminal, place, options),
+    to,
+    onEscaped,
+    target: openTarget(from, options),
+    keyring: new Keyring(masterKeysIn(env)),
+  };
+  const result = await terminal.progress("restore", null, (onProgress) =>
+    exportSnapshot({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
+  );
+  const { snapshot, restored, unchanged, escaped, problems } = result;
+  const lines = [
+    `${snapshot}: ${options.dryRun ? "would restore" : "restored"} ${restored} to ${to}, ${unchanged} were there already`,
+  ];
+  if (escaped > 0) lines.push(`under an escaped name: ${escaped} (see above)`);
+  if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
+  await terminal.result(result, lines.join("\n"));
+  if (problems > 0) process.exitCode = 1;
+}
+
+function choiceIn(terminal: Terminal, place: string | undefined, options: RestoreCommandOptions) {
+  if (options.exact && !/.\/./s.test(place ?? ""))
+    throw new CaskError("BAD_REQUEST", "--exact: name a file, such as docs/a.txt");
+  const onPlanned = options.dryRun
+    ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
+    : undefined;
+  return { ...options, onPlanned, place, bytesPerSecond: rateIn(options) };
 }
 
 function notesTo(terminal: Terminal) {

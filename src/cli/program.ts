@@ -48,7 +48,7 @@ export function program(env: Environment = environment()): Command {
   addOperations(cask, { terminal, client, admin });
   addKeyCommands(cask, admin, terminal);
   addEventCommands(cask, { terminal, client, admin });
-  addBackup(cask, { terminal, client, admin }, env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined);
+  addBackup(cask, { terminal, client, admin }, env);
   cask
     .command("start [folders...]")
     .description("start nodes on this machine, one for each folder, disk, or file with settings")
@@ -205,7 +205,8 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     .action((uuid) => removeNode(admin(), terminal(), uuid));
 }
 
-function addBackup(cask: Command, { terminal, admin }: Parts, region: string | undefined): void {
+function addBackup(cask: Command, { terminal, admin }: Parts, env: Environment): void {
+  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
   const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
@@ -259,8 +260,11 @@ function addBackup(cask: Command, { terminal, admin }: Parts, region: string | u
     .option("--expired", "also restore files that would expire at once, as new files")
     .option("--keys", "also restore access keys, even those that were removed on purpose")
     .option("--replace", "replace newer files and settings in the cluster")
+    .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (target, place, options) =>
-      (await commands()).runRestore(admin(), terminal(), [target, place], { ...options, region }),
+      options.to !== undefined
+        ? (await commands()).runExport(env, terminal(), [target, place], { ...options, region })
+        : (await commands()).runRestore(admin(), terminal(), [target, place], { ...options, region }),
     );
 }
 

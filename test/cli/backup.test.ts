@@ -6,6 +6,10 @@ test.each([
   ["backup check none --keep 1d", "not for `cask backup check`"],
   ["backup none --every often", "--every often: expected"],
   ["restore none docs/ --keys", "--keys: keys are not in docs/"],
+  ["restore none --to out --replace", "--replace is not for --to"],
+  ["restore none --to out --keys", "--keys is not for --to"],
+  ["restore none --to out --expired", "--expired is not for --to"],
+  ["restore none --to s3://other", "expected a folder"],
 ])("refuses cask %s", async (line, message) => {
   await expect(program({}).parseAsync(line.split(" "), { from: "user" })).rejects.toThrow(message);
 });

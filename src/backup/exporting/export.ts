@@ -1,0 +1,135 @@
+import { SystemClock } from "../../core/async/clock.ts";
+import { RateLimit } from "../../core/async/rate-limit.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { Keyring } from "../../encryption/keyring.ts";
+import { encryptedSize } from "../../replica/cipher.ts";
+import { inOrder, weightOfSize } from "../in-order.ts";
+import type { RestoreOptions } from "../restore.ts";
+import { readSnapshot, type Saved, type SavedBlob, type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
+import { findSnapshot } from "../snapshots/find-snapshot.ts";
+import { inTheWay, OutputFolder } from "./output-folder.ts";
+import { Paths } from "./paths.ts";
+import { SavedContent, type Source } from "./saved-content.ts";
+import { Scratch } from "./scratch.ts";
+
+const CONCURRENCY = 32;
+const BLOBS_FOLDER = "_blobs";
+
+export interface ExportOptions extends Omit<RestoreOptions, "cask" | "replace" | "expired" | "keys" | "clock"> {
+  readonly to: string;
+  readonly keyring: Keyring;
+  /** Called for each object whose path below the folder is not `bucket/key`. */
+  readonly onEscaped: (object: string, path: string) => Promise<void>;
+}
+
+export type ExportResult = { readonly snapshot: string } & Record<Outcome | "escaped", number>;
+
+type Outcome = "restored" | "unchanged" | "problems";
+
+interface Item {
+  readonly saved: SavedBucket | SavedFile | SavedBlob;
+  /** For an object, `bucket/key`. */
+  readonly name: string;
+  readonly path: readonly string[];
+  readonly isFolder: boolean;
+}
+
+/** Writes the current objects of a snapshot as ordinary files. Needs no node, and may be killed and repeated. */
+export async function exportSnapshot(options: ExportOptions): Promise<ExportResult> {
+  const { target, keyring, snapshot: wanted = "", place, onNote = () => undefined } = options;
+  const [scratch, folder] = [new Scratch(), new OutputFolder(options.to)];
+  const counts = { restored: 0, unchanged: 0, escaped: 0, problems: 0 };
+  const onDamaged = (problem: string) => {
+    counts.problems++;
+    options.onProblem(`${problem}; the one before it is used`);
+  };
+  const limit = new RateLimit(options.bytesPerSecond, new SystemClock());
+  let bytes = 0;
+  const take = (count: number) => {
+    bytes += count;
+    return limit.take(count);
+  };
+  const source = { target, keyring, rate: { take, bytesPerSecond: limit.bytesPerSecond } };
+  try {
+    const read = (name: string) => scratch.load(readSnapshot(target, name));
+    const { name: snapshot } = await findSnapshot(target, { wanted, volumes: [], read, onDamaged, onNote });
+    if (place !== undefined && !hasChosen(scratch.lines(), options))
+      throw new CaskError(
+        "NOT_FOUND",
+        `${snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
+      );
+    if (!options.onPlanned) await folder.prepare();
+    const items = itemsIn(scratch, new Paths(scratch.claim, folder.limits), options);
+    const work = async (item: Item) => ({ ...item, outcome: await exportItem(item, folder, source, options) });
+    const weightOf = ({ saved }: Item) => weightOfSize("file" in saved ? sizeOf(saved) : Number.POSITIVE_INFINITY);
+    for await (const { saved, name, path, isFolder, outcome } of inOrder(items, CONCURRENCY, work, weightOf)) {
+      if (outcome === "problems" || !("settings" in saved)) counts[outcome]++;
+      options.onProgress?.(bytes);
+      const written = path.join("/") + (isFolder ? "/" : "");
+      if (outcome === "problems" || written === name) continue;
+      counts.escaped++;
+      await options.onEscaped(name, written);
+    }
+    return { snapshot, ...counts };
+  } finally {
+    scratch.close();
+    await folder.close();
+  }
+}
+
+function nameOf(saved: Saved): string {
+  if ("blob" in saved) return `${BLOBS_FOLDER}/${saved.blob}`;
+  if ("settings" in saved) return `${saved.bucket}/`;
+  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
+}
+
+function isChosen(name: string, { place = "", exact }: ExportOptions): boolean {
+  return exact ? name === place : name.startsWith(place === "" || place.includes("/") ? place : `${place}/`);
+}
+
+function hasChosen(lines: Iterable<Saved>, options: ExportOptions): boolean {
+  for (const saved of lines) if (isChosen(nameOf(saved), options)) return true;
+  return false;
+}
+
+/** Objects that are not chosen claim their paths too, so that exports of several prefixes fit into one folder. */
+function* itemsIn(scratch: Scratch, paths: Paths, options: ExportOptions): Generator<Item> {
+  for (const saved of scratch.lines()) if ("file" in saved) paths.foldersOf(saved.file.bucket, saved.file.name);
+  for (const saved of scratch.lines()) {
+    const item = itemOf(saved, paths);
+    if (item && isChosen(item.name, options)) yield item;
+  }
+}
+
+function itemOf(saved: Saved, paths: Paths): Item | null {
+  const name = nameOf(saved);
+  if ("blob" in saved) return { saved, name, path: [BLOBS_FOLDER, saved.blob], isFolder: false };
+  if ("settings" in saved) return { saved, name, path: paths.foldersOf(saved.bucket, ""), isFolder: true };
+  if (!("file" in saved)) return null;
+  const isFolder = name.endsWith("/") && sizeOf(saved) === (saved.file.encryption ? encryptedSize(0) : 0);
+  return { saved, name, path: paths.of(saved.file.bucket, saved.file.name, isFolder), isFolder };
+}
+
+/** Names what can't be written. Rejects only if the whole target fails. */
+async function exportItem(
+  { saved, name, path, isFolder }: Item,
+  folder: OutputFolder,
+  source: Source,
+  { onPlanned, onProblem }: ExportOptions,
+): Promise<Outcome> {
+  try {
+    const content = isFolder || "settings" in saved ? null : new SavedContent(source, saved);
+    const found = folder.find(path, isFolder);
+    if (found && content && !(await content.isIn(found.file, found.sizeBytes)))
+      throw inTheWay(found.file, "has different content");
+    if (found) return "unchanged";
+    if (onPlanned) await onPlanned(name);
+    else if (content) await folder.write(path, content.read(), "file" in saved ? saved.file.modifiedMs : undefined);
+    else folder.makeFolder(path);
+    return "restored";
+  } catch (error) {
+    if (hasCode(error, "STORAGE_FAILED") && error.retry) throw error;
+    onProblem(`${name}: ${messageOf(error)}`);
+    return "problems";
+  }
+}

@@ -1,0 +1,98 @@
+import { lstatSync, mkdirSync } from "node:fs";
+import { link, mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { asCaskError, CaskError, systemCode } from "../../core/errors.ts";
+import type { FileSystemLimits } from "./paths.ts";
+
+const UNFINISHED = /^\.cask-unfinished-(\d+)-\w{6}$/;
+const PATH_MAX_BYTES = process.platform === "darwin" ? 1_023 : 4_095;
+
+/** The folder of an export. It follows no symbolic link inside, and replaces nothing. */
+export class OutputFolder {
+  private readonly root: string;
+  private unfinished = "";
+  private hasWindowsNames = process.platform === "win32";
+  private count = 0;
+
+  constructor(root: string) {
+    this.root = resolve(root);
+  }
+
+  get limits(): FileSystemLimits {
+    return { pathMaxBytes: PATH_MAX_BYTES - Buffer.byteLength(this.root) - 1, hasWindowsNames: this.hasWindowsNames };
+  }
+
+  /** Must precede all changes. Removes what killed exports have left. */
+  async prepare(): Promise<void> {
+    try {
+      await mkdir(this.root, { recursive: true, mode: 0o700 });
+      for (const name of await readdir(this.root)) {
+        const [, pid] = UNFINISHED.exec(name) ?? [];
+        if (pid && !isOtherProcess(Number(pid))) await rm(join(this.root, name), { recursive: true, force: true });
+      }
+      this.unfinished = await mkdtemp(join(this.root, `.cask-unfinished-${process.pid}-`));
+      this.hasWindowsNames = await writeFile(join(this.unfinished, "?"), "").then(
+        () => false,
+        () => true,
+      );
+    } catch (error) {
+      throw asCaskError(error, "STORAGE_FAILED", `cannot write in ${this.root}`);
+    }
+  }
+
+  async close(): Promise<void> {
+    if (this.unfinished) await rm(this.unfinished, { recursive: true, force: true });
+  }
+
+  /** Returns null if nothing is at the path. Throws if something of another kind is there, or on the way there. */
+  find(path: readonly string[], isFolder: boolean): { readonly file: string; readonly sizeBytes: number } | null {
+    let [file, sizeBytes] = [this.root, 0];
+    for (const [i, name] of path.entries()) {
+      file = join(file, name);
+      const found = lstatSync(file, { throwIfNoEntry: false });
+      if (!found) return null;
+      const kind = isFolder || i < path.length - 1 ? "folder" : "file";
+      if (kind === "folder" ? !found.isDirectory() : !found.isFile())
+        throw inTheWay(file, found.isSymbolicLink() ? "is a symbolic link" : `is not a ${kind}`);
+      sizeBytes = found.size;
+    }
+    return { file, sizeBytes };
+  }
+
+  makeFolder(path: readonly string[]): void {
+    if (!this.find(path, true)) mkdirSync(join(this.root, ...path), { recursive: true });
+  }
+
+  /** The file gets its name when it is complete and on the disk. */
+  async write(path: readonly string[], chunks: AsyncIterable<Uint8Array>, modifiedMs?: number): Promise<void> {
+    const [temporary, final] = [join(this.unfinished, String(this.count++)), join(this.root, ...path)];
+    const file = await open(temporary, "wx");
+    try {
+      await writeFile(file, chunks);
+      if (modifiedMs !== undefined) await file.utimes(new Date(modifiedMs), new Date(modifiedMs));
+      await file.sync();
+      this.makeFolder(path.slice(0, -1));
+      // Unlike a rename, a link never replaces. But FAT and some network file systems have no links.
+      await link(temporary, final).catch(() => {
+        if (this.find(path, false)) throw inTheWay(final, "has just been created");
+        return rename(temporary, final);
+      });
+    } finally {
+      await file.close();
+      await rm(temporary, { force: true });
+    }
+  }
+}
+
+export function inTheWay(file: string, why: string): CaskError {
+  return new CaskError("PRECONDITION_FAILED", `${file} ${why}, and stays: move it away, or choose another folder`);
+}
+
+/** In containers, each run has the same process id. */
+function isOtherProcess(pid: number): boolean {
+  try {
+    return pid !== process.pid && process.kill(pid, 0);
+  } catch (error) {
+    return systemCode(error) === "EPERM";
+  }
+}

@@ -1,0 +1,66 @@
+import { hash } from "node:crypto";
+
+const NAME_MAX_BYTES = 255;
+const MARK = /~cask-[0-9a-f]{32}/;
+const UNFIT = /^\.{0,2}$|[\0/\p{Surrogate}]/u;
+const UNFIT_ON_WINDOWS = /[<>:"\\|?*\p{Cc}]|[. ]$|~\d|^(con|prn|aux|nul|com\d|lpt\d) *(\.|$)/iu;
+
+export interface FileSystemLimits {
+  /** For the path below the folder. */
+  readonly pathMaxBytes: number;
+  readonly hasWindowsNames: boolean;
+}
+
+/** Gives a place to the first that asks for it, and returns whether that is `owner`. */
+export type Claim = (place: string, owner: string) => boolean;
+
+/**
+ * Gives each object key its own path. A name that doesn't fit gets a mark with its hash. So does a name that
+ * has such a mark already, which is why no key can take the path of another.
+ */
+export class Paths {
+  private readonly claim: Claim;
+  private readonly limits: FileSystemLimits;
+
+  constructor(claim: Claim, limits: FileSystemLimits) {
+    this.claim = claim;
+    this.limits = limits;
+  }
+
+  /** The folders that a key is in. Ask for those of all keys first, so that `a/b` keeps its path beside `a`. */
+  foldersOf(bucket: string, key: string): string[] {
+    const path: string[] = [];
+    for (const name of [bucket, ...key.split("/").slice(0, -1)]) path.push(this.nameIn(path, name, "folder"));
+    return path;
+  }
+
+  /** `isFolder`: the key ends with a slash, and needs no file. */
+  of(bucket: string, key: string, isFolder = false): string[] {
+    const path = this.foldersOf(bucket, key);
+    const name = key.slice(key.lastIndexOf("/") + 1);
+    if (!isFolder) path.push(this.nameIn(path, name, "file"));
+    if (Buffer.byteLength(path.join("/")) <= this.limits.pathMaxBytes) return path;
+    return [path[0] as string, escaped(name, `key ${key}`)];
+  }
+
+  private nameIn(parents: readonly string[], name: string, kind: "file" | "folder"): string {
+    // As macOS and Windows compare names. It applies everywhere, so that the folder can be copied there.
+    const folded = name.normalize("NFD").toLowerCase().toUpperCase().toLowerCase().normalize("NFD");
+    const isUnfit =
+      UNFIT.test(name) ||
+      MARK.test(folded) ||
+      Buffer.byteLength(name) > NAME_MAX_BYTES ||
+      (this.limits.hasWindowsNames && UNFIT_ON_WINDOWS.test(name)) ||
+      (parents.length === 0 && /^[._]/.test(name)); // the export's own folders; no valid bucket begins so
+    const owner = `${kind} ${name}`;
+    return !isUnfit && this.claim([...parents, folded].join("/"), owner) ? name : escaped(name, owner);
+  }
+}
+
+/** Keeps the beginning and the extension for people. */
+function escaped(name: string, identity: string): string {
+  const [extension = ""] = /\.\w{1,10}$/.exec(name) ?? [];
+  const stem = [...name.slice(0, name.length - extension.length)].slice(0, 40).join("");
+  const digest = hash("sha256", JSON.stringify(identity)).slice(0, 32);
+  return `${stem.replaceAll(/[^\p{L}\p{M}\p{N} -]/gu, "_")}~cask-${digest}${extension}`;
+}

@@ -1,0 +1,47 @@
+import { hash } from "node:crypto";
+import { DatabaseSync } from "node:sqlite";
+import { asCaskError } from "../../core/errors.ts";
+import type { Saved } from "../snapshot.ts";
+import type { Claim } from "./paths.ts";
+
+/** What an export remembers of each object. SQLite moves it to a nameless temporary file when it outgrows the cache. */
+export class Scratch {
+  private readonly database = new DatabaseSync("");
+  readonly claim: Claim;
+
+  constructor() {
+    this.database.exec(`PRAGMA journal_mode = OFF; PRAGMA cache_size = -16384; BEGIN;
+      CREATE TABLE lines (json TEXT);
+      CREATE TABLE claims (place BLOB PRIMARY KEY, owner TEXT) WITHOUT ROWID`);
+    const [find, add] = [
+      this.database.prepare("SELECT owner FROM claims WHERE place = ?"),
+      this.database.prepare("INSERT INTO claims VALUES (?, ?)"),
+    ];
+    this.claim = (path, owner) => {
+      const place = hash("sha256", path, "buffer");
+      const first = find.get(place);
+      if (!first) add.run(place, owner);
+      return !first || first["owner"] === owner;
+    };
+  }
+
+  /** Replaces the lines. */
+  async load(lines: AsyncIterable<Saved>): Promise<void> {
+    this.database.exec("DELETE FROM lines");
+    const add = this.database.prepare("INSERT INTO lines VALUES (?)");
+    try {
+      for await (const line of lines) if (!("old" in line)) add.run(JSON.stringify(line));
+    } catch (error) {
+      throw asCaskError(error, "STORAGE_FAILED", "cannot copy the snapshot to the temporary folder (TMPDIR)");
+    }
+  }
+
+  *lines(): Generator<Saved> {
+    const find = this.database.prepare("SELECT json FROM lines WHERE rowid = ?");
+    for (let number = 1, row = find.get(1); row; row = find.get(++number)) yield JSON.parse(row["json"] as string);
+  }
+
+  close(): void {
+    this.database.close();
+  }
+}
