@@ -57,3 +57,6 @@ spec:
                   value: http://cask-clients
                 - name: CASK_CLUSTER_SECRET
                   valueFrom: { secretKeyRef: { name: cask, key: cluster-secret } }
+              volumeMounts: [{ name: tmp, mountPath: /tmp }]
+          # A backup needs temporary files, also with readOnlyRootFilesystem.
+          volumes: [{ name: tmp, emptyDir: {} }]

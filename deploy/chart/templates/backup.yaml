@@ -38,4 +38,7 @@ spec:
                   value: http://{{ $name }}-clients
                 - name: CASK_CLUSTER_SECRET
                   valueFrom: { secretKeyRef: { name: {{ include "cask.secret" . }}, key: cluster-secret } }
+              volumeMounts: [{ name: tmp, mountPath: /tmp }]
+          # A backup needs temporary files, also with readOnlyRootFilesystem.
+          volumes: [{ name: tmp, emptyDir: {} }]
 {{- end }}
