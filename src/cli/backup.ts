@@ -245,7 +245,7 @@ export async function runExport(
     keyring: new Keyring(masterKeysIn(env)),
   };
   const result = await terminal.progress("restore", null, (onProgress) =>
-    exportSnapshot({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
+    exportSnapshot({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
   const { snapshot, restored, unchanged, escaped, problems } = result;
   const lines = [

@@ -179,9 +179,10 @@ test("follows no symbolic link", async () => {
 
 test("gives no name to an unfinished file, spares one that appears meanwhile, and cleans up after a kill", async () => {
   save(["b/a"]);
-  for (const folder of ["b", ".cask-unfinished-99999999-abcdef"]) await mkdir(join(to, folder), { recursive: true });
+  for (const folder of ["b", ".cask-unfinished/run-killed"]) await mkdir(join(to, folder), { recursive: true });
   async function* slowly() {
     yield* [Buffer.from("b"), Buffer.from("/")];
+    await expect(run()).rejects.toThrow("another restore");
     await writeFile(join(to, "b/a"), "mine", { flag: "wx" });
     yield Buffer.from("a");
   }

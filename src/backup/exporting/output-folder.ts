@@ -1,10 +1,11 @@
 import { lstatSync, mkdirSync } from "node:fs";
 import { link, mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { asCaskError, CaskError, systemCode } from "../../core/errors.ts";
+import { asCaskError, CaskError, hasCode } from "../../core/errors.ts";
+import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import type { FileSystemLimits } from "./paths.ts";
 
-const UNFINISHED = /^\.cask-unfinished-(\d+)-\w{6}$/;
+const [UNFINISHED, LOCK] = [".cask-unfinished", "lock"];
 const PATH_MAX_BYTES = process.platform === "darwin" ? 1_023 : 4_095;
 
 /** The folder of an export. It follows no symbolic link inside, and replaces nothing. */
@@ -12,6 +13,7 @@ export class OutputFolder {
   private readonly root: string;
   private unfinished = "";
   private hasWindowsNames = process.platform === "win32";
+  private lock: HeldLock | undefined;
   private count = 0;
 
   constructor(root: string) {
@@ -26,11 +28,10 @@ export class OutputFolder {
   async prepare(): Promise<void> {
     try {
       await mkdir(this.root, { recursive: true, mode: 0o700 });
-      for (const name of await readdir(this.root)) {
-        const [, pid] = UNFINISHED.exec(name) ?? [];
-        if (pid && !isOtherProcess(Number(pid))) await rm(join(this.root, name), { recursive: true, force: true });
-      }
-      this.unfinished = await mkdtemp(join(this.root, `.cask-unfinished-${process.pid}-`));
+      this.takeLock();
+      const parent = join(this.root, UNFINISHED);
+      for (const name of await readdir(parent)) if (name !== LOCK) await rm(join(parent, name), { recursive: true });
+      this.unfinished = await mkdtemp(join(parent, "run-"));
       this.hasWindowsNames = await writeFile(join(this.unfinished, "?"), "").then(
         () => false,
         () => true,
@@ -40,8 +41,20 @@ export class OutputFolder {
     }
   }
 
+  /** A file system without locks is accepted: there, a second export only makes the first one fail. */
+  private takeLock(): void {
+    if (!this.find([UNFINISHED, LOCK], false)) this.makeFolder([UNFINISHED]);
+    try {
+      this.lock = lockFolder(join(this.root, UNFINISHED, LOCK), this.root);
+    } catch (error) {
+      if (hasCode(error, "ROOT_IN_USE"))
+        throw new CaskError("ROOT_IN_USE", `another restore is writing to ${this.root}: wait until it ends`, error);
+    }
+  }
+
   async close(): Promise<void> {
-    if (this.unfinished) await rm(this.unfinished, { recursive: true, force: true });
+    this.lock?.release();
+    if (this.unfinished) await rm(join(this.root, UNFINISHED), { recursive: true, force: true });
   }
 
   /** Returns null if nothing is at the path. Throws if something of another kind is there, or on the way there. */
@@ -86,13 +99,4 @@ export class OutputFolder {
 
 export function inTheWay(file: string, why: string): CaskError {
   return new CaskError("PRECONDITION_FAILED", `${file} ${why}, and stays: move it away, or choose another folder`);
-}
-
-/** In containers, each run has the same process id. */
-function isOtherProcess(pid: number): boolean {
-  try {
-    return pid !== process.pid && process.kill(pid, 0);
-  } catch (error) {
-    return systemCode(error) === "EPERM";
-  }
 }
