@@ -217,7 +217,10 @@ export class Access {
     const sources = this.sourcesOf(caller, question);
     const prefixesOf = (source: "key" | "bucket", isCounted: boolean) =>
       (isCounted ? sources[source] : NONE).flatMap((each) => {
-        const alone = { key: [each], anonymous: NONE, bucket: NONE };
+        const alone =
+          source === "key"
+            ? { key: [each], anonymous: NONE, bucket: NONE }
+            : { key: NONE, anonymous: NONE, bucket: [each, ...sources.bucket.filter(({ sparesKeys }) => sparesKeys)] };
         return each.prefix && evaluate(alone, question, caller.conditionValues).isAllowed ? each.prefix : [];
       });
     const byKey = this.may(caller, { ...question, without: "everybody" });

@@ -168,7 +168,7 @@ class Backup {
       if ("accessKey" in line || "accessPolicy" in line) return line;
       if ("settings" in line) {
         if (line.settings.versioning) versioned.add(line.bucket);
-        return { bucket: line.bucket, settings: line.settings };
+        return { bucket: line.bucket, settings: line.settings, ...(line.isFromMinio && { isFromMinio: true }) };
       }
       if ("old" in line) return this.saveOld(line.old, blobs);
       if (!("file" in line)) return null;

@@ -286,8 +286,21 @@ export class Restore {
     return null;
   }
 
+  /** It changes the S3 API for all buckets, so a part of a backup does not bring it into a cluster that is in use. */
+  private async restoreOrigin(): Promise<void> {
+    const { place, onNote, onPlanned } = this.options;
+    const isCarried = !place || !this.settings.hasObjects;
+    const effect = isCarried
+      ? "CASK_MINIO_COMPAT defaults to true"
+      : "its applications may need CASK_MINIO_COMPAT=true";
+    onNote?.(`the data was taken over from MinIO, so ${effect}`);
+    if (isCarried && !onPlanned) await this.send({ isFromMinio: true });
+    this.settings.isFromMinio = isCarried;
+  }
+
   private async restoreSettings(saved: SavedBucket, isPartial = false): Promise<void> {
     const [{ bucket }, { replace = false, onPlanned, onNote = () => undefined }] = [saved, this.options];
+    if (saved.isFromMinio && !this.settings.isFromMinio) await this.restoreOrigin();
     try {
       const settings = this.settings.choose(saved, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
       if (settings) {

@@ -27,6 +27,8 @@ const LINE_MAX_BYTES = 4 * 2 ** 20;
 export interface SavedBucket {
   readonly bucket: string;
   readonly settings: BucketSettings;
+  /** See `MinioOrigin`. */
+  readonly isFromMinio?: true;
 }
 
 export interface SavedFile {

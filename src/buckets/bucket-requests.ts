@@ -94,6 +94,10 @@ export class BucketRequests {
     await replicator.write({ needs: "nothing", store: () => buckets.deleted.markInherited(bucket, deleted) });
   }
 
+  async setMinioOrigin(): Promise<void> {
+    await this.options.replicator.write({ needs: "current", store: () => this.options.buckets.minioOrigin.set() });
+  }
+
   /** Deletes a bucket's settings. A bucket with neither settings nor objects does not exist. */
   async remove(bucket: string, readers?: readonly string[]): Promise<void> {
     const { replicator, buckets } = this.options;

@@ -14,6 +14,7 @@ import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { Place } from "../peer/metadata-protocol.ts";
 import { DeletedBuckets } from "./deleted-buckets.ts";
+import { MinioOrigin } from "./minio-origin.ts";
 import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect, TTL_MAX_SECONDS } from "./settings.ts";
 import {
   COMMON,
@@ -34,6 +35,7 @@ interface StoredSettings extends BucketSettings, Rule {
 /** The buckets and their settings as this node knows them. `BucketRequests` adds consistency across the cluster. */
 export class Buckets {
   readonly deleted: DeletedBuckets;
+  readonly minioOrigin: MinioOrigin;
   private readonly metastore: MetadataStore;
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
@@ -42,6 +44,7 @@ export class Buckets {
   constructor(metastore: MetadataStore) {
     this.metastore = metastore;
     this.deleted = new DeletedBuckets(metastore);
+    this.minioOrigin = new MinioOrigin(metastore);
     this.stored = metastore.records.cached((bucket) => {
       const settings = this.read(bucket);
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));

@@ -1,7 +1,9 @@
 /** Combines the access settings of two buckets, for objects that move from a deleted or saved one into the present one. */
+
 import { isDeepStrictEqual } from "node:util";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
-import { isCovered, statementsIn } from "../iam/policy/statement-json.ts";
+import { isMarked, markedForMinio } from "../iam/policy/minio.ts";
+import { denialsIn, isCovered, statementsIn } from "../iam/policy/statement-json.ts";
 import { BLOCKS, type BucketSettings, type PublicAccessBlock } from "./settings.ts";
 
 /** The settings that decide who may use a bucket's objects. They are always written and carried along together. */
@@ -34,16 +36,18 @@ export function strictest(bucket: string, own: AccessSettings, other: AccessSett
 }
 
 export function hasRestrictions({ policy, publicAccessBlock, ownership }: AccessSettings): boolean {
-  const denies = statementsIn(policy).some(({ Effect }) => Effect === "Deny");
-  return denies || publicAccessBlock !== undefined || ownership === "BucketOwnerEnforced";
+  return denialsIn(policy).length > 0 || publicAccessBlock !== undefined || ownership === "BucketOwnerEnforced";
 }
 
 function strictestPolicy(bucket: string, ownText: string | null, otherText: string | null): Partial<AccessSettings> {
   const [own, other] = [statementsIn(ownText), statementsIn(otherText)];
   const kept = own.filter((each) => each.Effect === "Deny" || isCovered(each, other));
   const added = other.filter((each) => (each.Effect === "Deny" || isCovered(each, own)) && !isCovered(each, kept));
-  if (kept.length === own.length && added.length === 0) return {};
+  const denying = [ownText, otherText].filter((text) => denialsIn(text).length > 0);
+  const sparesKeys = denying.length > 0 && denying.every(isMarked);
+  if (kept.length === own.length && added.length === 0 && sparesKeys === isMarked(ownText)) return {};
   const Statement = [...kept, ...added];
   if (Statement.length === 0) return { policy: null, publicPrefixes: [], publicLists: undefined };
-  return settingsOfPolicy(JSON.stringify({ Version: "2012-10-17", Statement }), bucket);
+  const text = JSON.stringify({ Version: "2012-10-17", Statement });
+  return settingsOfPolicy(sparesKeys ? markedForMinio(text) : text, bucket);
 }

@@ -11,7 +11,12 @@ export async function server(words: readonly string[]): Promise<void> {
   if (words.includes("--help") || words.includes("-h")) return void process.stdout.write(USAGE);
   try {
     if (words[0] === SUPERVISED) return await runDrive(words.slice(1), environment());
-    const level = readCommandLine(words).values.quiet ? "warn" : "info";
+    const { values: flags } = readCommandLine(words);
+    if (flags["dry-run"]) {
+      const { dryRun } = await import("../takeover/dry-run.ts");
+      return await dryRun(words, environment(), (line) => process.stdout.write(`${line}\n`));
+    }
+    const level = flags.quiet ? "warn" : "info";
     await runServer(words, environment(), createLogger({ level, ring: new LogRing() }));
   } catch (error) {
     if (!hasCode(error, "BAD_CONFIG")) throw error;

@@ -311,9 +311,14 @@ export const SETTINGS = {
     desc: "Encrypt all new files of the cluster, and refuse blobs by their hash",
   }),
   CASK_MINIO_COMPAT: v.flagOrHint({
+    default: "auto",
+    example: "true",
+    desc: "`true` drops leading slashes of keys and ACLs of uploads, as MinIO does; `auto`: only after a takeover; `hint`: the same, and otherwise logs them",
+  }),
+  CASK_TAKEOVER_PARTIAL: v.flag({
     default: "false",
     example: "true",
-    desc: "`true` drops leading slashes of keys and ACLs of uploads, as MinIO does; `hint` only logs them",
+    desc: "`true`: `cask server` leaves out what it can't copy from a MinIO volume, and lists it in a file",
   }),
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",

@@ -154,7 +154,9 @@ export const rate = validator((text) => {
 });
 
 export const flag = validator(readFlag);
-export const flagOrHint = validator((text): boolean | "hint" => (text.trim() === "hint" ? "hint" : readFlag(text)));
+export const flagOrHint = validator(
+  (text) => (["auto", "hint"] as const).find((word) => word === text.trim()) ?? readFlag(text),
+);
 
 function readFlag(text: string): boolean {
   if (/^(true|1|yes|on)$/i.test(text.trim())) return true;

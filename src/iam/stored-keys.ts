@@ -10,7 +10,7 @@ import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, typ
 import { type Seal, Seals } from "./seal.ts";
 
 const [SECRET_BYTES, ID_BYTES] = [20, 8];
-const KEYS_MAX_COUNT = 1_000;
+export const KEYS_MAX_COUNT = 1_000;
 const RENEW_RETRY_MS = 250;
 
 /** All changes share one mutex, because each checks the records of other access keys and policies. */
@@ -236,7 +236,7 @@ export class StoredKeys {
   async add(key: NewKey, secret?: string): Promise<AccessKey> {
     const { random, metastore } = this.options;
     const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
-    await this.store(made, metastore.clock.wallMs(), !key.policies && !key.account);
+    await this.store(made, metastore.clock.wallMs(), !key.policies && !key.isUser);
     return made;
   }
 

@@ -10,13 +10,13 @@ import { markedForMinio, unmarked } from "./policy/minio.ts";
 import { claimsIn, variablesOf } from "./policy/variables.ts";
 import type { StoredKeys } from "./stored-keys.ts";
 
-const POLICIES_MAX_COUNT = 1_000;
+export const POLICIES_MAX_COUNT = 1_000;
 
 /** Per access key or OIDC identity. */
 export const ATTACHED_MAX_COUNT = 20;
 
 /** MinIO's built-in policies. A stored policy with the same name takes precedence. */
-const BUILT_IN = new Map(
+export const BUILT_IN: ReadonlyMap<string, string> = new Map(
   Object.entries({
     readwrite: ["s3:*"],
     readonly: ["s3:GetBucketLocation", "s3:GetObject"],
@@ -175,7 +175,7 @@ export function noSuchPolicy(name: string): CaskError {
   return new CaskError("BAD_REQUEST", `there is no policy ${name.slice(0, 128)}`);
 }
 
-function checkPolicy(name: string, text: string): void {
+export function checkPolicy(name: string, text: string): void {
   if (!/^\w[\w+=.@:-]{0,127}$/.test(name))
     throw new CaskError("BAD_REQUEST", "name: expected up to 128 letters, digits and signs of _+=.@:-");
   readPolicy(text, name, { variables: variablesOf(SOMEBODY) });

@@ -16,6 +16,7 @@ import type { Founder } from "./founding/survey.ts";
 import { foreignDrive } from "./layout/arrange.ts";
 import type { Drive, Place } from "./layout/drive.ts";
 import { MachineLayout } from "./layout/machine-layout.ts";
+import { MinioVolumes } from "./minio-volumes.ts";
 import { withDefaults } from "./planner.ts";
 import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
 
@@ -51,8 +52,9 @@ interface Opening extends Surroundings {
 }
 
 /**
- * Does all that `cask server` must do before its first node starts: reads the drives, finds the cluster, and records
- * the layout. `words`: those after `server`. Rejects with BAD_CONFIG, or with the reason of the signal.
+ * Does all that `cask server` must do before its first node starts: reads the drives, finds the cluster, records
+ * the layout, and takes over a MinIO volume. `words`: those after `server`.
+ * Rejects with BAD_CONFIG, or with the reason of the signal.
  */
 export async function openMachine(
   words: readonly string[],
@@ -64,12 +66,34 @@ export async function openMachine(
   const start = ownPart
     ? readStart([...flagWords(line.flags), ...ownPart.folders], ownPart.env)
     : readStart(words, env);
-  const { folders } = start;
   const nodes = await planAddresses(start);
-  const { config: checked, address, layout } = await inspectMachine(start, nodes, surroundings);
-  const secrets = await chooseSecrets({ ...surroundings, start, config: checked, layout, derives: ownPart !== null });
-  const config = { ...checked, CASK_CLUSTER_SECRET: secrets.current };
-  const opening = { ...surroundings, start, config, address, layout };
+  const inspected = { ...surroundings, start, ...(await inspectMachine(start, nodes, surroundings)) };
+  const volumes = new MinioVolumes(surroundings);
+  try {
+    const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config);
+    if (mustCopy) await inspected.layout.inspect(); // an outdated copy may have been discarded
+    const machine = await enroll(inspected, { env, nodes, derives: ownPart !== null });
+    if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.words, only.env));
+    return machine;
+  } finally {
+    await volumes.close();
+  }
+}
+
+interface Given {
+  /** The operator's variables, and those of each drive's node. */
+  readonly env: Environment;
+  readonly nodes: readonly Environment[];
+  /** See `chooseSecrets`. */
+  readonly derives: boolean;
+}
+
+async function enroll(inspected: Opening, { env, nodes, derives }: Given): Promise<OpenMachine> {
+  const { start, layout } = inspected;
+  const { folders } = start;
+  const secrets = await chooseSecrets({ ...inspected, derives });
+  const config = { ...inspected.config, CASK_CLUSTER_SECRET: secrets.current };
+  const opening = { ...inspected, config };
   const { founder, newName } = introduce(opening);
   const found = await findCluster(opening, founder);
   const fresh = {
@@ -91,6 +115,8 @@ export async function openMachine(
     },
     async prepare(index) {
       const { node, layout: recorded, mountDepth } = await layout.prepare(index);
+      if (layout.drives[index]?.takeover === "due" && (folders.length > 1 || config.CASK_NEIGHBORS.length > 0))
+        throw cannotStart(`a MinIO volume was mounted at ${folders[index]}. Start cask on that folder alone`);
       const { machine, cluster, quorums } = recorded;
       const defaults = { ...replicationDefaults(recorded, folders.length), CASK_CLUSTER_SECRET: secrets.current };
       const announced = { cluster, quorums, may_merge: isSet(env, "CASK_NEIGHBORS") };

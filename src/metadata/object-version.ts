@@ -1,6 +1,7 @@
 import type { Key } from "../core/key.ts";
 import type { VersionRecord } from "../peer/replication-protocol.ts";
 import type { Encrypted } from "../replica/footer.ts";
+import { importedId } from "./foreign-ids.ts";
 
 /** One blob of an object. Only multipart objects have several. */
 export interface ObjectPart {
@@ -74,6 +75,8 @@ export interface ObjectDetails extends ObjectAttributes, Lock {
   readonly setMs?: Readonly<Partial<Record<keyof ObjectAttributes | keyof Lock, number>>>;
   /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
   readonly isVersioned?: boolean | undefined;
+  /** Its version id on the MinIO volume that was taken over: a UUID, or `null`. */
+  readonly foreignId?: string | undefined;
   /** When it expired, was evicted, or was deleted by its id. `endTimesMs` is like `timesMs`. */
   readonly endedMs?: number | undefined;
   readonly endTimesMs?: readonly number[] | undefined;
@@ -170,8 +173,22 @@ export function isInternal({ bucket }: Pick<ObjectVersion, "bucket">): boolean {
 }
 
 /** The version id that clients see. An object has at most one version with the id `null`. */
-export function versionIdOf({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
-  return details.isVersioned ? id : "null";
+export function versionIdOf(version: Pick<ObjectVersion, "id" | "bucket" | "name" | "details">): string {
+  const { isVersioned, foreignId } = version.details;
+  if (!isVersioned) return "null";
+  // A version that was deleted and then restored has another row, which the foreign id would not find.
+  return foreignId && importedId(version, foreignId) === version.id ? foreignId : version.id;
+}
+
+export type ImportedFields = Pick<ObjectDetails, "foreignId" | "shownMs" | "order">;
+
+/** What footers and sidecars must say about an imported version, whose row id has no time to sort by. */
+export function importedFieldsOf({
+  foreignId,
+  shownMs,
+  order,
+}: { readonly [Field in keyof ImportedFields]?: ImportedFields[Field] | undefined }): ImportedFields {
+  return foreignId && order ? { foreignId, shownMs: shownMs ?? order[0], order } : {};
 }
 
 /**

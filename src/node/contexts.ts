@@ -1,6 +1,7 @@
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import { requestLog } from "../http/server/request-log.ts";
+import { effectiveCompat } from "../s3/minio/compat.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../serving/context.ts";
 import { metricsHandler } from "../serving/metrics-page.ts";
 import { healthCheck } from "../serving/status/health-check.ts";
@@ -76,7 +77,9 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
-    minioCompat: config.CASK_MINIO_COMPAT,
+    get minioCompat() {
+      return effectiveCompat(config.CASK_MINIO_COMPAT, base.objects.buckets.minioOrigin);
+    },
     s3ApiPath: config.CASK_S3_API_PATH,
     s3Region: config.CASK_S3_API_REGION,
     s3Origins: config.CASK_S3_API_ORIGINS,

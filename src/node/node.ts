@@ -1,10 +1,14 @@
+import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
+import { join } from "node:path";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
+import { readTakeover, TAKEOVER_FILE } from "../config/minio/takeover-state.ts";
 import { readCertificate } from "../config/rules.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
+import { CaskError } from "../core/errors.ts";
 import { late, loadLateModules } from "../core/late.ts";
 import { SystemRandom } from "../core/random.ts";
 import { programBeside } from "../core/threads/thread.ts";
@@ -63,6 +67,14 @@ export interface CaskNode extends Supervisable {
 
 /** Creates all parts of a node. Does not listen for requests yet. */
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
+  const folder = dependencies.config.CASK_STATE_DIR;
+  if (existsSync(join(folder, TAKEOVER_FILE)) && (await readTakeover(folder))?.state === "running")
+    throw new CaskError("BAD_ROOT", `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`);
+  return withParts(dependencies, withServers);
+}
+
+/** Opens the data folder and builds the parts. Releases the folder if that or `complete` fails. */
+export async function withParts<T>(dependencies: NodeDependencies, complete: (parts: NodeParts) => T): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
   // In a cluster, the pause of a late module would look like a slow node.
@@ -78,7 +90,7 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
   try {
     metastore = await openMetadataStore(all);
     new Keyring().renew(config.CASK_ENCRYPTION_KEYS, metastore.table.keyUses().keys());
-    return withServers(await buildParts(all, opened, metastore));
+    return complete(await buildParts(all, opened, metastore));
   } catch (error) {
     await metastore?.close();
     await opened.backend.close();
@@ -144,6 +156,7 @@ function withServers(built: NodeParts): CaskNode {
       built.objectLayer.objects.feed.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
+      built.log.info({}, "stopped");
     },
   };
 }

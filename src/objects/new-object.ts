@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { partsOf } from "../metadata/internal-objects.ts";
 import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart, ObjectVersion } from "../metadata/object-version.ts";
+import { type ImportedFields, importedFieldsOf } from "../metadata/object-version.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import type { Opened } from "../replica/opened.ts";
@@ -36,7 +37,7 @@ export interface Description
   readonly id: string;
   readonly name: string;
   /** The bucket's versioning and default retention, for the footer. The row gets them when it is published. */
-  readonly history: Pick<ObjectDetails, "isVersioned" | "retention">;
+  readonly history: Pick<ObjectDetails, "isVersioned" | "retention"> & ImportedFields;
 }
 
 export function footerOf(object: NewObject, description: Description): Uint8Array {
@@ -63,7 +64,7 @@ export function footerFieldsOf({ id, bucket, name, expiresMs, details }: ObjectV
   const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite } = details;
   const place = sha1 === "" ? partsOf(id).at("") : { bucket, name };
   const attributes = { type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite };
-  return { id, part: 1, ...place, expiresMs, ...attributes };
+  return { id, part: 1, ...place, expiresMs, ...attributes, ...importedFieldsOf(details) };
 }
 
 export function rowOf(

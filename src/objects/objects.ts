@@ -270,7 +270,7 @@ export class Objects {
   }
 
   /** Returns the marker, if any. `marksAbsent`: in a versioned bucket, write one even if the object does not exist. */
-  async putDeleteMarker(deletion: Deletion): Promise<Pick<ObjectVersion, "id" | "details"> | null> {
+  async putDeleteMarker(deletion: Deletion): Promise<Pick<ObjectVersion, "id" | "bucket" | "name" | "details"> | null> {
     const { bucket, name, expected, marksAbsent, by } = deletion;
     checkBucket(bucket);
     checkObjectKey(name);
@@ -291,6 +291,6 @@ export class Objects {
     if (markerId === null) return null;
     const marker = metastore.table.version(markerId);
     if (marker) await this.options.sidecars?.add(marker);
-    return marker ?? { id: markerId, details: {} as ObjectVersion["details"] };
+    return marker ?? { id: markerId, bucket, name, details: {} as ObjectVersion["details"] };
   }
 }

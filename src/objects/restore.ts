@@ -1,7 +1,13 @@
 import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import type { EncryptionRequest } from "../encryption/key-selector.ts";
-import { etagOf, type Lock, type ObjectDetails, type ObjectVersion } from "../metadata/object-version.ts";
+import {
+  etagOf,
+  importedFieldsOf,
+  type Lock,
+  type ObjectDetails,
+  type ObjectVersion,
+} from "../metadata/object-version.ts";
 import { markerOf } from "../metadata/store/changes.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
 import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
@@ -23,6 +29,9 @@ export interface RestoredObject
   readonly partBytes: readonly number[];
 }
 
+/** `sha1` is empty for a multipart object, and undefined for another one whose hash is unknown. */
+export type Restorable = Omit<RestoredObject, "sha1"> & { readonly sha1: string | undefined };
+
 /** The former id and position of a version in a versioned bucket. */
 export interface RestoredVersion extends Placement {
   readonly id: string;
@@ -41,7 +50,7 @@ export interface RestoreOptions {
   /** The delete marker that keeps the version noncurrent. A lifecycle rule may have removed it during the upload. */
   readonly cover?: RestoredVersion | undefined;
   /** Computes the checksum of a part again, if the object has one. A backup does not keep those. */
-  readonly observerOf?: (object: RestoredObject) => ContentObserver | undefined;
+  readonly observerOf?: (object: Restorable) => ContentObserver | undefined;
 }
 
 /** Reads a request body piece by piece. */
@@ -53,9 +62,8 @@ export interface BodyReader {
 }
 
 /** Stores a new version with the times, the ETag and the parts of the object. Rejects as `Objects.put` does. */
-export async function restoreObject(object: RestoredObject, body: BodyReader, options: RestoreOptions): Promise<void> {
+export async function restoreObject(object: Restorable, body: BodyReader, options: RestoreOptions): Promise<void> {
   const { objects, expected, signal, requested, copyOf } = options;
-  // The hash is unknown after a multipart upload.
   if (object.sha1 === "") return restoreParts(object, body, options);
   const { whole, upload } = wholeOf(object, body);
   await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, requested }, signal);
@@ -63,7 +71,7 @@ export async function restoreObject(object: RestoredObject, body: BodyReader, op
 
 /** Stores a version with its former id and position. Does nothing if the version exists. */
 export async function restoreVersion(
-  object: RestoredObject,
+  object: Restorable,
   { id, ...placement }: RestoredVersion,
   body: BodyReader,
   options: RestoreOptions,
@@ -77,15 +85,15 @@ export async function restoreVersion(
   }
   if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });
   const { whole, upload: bytes } = wholeOf(object, body);
-  const history = { isVersioned: placement.isVersioned ?? false };
+  const history = { isVersioned: placement.isVersioned ?? false, ...importedFieldsOf(placement) };
   const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history };
-  const { row } = await objects.uploads.store(upload, bytes, signal);
+  const { row } = await objects.uploads.store(upload, { ...bytes, requested: options.requested }, signal);
   await covered(object, options, () => restored.publish(placement, async () => row));
 }
 
 /** Restores the delete marker first, so the version is never current, and again in case a lifecycle rule removed it. */
 async function covered(
-  { bucket, name }: RestoredObject,
+  { bucket, name }: Restorable,
   { cover, objects }: RestoreOptions,
   publish: () => Promise<unknown>,
 ) {
@@ -101,11 +109,11 @@ export async function restoreMarker(marker: RestoredMarker, { id, ...placement }
   if (reserved) await restored.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
 }
 
-function originOf({ bucket }: RestoredObject, { buckets }: Objects): Pick<ObjectDetails, "isFromBackup"> {
+function originOf({ bucket }: Restorable, { buckets }: Objects): Pick<ObjectDetails, "isFromBackup"> {
   return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
 }
 
-function wholeOf({ partBytes, etag, checksums, encryption, ...attributes }: RestoredObject, body: BodyReader) {
+function wholeOf({ partBytes, etag, checksums, encryption, ...attributes }: Restorable, body: BodyReader) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
@@ -119,7 +127,7 @@ function uploadOf(chunks: AsyncIterable<Uint8Array>, sizeBytes: number, complete
 }
 
 async function restoreParts(
-  object: RestoredObject,
+  object: Restorable,
   body: BodyReader,
   options: RestoreOptions,
   reserved?: Reservation & { readonly placement: Placement },
@@ -161,7 +169,7 @@ async function restoreParts(
 }
 
 /** A noncurrent version does not inherit the ACL of the current one. */
-function publisherAt(placement: Placement, { acl }: RestoredObject, { history: { restored } }: Objects) {
+function publisherAt(placement: Placement, { acl }: Restorable, { history: { restored } }: Objects) {
   return ({ upload }: Publication) =>
     restored.publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);

@@ -10,7 +10,12 @@ type Listed = Pick<ObjectVersion, "id" | "bucket" | "name" | "expiresMs" | "size
 export type BackupLine =
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
-  | { readonly bucket: string; readonly settings: BucketSettings; readonly hasSettings: boolean }
+  | {
+      readonly bucket: string;
+      readonly settings: BucketSettings;
+      readonly hasSettings: boolean;
+      readonly isFromMinio?: true;
+    }
   | { readonly file: Listed }
   /** Only with `?versions`: an old version or a delete marker. */
   | { readonly old: Listed }
@@ -27,6 +32,8 @@ export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings }
+  /** See `MinioOrigin`. */
+  | { readonly isFromMinio: true }
   | { readonly file: RestoredObject; readonly expected?: string | undefined }
   /** `cover`: see `Restoring`. */
   | { readonly file: RestoredObject; readonly version: RestoredVersion; readonly cover?: RestoredVersion }

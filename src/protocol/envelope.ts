@@ -18,7 +18,7 @@ const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
 export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {
   const head = Buffer.from(random.hex(HEAD_BYTES), "hex");
   head[SALT_BYTES] = ARGON_AES;
-  const fragments = fragmentsOf(Buffer.from(text), FRAGMENT_BYTES, head, await keyOf(head, password));
+  const fragments = fragmentsOf(Buffer.from(text), FRAGMENT_BYTES, await streamOf(head, password));
   const sealed = fragments.flatMap(({ bytes, parameters, context }) => {
     const cipher = createCipheriv(...parameters).setAAD(context);
     return [cipher.update(bytes), cipher.final(), cipher.getAuthTag()];
@@ -31,30 +31,41 @@ export async function openEnvelope(envelope: Buffer, password: string): Promise<
   const wrong = (cause?: unknown) =>
     new CaskError("BAD_REQUEST", "the body is not encrypted with the secret of the key", cause);
   if (envelope.length < HEAD_BYTES + TAG_BYTES || (envelope[SALT_BYTES] as number) > PBKDF_AES) throw wrong();
-  const fragments = fragmentsOf(
-    envelope.subarray(HEAD_BYTES),
-    FRAGMENT_BYTES + TAG_BYTES,
-    envelope,
-    await keyOf(envelope, password),
-  );
+  const stream = await streamOf(envelope, password);
   try {
-    const opened = fragments.flatMap(({ bytes, parameters, context }) => {
-      const cipher = createDecipheriv(...parameters)
-        .setAAD(context)
-        .setAuthTag(bytes.subarray(-TAG_BYTES));
-      return [cipher.update(bytes.subarray(0, -TAG_BYTES)), cipher.final()];
-    });
-    return Buffer.concat(opened).toString();
+    return openFragments(envelope.subarray(HEAD_BYTES), stream).toString();
   } catch (error) {
     throw wrong(error);
   }
 }
 
-function fragmentsOf(all: Buffer, sizeBytes: number, head: Buffer, key: Uint8Array) {
+interface Stream {
+  readonly key: Uint8Array;
+  readonly nonce: Uint8Array;
+  readonly isChaCha?: boolean;
+}
+
+async function streamOf(head: Buffer, password: string): Promise<Stream> {
+  const nonce = head.subarray(SALT_BYTES + 1, HEAD_BYTES);
+  return { key: await keyOf(head, password), nonce, isChaCha: head[SALT_BYTES] === ARGON_CHACHA };
+}
+
+/** Throws if the key is wrong, or the bytes are changed or truncated. */
+export function openFragments(sealed: Buffer, stream: Stream): Buffer {
+  const opened = fragmentsOf(sealed, FRAGMENT_BYTES + TAG_BYTES, stream).flatMap(({ bytes, parameters, context }) => {
+    const cipher = createDecipheriv(...parameters)
+      .setAAD(context)
+      .setAuthTag(bytes.subarray(-TAG_BYTES));
+    return [cipher.update(bytes.subarray(0, -TAG_BYTES)), cipher.final()];
+  });
+  return Buffer.concat(opened);
+}
+
+function fragmentsOf(all: Buffer, sizeBytes: number, { key, nonce: prefix, isChaCha }: Stream) {
   // Both ciphers have the same methods.
-  const algorithm = (head[SALT_BYTES] === ARGON_CHACHA ? "chacha20-poly1305" : "aes-256-gcm") as "aes-256-gcm";
+  const algorithm = (isChaCha ? "chacha20-poly1305" : "aes-256-gcm") as "aes-256-gcm";
   const parametersOf = (number: number) => {
-    const nonce = Buffer.concat([head.subarray(SALT_BYTES + 1, HEAD_BYTES)], NONCE_BYTES + 4);
+    const nonce = Buffer.concat([prefix], NONCE_BYTES + 4);
     nonce.writeUInt32LE(number, NONCE_BYTES);
     return [algorithm, key, nonce, { authTagLength: TAG_BYTES }] as const;
   };

@@ -7,6 +7,7 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
 import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
+import { FOREIGN_ID } from "../metadata/foreign-ids.ts";
 import { RETENTION_MODES } from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
@@ -118,6 +119,7 @@ const VERSION = fields<RestoredVersion>({
   // Ranks have twelve hexadecimal digits for a time, and eight for a step.
   order: optional(v.strictTuple([time, v.union([v.literal(""), id]), count(0, 2 ** 32 - 1)])),
   isVersioned: optional(flag),
+  foreignId: optional(v.union([v.literal("null"), v.pipe(text, v.regex(FOREIGN_ID))])),
 });
 
 const SEALED_KEY = fields<SealedKey>({

@@ -49,6 +49,10 @@ export interface Footer {
   readonly isVersioned?: boolean | undefined;
   readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly untilMs: number } | undefined;
   readonly legalHold?: boolean | undefined;
+  /** Only for a version from MinIO, as in its row. */
+  readonly foreignId?: string | undefined;
+  readonly shownMs?: number;
+  readonly order?: readonly [ms: number, id: string, step: number];
 }
 
 export function encodeFooter(footer: Footer): Buffer {

@@ -9,7 +9,7 @@ import type { S3Request } from "./request.ts";
 export function auditRequest(request: S3Request): void {
   const { http, bucket, key, query, headers } = request;
   if (!isAudited(http)) return;
-  const source = headers[COPY_SOURCE]?.toString().replace(/\?(?!versionId=\w*$).*/s, "");
+  const source = headers[COPY_SOURCE]?.toString().replace(/\?(?!versionId=[\w-]*$).*/s, "");
   noteForAudit(http, {
     bucket,
     ...(key && { name: key }),

@@ -20,7 +20,7 @@ import { lockIn } from "./versions/object-lock.ts";
 import { setVersionHeader } from "./versions/versioning.ts";
 
 export const REDIRECT = "x-amz-website-redirect-location";
-const KEPT_HEADERS = [
+export const KEPT_HEADERS = [
   "cache-control",
   "content-disposition",
   "content-encoding",

@@ -107,8 +107,8 @@ export interface S3Context extends BaseContext {
   readonly sendMetrics: MetricsHandler;
   /** Host names of this node, for virtual-hosted style requests. */
   readonly hosts: readonly string[];
-  /** CASK_MINIO_COMPAT */
-  readonly minioCompat: boolean | "hint";
+  /** What CASK_MINIO_COMPAT means at the moment. */
+  readonly minioCompat: boolean | "hint" | "unknown";
   /** CASK_ENCRYPTED_DISKS */
   readonly hasEncryptedDisks: boolean;
   /** CASK_S3_API_PATH, without a slash at the end. */

@@ -11,7 +11,7 @@ import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import { COCKATIEL_BUCKET, etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { COCKATIEL_BUCKET, etagOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { noSuchObject } from "../../objects/lookup.ts";
 import type { StoredObject } from "../../objects/uploads.ts";
 import { HEADER } from "../../peer/protocol.ts";
@@ -173,14 +173,14 @@ function detailsIn(req: IncomingMessage) {
 
 function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredObject, "version" | "isNew">): void {
   const { bucket, name, sizeBytes, details } = version;
-  if (details.isVersioned) noteForAudit(res.req, { version: version.id });
+  if (details.isVersioned) noteForAudit(res.req, { version: versionIdOf(version) });
   res.setHeader("etag", `"${etagOf(version)}"`);
   sendJson(res, isNew ? 201 : 200, {
     bucket,
     name,
     size: sizeBytes,
     sha1: details.sha1,
-    ...(details.isVersioned && { version_id: version.id }),
+    ...(details.isVersioned && { version_id: versionIdOf(version) }),
   });
 }
 
@@ -225,7 +225,7 @@ function headersOf(version: ObjectVersion, more: Headers): Headers {
   };
   if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
-  if (details.isVersioned) headers["x-cask-version-id"] = version.id;
+  if (details.isVersioned) headers["x-cask-version-id"] = versionIdOf(version);
   if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);
   return Object.assign(headers, details.headers, more, version.isStale && STALE, isImmutable && more);
 }

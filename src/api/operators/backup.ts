@@ -77,12 +77,18 @@ async function names(
   query: object,
 ): Promise<Iterable<BackupLine>> {
   const all = await objects.listAll("versions" in query);
+  const origin = objects.buckets.minioOrigin.isSet && ({ isFromMinio: true } as const);
   function* lines(): Generator<BackupLine> {
     for (const policy of policies.sealed()) yield { accessPolicy: backupSeals.toBackup(policy) };
     for (const key of storedKeys.sealed()) yield { accessKey: backupSeals.toBackup(key) };
     for (const bucket of objects.buckets.listWithQuotas()) {
       objects.buckets.assertIntact(bucket);
-      yield { bucket, settings: objects.buckets.settings(bucket), hasSettings: objects.buckets.hasSettings(bucket) };
+      yield {
+        bucket,
+        settings: objects.buckets.settings(bucket),
+        hasSettings: objects.buckets.hasSettings(bucket),
+        ...origin,
+      };
     }
     for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
       // An older command would take the former parts of a re-encrypted version from its last snapshot.
@@ -148,6 +154,8 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
     const given = parseJsonObject(await body.line());
     if (given["settings"] !== undefined) {
       await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
+    } else if (given["isFromMinio"] === true) {
+      await objects.bucketRequests.setMinioOrigin();
     } else if (given["accessKey"] !== undefined) {
       await context.storedKeys.restore(context.backupSeals.fromBackup(sealedKeyIn(given["accessKey"])));
     } else if (given["accessPolicy"] !== undefined) {

@@ -38,7 +38,10 @@ export class AccessGuard {
         const forAll = { ...statement, conditions: conditions.filter((each) => !isOnSender(each)) };
         const hasEffect = effect === (statement.denies ? "Deny" : "Allow");
         if (!hasEffect || !applies(forAll, { action, bucket, scope, file: object }, {})) return [];
-        return [conditions.filter(isOnSender).map(({ text }) => text)];
+        const isOnlyForAnonymous = statement.sparesKeys || !statement.denies;
+        return [
+          [...conditions.filter(isOnSender).map(({ text }) => text), ...(isOnlyForAnonymous ? ["anonymous"] : [])],
+        ];
       });
     const lifted = PROTECTED.find(
       (action) => !covers(sendersOf(present, "Deny", action), sendersOf(saved, "Deny", action)),

@@ -14,10 +14,10 @@ export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): S
 
 /** Returns what a snapshot also keeps in a bucket with versioning. */
 export function savedVersionOf(file: ListedFile): SavedOld["version"] {
-  const { order, isVersioned, retention, legalHold } = file.details;
+  const { order, isVersioned, foreignId, retention, legalHold } = file.details;
   const shownMs = publishedMsOf(file);
   const timesMs = timesOf(file).some((ms) => Math.abs(ms - shownMs) > DIFFERENCE_MAX_MS) ? timesOf(file) : undefined;
-  return { shownMs, timesMs, order, isVersioned, retention, legalHold };
+  return { shownMs, timesMs, order, isVersioned, foreignId, retention, legalHold };
 }
 
 interface Place {

@@ -3,6 +3,7 @@ import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import { accessSettingsOf, hasRestrictions, haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
+import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
@@ -32,6 +33,8 @@ export class CurrentSettings {
   /** Stored access keys, by their names. */
   readonly keys = new Map<string, SealedKey>();
   readonly policies = new Set<string>();
+  /** See `MinioOrigin`. */
+  isFromMinio = false;
   private readonly buckets = new Map<string, Bucket>();
 
   static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
@@ -45,6 +48,7 @@ export class CurrentSettings {
     if ("accessPolicy" in line) this.policies.add(line.accessPolicy.name);
     if ("settings" in line) {
       const settings = { ...DEFAULTS, ...line.settings };
+      this.isFromMinio ||= line.isFromMinio === true;
       // Older nodes do not say it.
       this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings ?? true, bytes: 0, oldest: null });
     }
@@ -89,6 +93,10 @@ export class CurrentSettings {
   /** Notes that the cluster has stored what `choose` returned. */
   set(bucket: string, settings: BucketSettings): void {
     this.of(bucket).settings = settings;
+  }
+
+  get hasObjects(): boolean {
+    return [...this.buckets.values()].some(({ hasVersions }) => hasVersions);
   }
 
   get(bucket: string): BucketSettings {
@@ -158,5 +166,5 @@ function hasOnlyRestrictionsOf(bucket: string, now: BucketSettings, saved: Bucke
 
 function withGrantsOf({ policy, acl }: BucketSettings, settings: BucketSettings): BucketSettings {
   const Statement = [...statementsIn(policy), ...statementsIn(settings.policy)];
-  return { ...settings, acl, policy: JSON.stringify({ Statement }) };
+  return { ...settings, acl, policy: withMeaningOf(policy, JSON.stringify({ Statement })) };
 }

@@ -159,8 +159,8 @@ export function restoredFormOf({ file, contents, version }: SavedFile): Restored
 }
 
 function lineOf(saved: SavedName["lines"][number]): Extract<RestoreLine, { readonly version: unknown }> {
-  const { shownMs, timesMs, order, isVersioned } = saved.version;
-  const version = { id: saved.id, shownMs, timesMs, order, isVersioned };
+  const { shownMs, timesMs, order, isVersioned, foreignId } = saved.version;
+  const version = { id: saved.id, shownMs, timesMs, order, isVersioned, foreignId };
   if ("file" in saved) return { file: restoredFormOf(saved), version };
   const { old } = saved;
   return "sha1" in old ? { file: restoredFormOf({ ...saved, file: old }), version } : { marker: old, version };

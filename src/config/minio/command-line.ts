@@ -14,6 +14,7 @@ machines by URL, and run the same line on each (see docs/clusters.md).
   -S, --certs-dir DIR            has public.crt and private.key (default ~/.minio/certs)
   -q, --quiet                    log only warnings and errors
   --new-cluster                  found a cluster although some machines do not answer
+  --dry-run                      report what cask would copy from the MinIO volume DIR, and exit
 
 MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and win.
 `;
@@ -25,6 +26,7 @@ const OPTIONS = {
   "config-dir": { type: "string", short: "C" },
   quiet: { type: "boolean", short: "q" },
   "new-cluster": { type: "boolean" },
+  "dry-run": { type: "boolean" },
   // The rest has no effect. Outside a terminal the log is JSON anyway, and it never has secrets.
   json: { type: "boolean" },
   anonymous: { type: "boolean" },

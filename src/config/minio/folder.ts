@@ -1,6 +1,7 @@
 import * as fs from "node:fs";
 import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
+import { MINIO_FOLDER, TAKEOVER_FILE } from "./takeover-state.ts";
 import { cannotStart } from "./variables.ts";
 
 /** The data folder within DIR. No bucket can have this name. */
@@ -8,9 +9,9 @@ export const OWN_FOLDER = ".cask";
 
 const FOLDERS_MAX_COUNT = 64;
 
-/** Returns the folders of a server. Throws BAD_CONFIG, and changes nothing, if one belongs to MinIO. */
+/** Returns the folders of a server. Throws BAD_CONFIG. */
 export function foldersIn(given: readonly string[]): [string, ...string[]] {
-  const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map(unlessOfMinio);
+  const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map((folder) => path.resolve(folder));
   const [first, ...others] = folders;
   if (first === undefined) throw cannotStart("name the folder for the files: cask server /data");
   if (new Set(folders).size < folders.length) throw cannotStart("a folder is named twice");
@@ -31,15 +32,6 @@ export function expanded(word: string, maxCount: number): string[] {
   return numbers.flatMap((number) => rest.map((end) => word.slice(0, word.indexOf(range)) + number + end));
 }
 
-function unlessOfMinio(folder: string): string {
-  if (!fs.existsSync(path.join(folder, ".minio.sys"))) return path.resolve(folder);
-  throw cannotStart(`${folder} has data of MinIO (.minio.sys), which cask can't read. Nothing was changed.
-Give cask an empty folder, run MinIO beside it, and copy each bucket (see docs/moving.md):
-  mc alias set old http://MINIO:9000 USER PASSWORD
-  mc alias set new http://CASK:9000 USER PASSWORD
-  mc mb new/BUCKET && mc mirror old/BUCKET new/BUCKET`);
-}
-
 /** Throws BAD_CONFIG if a node that was started in another way has its files here: they would seem lost. */
 export function dataFolderIn(folder: string): string {
   const other = ["", ...namesIn(folder)].map((name) => path.join(folder, name)).find(isDataFolder);
@@ -51,15 +43,30 @@ export function dataFolderIn(folder: string): string {
 export function bucketsIn(folder: string, warn: (text: string) => void): string[] {
   if (isDataFolder(folder)) return [];
   const names = namesIn(folder).filter((name) => !isDataFolder(path.join(folder, name)));
+  const has = (...parts: string[]) => fs.existsSync(path.join(folder, ...parts));
+  // MinIO's own buckets were taken over once. Their folders must not bring them back after a deletion.
+  if (has(MINIO_FOLDER) || has(OWN_FOLDER, TAKEOVER_FILE))
+    return names.filter((name) => !has(MINIO_FOLDER, "buckets", name) && isEmpty(path.join(folder, name)));
   for (const name of names) {
-    if (fs.readdirSync(path.join(folder, name)).length === 0) continue;
+    if (isEmpty(path.join(folder, name))) continue;
     warn(`the files in ${path.join(folder, name)} are not in the bucket ${name}: upload them with a client of S3`);
   }
   return names;
 }
 
+function isEmpty(folder: string): boolean {
+  const directory = fs.opendirSync(folder);
+  try {
+    return directory.readSync() === null;
+  } finally {
+    directory.closeSync();
+  }
+}
+
+/** For an object with the key `cask.json`, MinIO makes a folder. */
 function isDataFolder(folder: string): boolean {
-  return fs.existsSync(path.join(folder, "cask.json"));
+  const file = path.join(folder, "cask.json");
+  return fs.existsSync(file) && fs.statSync(file).isFile();
 }
 
 function namesIn(folder: string): string[] {
@@ -76,11 +83,11 @@ function isBucket(name: string): boolean {
   }
 }
 
-/** The size of the disk on which the folder is, or will be. */
-export function diskBytes(folder: string): number {
-  if (!fs.existsSync(folder)) return diskBytes(path.dirname(folder));
-  const { blocks, bsize } = fs.statfsSync(folder);
-  return blocks * bsize;
+/** The disk on which the folder is, or will be. */
+export function diskOf(folder: string): { readonly sizeBytes: number; readonly freeBytes: number } {
+  if (!fs.existsSync(folder)) return diskOf(path.dirname(folder));
+  const { blocks, bavail, bsize } = fs.statfsSync(folder);
+  return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
 }
 
 /** Whether the node of this folder has met others. A damaged file is left to the node, which reports it. */

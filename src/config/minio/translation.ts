@@ -6,7 +6,7 @@ import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
-import { bucketsIn, dataFolderIn, diskBytes, foldersIn, knowsMembers } from "./folder.ts";
+import { bucketsIn, dataFolderIn, diskOf, foldersIn, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
 import { webhooksIn } from "./webhooks.ts";
 
@@ -69,7 +69,8 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
   CASK_MINIO_COMPAT: () => "hint",
   CASK_HISTORY_GIVES_WAY: () => "true",
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
-  CASK_KEEP_FREE: ({ folder }) => String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskBytes(folder) / 20)))),
+  CASK_KEEP_FREE: ({ folder }) =>
+    String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskOf(folder).sizeBytes / 20)))),
   CASK_GOSSIP_PORT: gossipPort,
 };
 

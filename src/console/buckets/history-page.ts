@@ -1,6 +1,6 @@
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import { isDeleteMarker, type Lock, type ObjectVersion } from "../../metadata/object-version.ts";
+import { isDeleteMarker, type Lock, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { timesOf } from "../../metadata/store/codec.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -37,7 +37,7 @@ export function historySection(
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "old version";
     const restore = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
     return html`<tr><th scope="row">${time(sinceMs)}</th>
-<td class="wide">${isFile ? what : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${id}</small>`}</td>
+<td class="wide">${isFile ? what : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`}</td>
 <td class="number" data-label="Size">${isFile && formatBytes(sizeBytes)}</td>
 <td class="actions">${isFile && download(version, `the version of ${since}`)} ${isFile && mayWrite && id !== currentId && restore}</td></tr>`;
   });

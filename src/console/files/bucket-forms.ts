@@ -6,6 +6,8 @@ import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
+import { withMeaningOf } from "../../iam/policy/minio.ts";
+import { denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { HISTORY_TOPICS, type HistoryTopic, lifecycleIn, versioningIn } from "../buckets/history-fields.ts";
@@ -147,11 +149,13 @@ function keptDenials(
   bucket: string,
 ): Partial<BucketSettings> {
   if (policy === undefined) return {};
-  const statementsIn = (text: string | null): { Effect: string }[] => [JSON.parse(text ?? "{}").Statement ?? []].flat();
-  const denials = statementsIn(former.policy).filter(({ Effect }) => Effect === "Deny");
+  const denials = denialsIn(former.policy);
   if (denials.length === 0) return {};
   return settingsOfPolicy(
-    JSON.stringify({ Version: "2012-10-17", Statement: [...statementsIn(policy), ...denials] }),
+    withMeaningOf(
+      former.policy,
+      JSON.stringify({ Version: "2012-10-17", Statement: [...statementsIn(policy), ...denials] }),
+    ),
     bucket,
   );
 }

@@ -81,7 +81,8 @@ export function readPolicy(text: string, source: string, options: PolicyOptions 
     try {
       // MinIO ignores the principal of a user policy.
       if (ofBucket || (Principal !== undefined && !isForMinio)) checkPrincipal(Principal, fields);
-      return statementsOf(fields, `${name} of ${source}`, { ...options, isForMinio });
+      const read = statementsOf(fields, `${name} of ${source}`, { ...options, isForMinio });
+      return ofBucket && Id === MINIO_ID ? read.map((one) => ({ ...one, sparesKeys: one.denies === true })) : read;
     } catch (error) {
       throw refusal(`${name}: ${messageOf(error)}`);
     }

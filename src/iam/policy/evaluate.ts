@@ -45,6 +45,8 @@ export interface Statement {
   /** Identifies the statement to operators. Clients never see it. */
   readonly label: string;
   readonly denies?: boolean;
+  /** As on MinIO, this Deny of a bucket policy limits only what everybody may do. */
+  readonly sparesKeys?: boolean;
   /** It stands in for a corrupt policy. */
   readonly isUnknown?: boolean;
   readonly actions: ReadonlySet<Action>;
@@ -95,10 +97,12 @@ export interface Decision {
 export function evaluate(sources: Sources, question: Question, context: ConditionValues): Decision {
   const { key, session, anonymous, bucket } = sources;
   const denies = (each: Statement) => each.denies === true && applies(each, question, context);
-  const denial = key.find(denies) ?? session?.find(denies) ?? bucket.find(denies);
+  const denial = key.find(denies) ?? session?.find(denies) ?? bucket.find((each) => !each.sparesKeys && denies(each));
   if (denial) return { isAllowed: false, statement: denial };
   const allows = (each: Statement) => !each.denies && applies(each, question, context);
   let statement = !session || session.some(allows) ? key.find(allows) : undefined;
+  const ofEverybody = !statement && bucket.find((each) => each.sparesKeys && denies(each));
+  if (ofEverybody) return { isAllowed: false, statement: ofEverybody };
   if (question.without !== "everybody") statement ??= anonymous.find(allows);
   if (question.without === undefined) statement ??= bucket.find(allows);
   return { isAllowed: statement !== undefined, statement };

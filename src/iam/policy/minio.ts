@@ -1,7 +1,9 @@
-/** What a user policy means on MinIO, where that differs from IAM. */
+/** What a policy means on MinIO, where that differs from IAM. */
+
 import { type Action, groupOf, withVersion } from "./actions.ts";
 import type { Statement } from "./evaluate.ts";
 import type { Pattern } from "./pattern.ts";
+import { denialsIn, isCovered, type StatementJson } from "./statement-json.ts";
 
 /**
  * The `Id` of a stored policy that has MinIO's meaning. The statements stay as they were sent, so clients read back
@@ -15,6 +17,21 @@ const ALSO_ALLOWS: Partial<Record<Action, Action>> = { "s3:ListBucket": "s3:List
 export function markedForMinio(text: string): string {
   const { Id, ...fields } = JSON.parse(text);
   return JSON.stringify({ Id: MINIO_ID, ...(Id !== MINIO_ID && { ID: Id }), ...fields });
+}
+
+export function isMarked(text: string | null): boolean {
+  return JSON.parse(text ?? "{}").Id === MINIO_ID;
+}
+
+/**
+ * Returns what to store for a changed bucket policy. Clients write all statements back to change one, so those from MinIO
+ * keep their meaning. A new Deny must bind everybody, and then all do.
+ */
+export function withMeaningOf(former: string | null, text: string): string {
+  const [known, denials] = [isMarked(former) ? denialsIn(former) : [], denialsIn(text)];
+  const isKnown = (denial: StatementJson) =>
+    known.some((each) => isCovered(denial, [each]) && isCovered(each, [denial]));
+  return denials.length > 0 && denials.every(isKnown) ? markedForMinio(text) : text;
 }
 
 /** Returns a stored policy as its author sent it. */

@@ -3,6 +3,7 @@ import { SecretCheck } from "../../access/secret-check.ts";
 import type { Config } from "../../config/config.ts";
 import { readCertificate } from "../../config/rules.ts";
 import type { Clock } from "../../core/async/clock.ts";
+import { escapeHtml } from "../../http/html.ts";
 import { HttpServer } from "../../http/server/server.ts";
 import { RETRY_AFTER_SECONDS, sendJson } from "../../http/transfer/responses.ts";
 import { secretsOf } from "../../node/members.ts";
@@ -12,14 +13,11 @@ import { type Founder, SURVEY_PATH } from "./survey.ts";
 
 const LIVENESS_PATHS = ["/healthz", "/minio/health/live"];
 
-const S3_REFUSAL =
-  '<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>ServiceUnavailable</Code>' +
-  "<Message>This server waits for the other machines of its cluster. Its log names them.</Message></Error>";
-
-/** Answers at the ports of a machine that has no cluster yet: other machines learn that, and clients get 503. */
+/** Answers at the ports of a machine that can't serve yet: other machines learn that, and clients get 503. */
 export class WaitingRoom {
   /** Shown by `cask status`, and in a browser. */
   reason = "this machine looks for its cluster";
+  reasonForS3 = "This server waits for the other machines of its cluster. Its log names them.";
   private readonly servers: readonly HttpServer[];
 
   /** `founder`: null if this machine must not count as empty. */
@@ -32,7 +30,7 @@ export class WaitingRoom {
       else sendJson(res, 403, { error: { code: "FORBIDDEN", message: "the cluster secret is missing or wrong" } });
     };
     const s3: RequestListener = (_req, res) =>
-      res.writeHead(503, { "content-type": "application/xml" }).end(S3_REFUSAL);
+      res.writeHead(503, { "content-type": "application/xml" }).end(s3Refusal(this.reasonForS3));
     const shared = { tls: readCertificate(config), headTimeoutMs: config.CASK_READ_TIMEOUT, clock };
     const serve = (
       portSetting: "CASK_PORT" | "CASK_GOSSIP_PORT" | "CASK_S3_API_PORT",
@@ -48,7 +46,7 @@ export class WaitingRoom {
       });
     this.servers = [
       serve("CASK_PORT", main),
-      serve("CASK_GOSSIP_PORT", main),
+      ...(config.CASK_GOSSIP_PORT === "off" ? [] : [serve("CASK_GOSSIP_PORT", main)]),
       serve("CASK_S3_API_PORT", s3, config.CASK_S3_API_HOST),
     ];
   }
@@ -61,6 +59,10 @@ export class WaitingRoom {
   async close(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop()));
   }
+}
+
+function s3Refusal(message: string): string {
+  return `<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>ServiceUnavailable</Code><Message>${escapeHtml(message)}</Message></Error>`;
 }
 
 /** A container that waits must not be restarted as dead. */

@@ -2,6 +2,7 @@ import { access, constants, readdir } from "node:fs/promises";
 import path from "node:path";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { dataFolderIn, OWN_FOLDER } from "../../config/minio/folder.ts";
+import { activityOf, MINIO_FOLDER, readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { fieldsOf } from "../../peer/protocol.ts";
 import { StateFile } from "../../storage/fs/state-file.ts";
@@ -38,6 +39,8 @@ export interface Drive extends Place {
   readonly store?: string | undefined;
   readonly known?: KnownCluster | undefined;
   readonly secrets?: SecretFiles;
+  /** `due`: a MinIO volume that is not copied yet. `touched`: MinIO may have run on it since the copy. */
+  readonly takeover?: "due" | "touched";
 }
 
 /** Changes nothing, and never rejects. */
@@ -53,7 +56,8 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     // A node whose drive was unmounted under it may have written node.json below the mount point.
     const signs = ["layout.json", "cask.json", "files.sqlite", ...(isElsewhere ? ["node.json"] : [])];
     const mount = await mountOf(isElsewhere ? stateFolder : folder);
-    const found = { ...place, mount, secrets: await readSecrets(folder) };
+    const takeover = await takeoverOf(place, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
+    const found = { ...place, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
     if (signs.some((name) => inner.includes(name)))
       return { ...found, state: "used", ...(await readState(stateFolder)) };
     mayHaveData = false;
@@ -64,6 +68,16 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     const state = mayHaveData && systemCode(error) !== "ENOTDIR" ? "unreadable" : "unwritable";
     return { ...place, state, problem: cannotUse(folder, error) };
   }
+}
+
+async function takeoverOf(
+  { folder, stateFolder }: Place,
+  hasMinio: boolean,
+  hasState: boolean,
+): Promise<Drive["takeover"]> {
+  const former = hasState ? await readTakeover(stateFolder) : null;
+  if (former?.state !== "done") return former || hasMinio ? "due" : undefined;
+  return hasMinio && former.activity !== (await activityOf(folder)) ? "touched" : undefined;
 }
 
 export function cannotUse(folder: string, error: unknown): string {

@@ -5,7 +5,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Services } from "../../core/services.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
-import { isInternal, type ObjectDetails } from "../../metadata/object-version.ts";
+import { importedFieldsOf, isInternal, type ObjectDetails } from "../../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
 import { DEFERRED_MAX_BYTES, DEFERRED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
@@ -259,7 +259,7 @@ function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
   const parts = [{ key, sizeBytes, blobBytes }];
   // The footer does not say whether it was made private in a public bucket.
   const { isVersioned, retention, legalHold, encryption, rewrite } = footer;
-  const more = { isVersioned, retention, legalHold, encryption, rewrite };
+  const more = { isVersioned, retention, legalHold, encryption, rewrite, ...importedFieldsOf(footer) };
   const details: ObjectDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
   return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }

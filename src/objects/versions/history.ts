@@ -3,6 +3,7 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
+import { rowIdOf } from "../../metadata/foreign-ids.ts";
 import { etagOf, isDeleteMarker, kindOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
@@ -44,17 +45,20 @@ export class History {
   find({ bucket, name, id }: Version): Promise<ObjectVersion | null> {
     const { metastore, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
-      const found = id === "null" ? metastore.table.nullVersion(bucket, name) : metastore.table.version(id);
+      const found =
+        id === "null"
+          ? metastore.table.nullVersion(bucket, name)
+          : metastore.table.version(rowIdOf({ bucket, name }, id));
       if (found?.state !== "live" || found.bucket !== bucket || found.name !== name) return null;
       if (id !== "null") return found.details.isVersioned ? keyring.reveal(found) : null;
       return buckets.hasVersioning(bucket) || !this.expiry.isOver(found) ? keyring.reveal(found) : null;
     });
   }
 
-  /** Returns a version by row id, even a deleted one. Rejects with NOT_FOUND if it was garbage-collected. */
+  /** Returns a version by its id, even a deleted one. Rejects with NOT_FOUND if it was garbage-collected. */
   async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
     const { metastore } = this.options;
-    const found = await this.read({ bucket, name }, () => metastore.table.version(id));
+    const found = await this.read({ bucket, name }, () => metastore.table.version(rowIdOf({ bucket, name }, id)));
     const isObject =
       found?.bucket === bucket && found.name === name && found.state !== "open" && kindOf(found) === "object";
     const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());

@@ -4,7 +4,7 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
-import { isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
+import { importedFieldsOf, isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { NewVersion } from "../../metadata/store/schema.ts";
 import { bytesOf, copiesOf } from "../../replica/opened.ts";
 import type { NewObject } from "../new-object.ts";
@@ -135,14 +135,14 @@ function needsSidecar(version: ObjectVersion): boolean {
 }
 
 /**
- * Leaves out tags and the ACL, as footers do, because they may change. Footers have no `order` either, so all versions
- * of a rebuilt object are sorted by time.
+ * Leaves out tags and the ACL, as footers do, because they may change. Only imported versions keep their `order`: all
+ * others are sorted by time after a rebuild.
  */
 function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersion) {
   const { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs } = details;
   const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
   const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
-  const history = { shownMs, timesMs, isVersioned, retention, legalHold };
+  const history = { shownMs, timesMs, isVersioned, retention, legalHold, ...importedFieldsOf(details) };
   const { encryption, rewrite } = details;
   // An older release can't read `sealed`. It would serve the ciphertext.
   const field = encryption ? "sealed" : "details";

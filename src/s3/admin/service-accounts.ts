@@ -182,7 +182,7 @@ async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, 
   const account = {
     parent,
     parentId,
-    policy: policyIn(given.policy),
+    policy: accountPolicyIn(given.policy),
     label: given.name || undefined,
     description: given.description || undefined,
   };
@@ -209,7 +209,7 @@ function update({ storedKeys, clock }: S3Context, caller: AccessKey, name: strin
   return storedKeys.change(async (records) => {
     const row = accountIn(records.all(), name, caller);
     const edits = {
-      ...(newPolicy && { policy: policyIn(newPolicy) }),
+      ...(newPolicy && { policy: accountPolicyIn(newPolicy) }),
       ...(newName && { label: newName }),
       ...(newDescription && { description: newDescription }),
     };
@@ -224,7 +224,7 @@ function update({ storedKeys, clock }: S3Context, caller: AccessKey, name: strin
 }
 
 /** Clients send a policy with neither a version nor statements to mean "that of the parent". */
-function policyIn(given: Record<string, unknown> | null | undefined): string | undefined {
+export function accountPolicyIn(given: Record<string, unknown> | null | undefined): string | undefined {
   return Object.values(given ?? {})
     .flat()
     .some(Boolean)

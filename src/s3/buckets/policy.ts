@@ -3,12 +3,14 @@ import { hasCode, messageOf } from "../../core/errors.ts";
 import { readBucketPolicy, settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
 import type { Statement } from "../../iam/policy/evaluate.ts";
+import { isMarked, unmarked, withMeaningOf } from "../../iam/policy/minio.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 import { bodyText, currentSettings, mustExist } from "./buckets.ts";
 
 export const putPolicy: Answer = async (exchange) => {
-  const blocked = blocksPolicies(await currentSettings(exchange));
+  const former = await currentSettings(exchange);
+  const blocked = blocksPolicies(former);
   const { context, request } = exchange;
   const text = await bodyText(exchange, POLICY_MAX_BYTES);
   const statements = statementsIn(text, request.bucket);
@@ -16,7 +18,10 @@ export const putPolicy: Answer = async (exchange) => {
     throw notImplemented("a Deny while everybody may do everything: set CASK_ACCESS_KEYS");
   }
   if (blocked !== null && statements.some(({ denies }) => !denies)) throw new S3Error(403, "AccessDenied", blocked);
-  await context.objects.bucketRequests.set(request.bucket, settingsOfPolicy(text, request.bucket));
+  await context.objects.bucketRequests.set(
+    request.bucket,
+    settingsOfPolicy(withMeaningOf(former.policy, text), request.bucket),
+  );
   sendEmpty(exchange, 204);
 };
 
@@ -34,7 +39,7 @@ export const deletePolicy: Answer = async (exchange) => {
 
 async function policyOf(exchange: S3Exchange): Promise<string> {
   const { policy } = await currentSettings(exchange);
-  if (policy !== null) return policy;
+  if (policy !== null) return isMarked(policy) ? JSON.stringify(unmarked(policy)) : policy;
   throw new S3Error(404, "NoSuchBucketPolicy");
 }
 

@@ -1,4 +1,6 @@
 /** CASK_MINIO_COMPAT: the two behaviours of MinIO that give a valid S3 request another meaning. */
+import type { MinioOrigin } from "../../buckets/minio-origin.ts";
+import { CaskError } from "../../core/errors.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { S3Error } from "../errors.ts";
@@ -8,6 +10,15 @@ import type { S3Request } from "../request.ts";
 const ACL_HEADER = namesOf(ACL);
 
 const hinted = new WeakMap<S3Context, Set<string>>();
+
+export function effectiveCompat(
+  setting: boolean | "auto" | "hint",
+  origin: Pick<MinioOrigin, "isSet" | "isKnown">,
+): S3Context["minioCompat"] {
+  if (typeof setting === "boolean") return setting;
+  if (origin.isSet) return true;
+  return origin.isKnown ? setting === "hint" && setting : "unknown";
+}
 
 /** Returns the object key that a client means. Call it before authorization, so that policies see the stored key. */
 export function objectKeyOf(context: S3Context, given: string): string {
@@ -38,6 +49,8 @@ export function withEffectiveAcl(context: S3Context, request: S3Request): S3Requ
 }
 
 function isOn(context: S3Context, difference: string): boolean {
+  if (context.minioCompat === "unknown")
+    throw new CaskError("DONT_KNOW", "this node has not fetched the cluster's metadata yet: try again");
   if (context.minioCompat !== "hint") return context.minioCompat;
   const logged = hinted.get(context) ?? new Set();
   if (!logged.has(difference)) {

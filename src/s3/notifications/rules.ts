@@ -28,12 +28,7 @@ export const getNotification: Answer = async (exchange) => {
 export const putNotification: Answer = async (exchange) => {
   await mustExist(exchange);
   const [{ objects, targets, log }, { bucket }] = [exchange.context, exchange.request];
-  const body = await bodyXml(exchange, "NotificationConfiguration");
-  checkElements(body, ["QueueConfiguration"]);
-  const given = listOf(body["QueueConfiguration"]);
-  checkCount(given, RULES_MAX_COUNT, "rules");
-  const rules = given.map(ruleIn);
-  if (new Set(rules.map(textOfRule)).size < rules.length) throw invalidArgument(TWICE);
+  const rules = eventRulesIn(await bodyXml(exchange, "NotificationConfiguration"));
   // Clients write all rules back to change one, also a rule whose target was taken out of the settings.
   const former = (objects.buckets.settings(bucket).eventRules ?? []).map(textOfRule);
   const added = rules.filter((rule) => !former.includes(textOfRule(rule)));
@@ -48,6 +43,15 @@ export const putNotification: Answer = async (exchange) => {
     log.info({ bucket }, `a rule of ${bucket} asks for ${silent}, but reads make no events: see CASK_AUDIT_LOG`);
   sendEmpty(exchange, 200);
 };
+
+export function eventRulesIn(body: Readonly<Record<string, unknown>>): EventRule[] {
+  checkElements(body, ["QueueConfiguration"]);
+  const given = listOf(body["QueueConfiguration"]);
+  checkCount(given, RULES_MAX_COUNT, "rules");
+  const rules = given.map(ruleIn);
+  if (new Set(rules.map(textOfRule)).size < rules.length) throw invalidArgument(TWICE);
+  return rules;
+}
 
 function ruleIn(element: Readonly<Record<string, unknown>>): EventRule {
   checkElements(element, ["Id", "Queue", "Event", "Filter"]);

@@ -93,7 +93,7 @@ export const putLifecycle: Answer = async (exchange) => {
   const ofTtl = ruleOfTtl(await currentSettings(exchange));
   const mayBeOwn = given.filter((rule) => ofTtl === null || rule["ID"] !== ofTtl.id);
   checkCount(mayBeOwn, RULES_MAX_COUNT, "rules"); // before the work for each of them
-  const all = given.map(ruleIn);
+  const all = given.map(lifecycleRuleIn);
   if (new Set(all.map(({ id }) => id)).size < all.length) throw invalidArgument("Rule ID must be unique");
   const rules = all.filter((rule) => !isWrittenBack(rule, ofTtl));
   checkCount(rules, RULES_MAX_COUNT, "rules");
@@ -114,7 +114,7 @@ export const deleteLifecycle: Answer = async (exchange) => {
   sendEmpty(exchange, 204);
 };
 
-function ruleIn(rule: Elements, index: number): LifecycleRule {
+export function lifecycleRuleIn(rule: Elements, index: number): LifecycleRule {
   const transition = ["Transition", "NoncurrentVersionTransition"].find((name) => rule[name] !== undefined);
   for (const each of listOf(rule["Transition"])) dateIn(each);
   if (transition) throw notImplemented(`${transition} in lifecycle rules: it has one storage class`);

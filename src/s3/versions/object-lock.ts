@@ -22,12 +22,15 @@ export const BYPASS = "x-amz-bypass-governance-retention";
 const YEARS_MAX_COUNT = 100;
 
 export const putLockConfiguration: Answer = async (exchange) => {
-  const body = await bodyXml(exchange, "ObjectLockConfiguration");
+  await configure(exchange, { objectLock: objectLockIn(await bodyXml(exchange, "ObjectLockConfiguration")) });
+};
+
+export function objectLockIn(body: Readonly<Record<string, unknown>>): { byDefault?: DefaultRetention } {
   checkElements(body, ["ObjectLockEnabled", "Rule"]);
   if (body["ObjectLockEnabled"] !== "Enabled") throw malformed();
   const { DefaultRetention: given } = elementsIn(body["Rule"], ["DefaultRetention"]);
-  await configure(exchange, { objectLock: given === undefined ? {} : { byDefault: defaultIn(given) } });
-};
+  return given === undefined ? {} : { byDefault: defaultIn(given) };
+}
 
 function defaultIn(element: unknown): DefaultRetention {
   const { Mode, Days, Years } = elementsIn(element, ["Mode", "Days", "Years"]);

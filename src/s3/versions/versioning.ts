@@ -2,6 +2,7 @@ import { PAST } from "../../access/route-questions.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
+import { FOREIGN_ID } from "../../metadata/foreign-ids.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
@@ -12,20 +13,20 @@ import { checkElements, malformed } from "../xml.ts";
 export const VERSION_ID = "x-amz-version-id";
 export const DELETE_MARKER = "x-amz-delete-marker";
 
-/** The form of MinIO's version ids, which applications may have stored. */
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
-
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
 export const putVersioning: Answer = async (exchange) => {
-  const body = await bodyXml(exchange, "VersioningConfiguration");
+  await configure(exchange, { versioning: versioningIn(await bodyXml(exchange, "VersioningConfiguration")) });
+};
+
+export function versioningIn(body: Readonly<Record<string, unknown>>): "Enabled" | "Suspended" {
   checkElements(body, ["Status", "MfaDelete", "MFADelete", "ExcludeFolders"]); // the last two are MinIO's
   const { Status: versioning, MFADelete = "Disabled", MfaDelete = MFADelete, ExcludeFolders = "false" } = body;
   if (ExcludeFolders !== "false") throw notImplemented("ExcludeFolders");
   if (MfaDelete !== "Disabled") throw notImplemented("MfaDelete");
   if (versioning !== "Enabled" && versioning !== "Suspended") throw malformed();
-  await configure(exchange, { versioning });
-};
+  return versioning;
+}
 
 export const getVersioning: Answer = async (exchange) => {
   const { versioning, objectLock } = await currentSettings(exchange);
@@ -42,7 +43,7 @@ export async function configure(exchange: S3Exchange, changes: Partial<BucketSet
 }
 
 export function isVersionId(id: string): boolean {
-  return /^(null|[0-9a-f]{32})$/.test(id);
+  return /^(null|[0-9a-f]{32})$/.test(id) || FOREIGN_ID.test(id);
 }
 
 /** Returns a version, which may be a delete marker, or null. Without versioning, `null` is the only id. */
@@ -51,7 +52,7 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
-  if (!isVersionId(id) && !UUID.test(id)) throw invalidArgument("Invalid version id specified");
+  if (!isVersionId(id)) throw invalidArgument("Invalid version id specified");
   if (objects.buckets.hasVersioning(place.bucket) || id === "null") return null;
   throw noSuchVersion(id);
 }

@@ -9,6 +9,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   src: [
     ["main.ts", "cli"],
     ["launch"],
+    ["takeover"],
     ["node", "backup"],
     ["api"],
     ["s3", "console"],
@@ -33,6 +34,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["store"],
     ["collection.ts", "internal-objects.ts"],
     ["object-version.ts"],
+    ["foreign-ids.ts"],
   ],
   "src/http": [["server"], ["transfer"], ["html.ts"]],
 };

@@ -11,7 +11,7 @@ import type { SqliteFile } from "../sqlite-file.ts";
 import { topOf } from "./current-version.ts";
 
 /** The details that determine a version's position among those of its object. */
-export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs"> {
+export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs" | "foreignId"> {
   readonly shownMs: number;
   readonly order?: Order | undefined;
 }
@@ -20,7 +20,11 @@ export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs"
 const FIRST: Order = [0, "", 0];
 
 /** Returns false if the id has ended, or if one null version would supersede another. */
-export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order, isVersioned }: Placement): boolean {
+export function place(
+  db: SqliteFile,
+  row: NewVersion,
+  { shownMs, timesMs, order, isVersioned, foreignId }: Placement,
+): boolean {
   const { id, bucket, name } = row;
   const state = rowOf(db, id)?.state ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === NONCURRENT;
@@ -32,7 +36,7 @@ export function place(db: SqliteFile, row: NewVersion, { shownMs, timesMs, order
   const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
   // A delete marker has no blob, and so no nonce yet. It needs one to win against a former row that is not purged.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
-  const fixed = { ...place, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
+  const fixed = { ...place, foreignId, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
   publishOrdered(db, { ...row, details: publishedDetails(row, shownMs, fixed) });
   return true;
 }

@@ -1,4 +1,5 @@
 /** Lists object versions. */
+import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import { RANK } from "../order.ts";
@@ -36,7 +37,10 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
 
 /** A purged version has no rank, so its object is listed again from the latest version. */
 function rankOf(db: SqliteFile, named: Named, given: string, rank: string): string {
-  const id = given === "null" ? (nullRow(db, [CURRENT, OLD], named) ?? nullRow(db, [ENDED], named))?.["id"] : given;
+  const id =
+    given === "null"
+      ? (nullRow(db, [CURRENT, OLD], named) ?? nullRow(db, [ENDED], named))?.["id"]
+      : rowIdOf(named, given);
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
   return (db.get(sql, id ?? "", named.bucket, named.name)?.["rank"] ?? TOP) as string;
 }

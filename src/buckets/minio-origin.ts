@@ -1,0 +1,31 @@
+import { collection, isCorrupt } from "../metadata/collection.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+
+const ORIGIN = collection("taken-over-from-minio", {});
+
+/** Whether the cluster's data comes from a MinIO volume, so that its applications expect MinIO's behaviour. */
+export class MinioOrigin {
+  private readonly metastore: MetadataStore;
+  private readonly cached: () => { readonly isSet: boolean };
+
+  constructor(metastore: MetadataStore) {
+    this.metastore = metastore;
+    this.cached = metastore.records.cached(() => {
+      const record = metastore.records.get(ORIGIN);
+      return { isSet: record.state === "present" || isCorrupt(record) };
+    });
+  }
+
+  get isSet(): boolean {
+    return this.cached().isSet;
+  }
+
+  /** False on a new node that has fetched nothing yet. The record precedes the buckets, so it arrives first. */
+  get isKnown(): boolean {
+    return this.metastore.isComplete || this.metastore.table.greatestId() !== null;
+  }
+
+  async set(): Promise<void> {
+    if (this.metastore.records.get(ORIGIN).state !== "present") await this.metastore.records.put(ORIGIN, "", {});
+  }
+}

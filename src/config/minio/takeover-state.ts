@@ -1,0 +1,39 @@
+/** `takeover.json`: how far the copy of a MinIO volume has come. Each start reads it, without loading `takeover/`. */
+import { stat } from "node:fs/promises";
+import path from "node:path";
+import * as v from "valibot";
+import { StateFile } from "../../storage/fs/state-file.ts";
+
+export const MINIO_FOLDER = ".minio.sys";
+export const TAKEOVER_FILE = "takeover.json";
+
+const STATE = v.object({
+  state: v.picklist(["running", "done"]),
+  /** Of MinIO's objects, settings and users. */
+  digest: v.string(),
+  /** `activityOf` when the digest was made. */
+  activity: v.string(),
+});
+
+export type TakeoverState = v.InferOutput<typeof STATE>;
+
+/** Rejects if the file is damaged. */
+export async function readTakeover(stateFolder: string): Promise<TakeoverState | null> {
+  return v.parse(
+    v.nullable(STATE),
+    await new StateFile(stateFolder, TAKEOVER_FILE).read((json) => v.parse(STATE, json)),
+  );
+}
+
+export function writeTakeover(stateFolder: string, state: TakeoverState): Promise<void> {
+  // A copy that still said `running` would allow discarding data that clients have stored since.
+  return new StateFile(stateFolder, TAKEOVER_FILE).write(state, state.state === "done");
+}
+
+/** Changes when MinIO starts or stores an object, and also when the volume is copied. */
+export function activityOf(folder: string): Promise<string> {
+  return stat(path.join(folder, MINIO_FOLDER, "tmp")).then(
+    ({ mtimeMs }) => String(mtimeMs),
+    () => "",
+  );
+}

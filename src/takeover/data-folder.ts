@@ -1,0 +1,50 @@
+/** Guards cask's data folder, so that a takeover never mixes with or deletes data that a client has seen. */
+import { existsSync } from "node:fs";
+import { readdir, rm } from "node:fs/promises";
+import path from "node:path";
+import type { Config } from "../config/config.ts";
+import { OWN_FOLDER } from "../config/minio/folder.ts";
+import { MINIO_FOLDER, type TakeoverState } from "../config/minio/takeover-state.ts";
+import { cannotStart } from "../config/minio/variables.ts";
+import type { CaskError } from "../core/errors.ts";
+import { refusal } from "./problems.ts";
+
+/** What a node writes. The folder may be a whole disk, with other files. */
+const OF_NODE =
+  /^((cask|node|members|placement|scrub)\.json|files\.sqlite|(sha1|segments|fingerprints|stage|quarantine)$)/;
+
+/** Rejects with BAD_CONFIG unless a copy may begin or go on there. */
+export async function assertUsable(folder: string, config: Config, state: TakeoverState | null): Promise<void> {
+  const own = [config.CASK_DISK_BACKEND_ROOT, config.CASK_STATE_DIR];
+  if (config.CASK_BACKEND !== "disk") throw refusal(folder, "It copies only to a disk: remove CASK_BACKEND");
+  const inside = own.find((each) => !path.relative(folder, each).startsWith("."));
+  if (inside) throw refusal(folder, `MinIO would take ${inside} for its own: choose a data folder outside the volume`);
+  if (state) return;
+  const [file] = await nodeFilesOf(config);
+  if (file) throw bothHaveData(folder, path.dirname(file));
+  // It has the cluster secret, wherever the data is. An unmounted disk looks like an empty one.
+  const usual = path.join(folder, OWN_FOLDER);
+  if (!own.includes(usual) && existsSync(usual)) {
+    const advice = `Mount its disk, or move ${usual} away to copy MinIO's data again`;
+    throw refusal(folder, `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} is empty. ${advice}`);
+  }
+}
+
+export function bothHaveData(folder: string, dataFolder: string): CaskError {
+  return cannotStart(
+    `MinIO and cask have different data in ${folder}, and cask can't merge them. To keep MinIO's data, move ${dataFolder} out of the way. To keep cask's, move ${path.join(folder, MINIO_FOLDER)} out of the way`,
+  );
+}
+
+export async function discardCopy(config: Config): Promise<void> {
+  for (const file of await nodeFilesOf(config)) await rm(file, { recursive: true, force: true });
+}
+
+async function nodeFilesOf({ CASK_DISK_BACKEND_ROOT, CASK_STATE_DIR }: Config): Promise<string[]> {
+  const lists = [CASK_DISK_BACKEND_ROOT, CASK_STATE_DIR]
+    .filter(existsSync)
+    .map(async (folder) =>
+      (await readdir(folder)).filter((name) => OF_NODE.test(name)).map((name) => path.join(folder, name)),
+    );
+  return (await Promise.all(lists)).flat();
+}

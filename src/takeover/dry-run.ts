@@ -1,0 +1,45 @@
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { type Environment, loadConfig } from "../config/config.ts";
+import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
+import { isSet, readStart, serverSettings } from "../config/minio/translation.ts";
+import { CaskError } from "../core/errors.ts";
+import { objectsOf, verify } from "./objects.ts";
+import { Problems } from "./problems.ts";
+import { checkSpace, summaryOf, survey } from "./survey.ts";
+import { inspectVolume } from "./takeover.ts";
+
+/** `cask server --dry-run`. Writes nothing. Rejects with BAD_CONFIG if cask would not start. */
+export async function dryRun(words: readonly string[], env: Environment, print: (line: string) => void): Promise<void> {
+  const [folder, second] = readStart(words, env).folders;
+  if (!existsSync(path.join(folder, MINIO_FOLDER)))
+    throw new CaskError("BAD_CONFIG", `${folder} is no MinIO volume: it has no ${MINIO_FOLDER}`);
+  const given = serverSettings(
+    words,
+    isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },
+  );
+  const { config } = loadConfig(given.env, given.origins);
+  const [isAlone, { signal }] = [!second && config.CASK_NEIGHBORS.length === 0, new AbortController()];
+  const { volume, former } = await inspectVolume({
+    folder,
+    stateFolder: config.CASK_STATE_DIR,
+    config,
+    isAlone,
+    signal,
+  });
+  if (former?.state === "done") return print(`cask has taken over ${folder}, and MinIO has changed nothing since.`);
+
+  const problems = new Problems((line) => print(`Refused: ${line}`));
+  const found = await survey(volume, config, problems);
+  for (const note of found.notes) print(`Note: ${note}`);
+  print(`Would copy ${summaryOf(found)}.`);
+  print(`In ${config.CASK_DISK_BACKEND_ROOT}, ${checkSpace(found, config, former ? new Problems() : problems)}.`);
+  if (former) print("An interrupted copy is there, so the rest needs less.");
+  print("Reading all objects to find damaged ones. You can interrupt this.");
+  for await (const object of objectsOf(volume, found.buckets, new Problems())) {
+    await problems.attempt(`${object.bucket}/${object.name}`, () => verify(object));
+  }
+  const advice = problems.advice(config.CASK_TAKEOVER_PARTIAL);
+  if (advice.length > 0) throw new CaskError("BAD_CONFIG", ["cask would not start.", ...advice].join("\n"));
+  print(problems.count > 0 ? "cask would start without what is refused." : "cask can take over this volume.");
+}

@@ -1,0 +1,161 @@
+/** Translates MinIO's objects into what a restore takes. */
+import { importedId } from "../metadata/foreign-ids.ts";
+import { checkObjectKey } from "../metadata/object-key.ts";
+import type { Restorable, RestoredVersion } from "../objects/restore.ts";
+import { fileIn } from "../protocol/restore-line.ts";
+import { ENCRYPTION, KMS, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
+import { STORAGE_CLASS } from "../s3/attributes/storage-class.ts";
+import { CHECKSUM_PREFIX, type Checksums } from "../s3/content/checksums.ts";
+import { KEPT_HEADERS } from "../s3/objects.ts";
+import { METADATA_PREFIX } from "../s3/read-object.ts";
+import { LOCK_HEADERS } from "../s3/versions/object-lock.ts";
+import type { SourceBucket } from "./buckets.ts";
+import { type Part, partsOf } from "./content.ts";
+import { Cursor } from "./format/cursor.ts";
+import { hmac, type ObjectKey, openPackage } from "./format/encryption.ts";
+import { readXlMeta, type XlVersion } from "./format/xl-meta.ts";
+import type { Problems } from "./problems.ts";
+import type { Volume } from "./volume.ts";
+
+/** They must fit into a footer, and into a response that clients accept. */
+const HEADERS_MAX_BYTES = 32_768;
+
+const CHECKSUM_FLAGS = [
+  [2, "sha256", 32],
+  [4, "sha1", 20],
+  [8, "crc32", 4],
+  [16, "crc32c", 4],
+  [256, "crc64nvme", 8],
+] as const;
+const [OF_PARTS, OF_FULL_OBJECT] = [64, 512];
+
+export interface SourceVersion {
+  readonly position: RestoredVersion;
+  /** Missing in a delete marker. */
+  readonly object?: Restorable;
+  readonly parts: readonly Part[];
+  readonly isEncrypted?: boolean;
+}
+
+export interface SourceObject {
+  readonly bucket: string;
+  readonly name: string;
+  /** The oldest first. */
+  readonly versions: readonly SourceVersion[];
+  /** Of all versions. */
+  readonly sizeBytes: number;
+  /** What it takes in memory until it is copied. */
+  readonly metadataBytes: number;
+}
+
+/** An object with a problem in any version is left out whole, or an older version would become current. */
+export async function* objectsOf(
+  volume: Volume,
+  buckets: readonly SourceBucket[],
+  problems: Problems,
+): AsyncGenerator<SourceObject> {
+  for (const bucket of buckets) {
+    for await (const folder of volume.objectsIn(bucket.name, problems)) {
+      const name = folder.slice(bucket.name.length + 1).replace(/__XLDIR__$/, "/");
+      const object = await problems.attempt(`${bucket.name}/${name}`, () => readObject(volume, folder, bucket, name));
+      if (object?.versions.length) yield object;
+    }
+  }
+}
+
+/** Rejects if any byte of any version is damaged. */
+export async function verify({ versions }: SourceObject): Promise<void> {
+  for (const part of versions.flatMap(({ parts }) => parts)) for await (const _chunk of part.read());
+}
+
+function readObject(
+  volume: Volume,
+  folder: string,
+  { name: bucket, settings }: SourceBucket,
+  name: string,
+): SourceObject {
+  checkObjectKey(name);
+  const bytes = volume.read(`${folder}/xl.meta`);
+  let shownMs = 0;
+  const versions = readXlMeta(bytes, volume.hashes)
+    .reverse()
+    .map((version, i): SourceVersion => {
+      const { id: foreignId, internal, data } = version;
+      const isVersioned = foreignId !== "null";
+      if (!settings.versioning && (isVersioned || !data))
+        throw new Error("it has versions, but its bucket has no versioning");
+      if (internal.get("transition-status")?.length) throw new Error("its data is in a remote tier");
+      if (internal.get("purgestatus")?.length) throw new Error("its deletion waits for replication");
+      // Versions may share a millisecond, so their position decides.
+      shownMs = Math.max(shownMs, version.modifiedMs);
+      const position = {
+        id: importedId({ bucket, name }, foreignId),
+        foreignId,
+        isVersioned,
+        shownMs,
+        order: [shownMs, "", i] as const,
+      };
+      if (!data) return { position, parts: [] };
+      const key = volume.masterKeys.objectKey(`${bucket}/${name}`.replace(/\/$/, ""), version);
+      const parts = partsOf(volume, folder, version, key?.key);
+      const partBytes = parts.map(({ sizeBytes }) => sizeBytes);
+      const object = fileIn({ bucket, name, partBytes, sha1: "", expiresMs: null, ...attributesOf(version, key) });
+      const isMultipart = parts.length > 1 || /-\d+$/.test(object.etag ?? "");
+      return {
+        position,
+        parts,
+        isEncrypted: key !== undefined,
+        object: isMultipart ? object : { ...object, sha1: undefined },
+      };
+    });
+  const sizeBytes = versions.flatMap(({ parts }) => parts).reduce((sum, part) => sum + part.sizeBytes, 0);
+  return { bucket, name, versions, sizeBytes, metadataBytes: bytes.length };
+}
+
+function attributesOf({ headers: stored, internal, modifiedMs }: XlVersion, key: ObjectKey | undefined) {
+  if ([...stored].reduce((sum, [name, value]) => sum + name.length + value.length, 0) > HEADERS_MAX_BYTES)
+    throw new Error(`its metadata has more than ${HEADERS_MAX_BYTES} bytes`);
+  const all = [...stored].map(([name, value]) => [name, value.toString("latin1")] as const);
+  if (all.some(([, value]) => /[^\t -~\x80-\xff]/.test(value))) throw new Error("its metadata has control characters");
+  const header = (name: string) => stored.get(name)?.toString("latin1") || undefined;
+  const isKept = (name: string) =>
+    KEPT_HEADERS.includes(name) || name === STORAGE_CLASS || name.startsWith("x-minio-meta-");
+  const own = all.filter(([name]) => name.startsWith(METADATA_PREFIX));
+  const [mode, until, hold] = LOCK_HEADERS.map((name) => header(name)?.toUpperCase());
+  const tags = [...new URLSearchParams(stored.get("x-amz-tagging")?.toString())];
+  const checksum = internal.get("crc");
+  return {
+    modifiedMs,
+    etag: etagOf(header("etag"), key),
+    checksums: checksumsIn(key && checksum ? openPackage(hmac(key.key, "object-checksum"), checksum) : checksum),
+    type: header("content-type") ?? null,
+    headers: {
+      ...Object.fromEntries(all.filter(([name, value]) => isKept(name) && value !== "")),
+      ...(key?.kmsKeyId !== undefined && { [ENCRYPTION]: KMS, [KMS_KEY_ID]: `arn:aws:kms:${key.kmsKeyId}` }),
+    },
+    metadata: Object.fromEntries(own.map(([name, value]) => [name.slice(METADATA_PREFIX.length), value])),
+    tags: tags.length > 0 ? Object.fromEntries(tags) : undefined,
+    retention: mode && { mode, untilMs: Date.parse(until ?? "") },
+    legalHold: hold && hold === "ON",
+  };
+}
+
+function etagOf(stored: string | undefined, key: ObjectKey | undefined): string | undefined {
+  if (!key || stored?.length !== 96) return stored;
+  const plain = key.kmsKeyId === undefined && openPackage(hmac(key.key, "SSE-etag"), Buffer.from(stored, "hex"));
+  return plain ? plain.toString("hex") : stored.slice(-32);
+}
+
+/** A copy may have inherited a checksum that is encrypted with another key. MinIO shows none then. */
+function checksumsIn(bytes: Buffer | null | undefined): Checksums | undefined {
+  if (!bytes?.length) return undefined;
+  const input = new Cursor(bytes);
+  const flags = input.varint();
+  const [, algorithm, length = 0] = CHECKSUM_FLAGS.find(([flag]) => flags & flag) ?? [];
+  if (!algorithm) return undefined;
+  const isComposite = (flags & (OF_PARTS | OF_FULL_OBJECT)) === OF_PARTS && algorithm !== "crc64nvme";
+  return {
+    [CHECKSUM_PREFIX + algorithm]: input.take(length).toString("base64") + (isComposite ? `-${input.varint()}` : ""),
+    [`${CHECKSUM_PREFIX}type`]: isComposite ? "COMPOSITE" : "FULL_OBJECT",
+  };
+}
