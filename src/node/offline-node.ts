@@ -7,8 +7,8 @@ import { type NodeParts, startParts, stopParts } from "./parts.ts";
 export type OfflineNode = ReturnType<typeof offlineNodeOf>;
 
 function offlineNodeOf(parts: NodeParts) {
-  const [{ objects, multipart }, { storedKeys, policies }] = [parts.objectLayer, buildAccess(parts)];
-  return { metastore: parts.metastore, objects, multipart, storedKeys, policies };
+  const [{ objects, multipart, sidecars }, { storedKeys, policies }] = [parts.objectLayer, buildAccess(parts)];
+  return { metastore: parts.metastore, objects, multipart, sidecars, storedKeys, policies };
 }
 
 /** Opens a lone node for `work`, without ports and workers: nobody reads it, and nothing in it expires. */

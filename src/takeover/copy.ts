@@ -95,7 +95,10 @@ export class Copy {
 
   private async version({ bucket, name }: SourceObject, version: SourceVersion, hasVersioning: boolean): Promise<void> {
     const [{ objects, multipart }, { object, position }] = [this.node, version];
-    if (!object) return restoreMarker({ bucket, name }, position, objects);
+    if (!object) {
+      await restoreMarker({ bucket, name }, position, objects);
+      return this.node.sidecars.add(objects.history.restored.finished(position.id));
+    }
     const requested = version.isEncrypted ? ("master" as const) : undefined;
     const options = {
       objects,

@@ -24,9 +24,9 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
   if (file) throw bothHaveData(folder, path.dirname(file));
   // It has the cluster secret, wherever the data is. An unmounted disk looks like an empty one.
   const usual = path.join(folder, OWN_FOLDER);
-  if (!own.includes(usual) && existsSync(usual)) {
-    const advice = `Mount its disk, or move ${usual} away to copy MinIO's data again`;
-    throw refusal(folder, `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} is empty. ${advice}`);
+  if (existsSync(own.includes(usual) ? path.join(usual, "cluster-secret") : usual)) {
+    const advice = `Mount its disk and set CASK_DISK_BACKEND_ROOT as before, or move ${usual} away to copy MinIO's data again`;
+    throw refusal(folder, `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} has no data. ${advice}`);
   }
 }
 

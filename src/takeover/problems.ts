@@ -1,7 +1,7 @@
 /** What a takeover can't keep, and how it tells the operator. */
 import * as v from "valibot";
 import { cannotStart } from "../config/minio/variables.ts";
-import { type CaskError, messageOf, systemCode } from "../core/errors.ts";
+import { type CaskError, fieldsOf, messageOf, systemCode } from "../core/errors.ts";
 import { formatCount, formatNumber } from "../core/format.ts";
 
 const SHOWN_MAX_COUNT = 200;
@@ -75,7 +75,7 @@ export class Problems {
 
 /** A file that can't be read for another reason than damage may be intact, and must not be left out. */
 function adviceForSystem(error: unknown): string | undefined {
-  const isOfSystem = error instanceof Object && "syscall" in error;
+  const isOfSystem = fieldsOf(error)["syscall"] !== undefined;
   if (!isOfSystem || /^E(NOENT|NOTDIR|LOOP|IO|NAMETOOLONG)$/.test(systemCode(error) ?? "")) return undefined;
   return `Let the user ${process.getuid?.()} read all of MinIO's files, or run cask as their owner.`;
 }

@@ -112,7 +112,6 @@ test.each<[Environment, string, string]>([
 });
 
 test.each([
-  [".minio.sys/format.json", "mc mirror"],
   ["node/cask.json", "CASK_DISK_BACKEND_ROOT="],
   ["cask.json", "CASK_DISK_BACKEND_ROOT="],
 ])("refuses a folder with %s, and writes nothing", (name, advice) => {

@@ -1,0 +1,53 @@
+import { AccessGuard } from "../../src/backup/restoring/access-guard.ts";
+import { strictest } from "../../src/buckets/restrictions.ts";
+import { DEFAULTS } from "../../src/buckets/settings.ts";
+import { isMarked, markedForMinio } from "../../src/iam/policy/minio.ts";
+import type { RestoredObject } from "../../src/objects/restore.ts";
+import { effectiveCompat } from "../../src/s3/minio/compat.ts";
+import { allow, BOSS, deny, forEverybody, startPolicyNode } from "../support/access/policies.ts";
+
+const STATEMENTS = [allow("GetObject", "docs/*"), deny("GetObject", "docs/private/*")];
+const ofCask = { ...DEFAULTS, policy: forEverybody(...STATEMENTS) };
+const ofMinio = { ...DEFAULTS, policy: markedForMinio(ofCask.policy) };
+
+test("a Deny from MinIO limits only public access, until somebody adds another one", async () => {
+  const node = await startPolicyNode();
+  const stranger = await node.keyWith("stranger", allow("GetObject", "other/*"));
+  await node.s3(BOSS, "PUT /docs/private/a", "a");
+  const statusesWith = async (text: string) => {
+    await node.s3(BOSS, "PUT /docs?policy", text);
+    return Promise.all([BOSS, stranger, null].map(async (who) => (await node.s3(who, "GET /docs/private/a")).status));
+  };
+  try {
+    expect(await statusesWith(ofMinio.policy)).toEqual([200, 403, 403]);
+    expect((await node.s3(BOSS, "GET /docs?policy")).body).toBe(ofCask.policy);
+    expect(await statusesWith(forEverybody(...STATEMENTS, allow("ListBucket", "docs")))).toEqual([200, 403, 403]);
+    expect(await statusesWith(forEverybody(...STATEMENTS, deny("GetObject", "docs/private/a")))).toEqual([
+      403, 403, 403,
+    ]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a Deny from MinIO never stands in for one that binds everybody", () => {
+  const pairs = [
+    [ofMinio, ofCask],
+    [ofCask, ofMinio],
+    [DEFAULTS, ofMinio],
+  ] as const;
+  expect(pairs.map(([own, other]) => isMarked(strictest("docs", own, other).policy))).toEqual([false, false, true]);
+  const guard = new AccessGuard(() => {});
+  guard.add("docs", ofCask, ofMinio);
+  expect(() => guard.protect({ bucket: "docs", name: "private/a" } as RestoredObject)).toThrow(
+    "only the saved bucket policy",
+  );
+});
+
+test.each([
+  [{ isSet: false, isKnown: true }, [true, false, false, "hint"]],
+  [{ isSet: true, isKnown: true }, [true, false, true, true]],
+  [{ isSet: false, isKnown: false }, [true, false, "unknown", "unknown"]],
+])("with the origin %j, CASK_MINIO_COMPAT=true, false, auto and hint mean %j", (origin, meanings) => {
+  expect(([true, false, "auto", "hint"] as const).map((setting) => effectiveCompat(setting, origin))).toEqual(meanings);
+});

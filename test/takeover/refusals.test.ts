@@ -1,0 +1,69 @@
+import * as fs from "node:fs";
+import { dirname, join } from "node:path";
+import { dryRun } from "../../src/takeover/dry-run.ts";
+import { unpackAll } from "../../src/takeover/format/message-pack.ts";
+import { Problems } from "../../src/takeover/problems.ts";
+import { Volume } from "../../src/takeover/volume.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const FORMAT = ".minio.sys/format.json";
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+async function volumeWith(files: Record<string, string>): Promise<string> {
+  const folder = await folders.make();
+  for (const [name, text] of Object.entries({ [FORMAT]: '{"format":"xl-single"}', ...files })) {
+    fs.mkdirSync(dirname(join(folder, name)), { recursive: true });
+    fs.writeFileSync(join(folder, name), text);
+  }
+  return folder;
+}
+
+test.each([
+  ["one of several drives", { [FORMAT]: '{"format":"xl"}' }, /several drives.*rclone.*plaintext/s],
+  ["the format fs", { [FORMAT]: '{"format":"fs"}' }, /"fs".*rclone/s],
+  ["an unknown format", { [FORMAT]: "" }, /format.json.*mc mirror/s],
+  ["xl.json", { "docs/a/xl.json": "{}" }, /rclone/],
+  ["a later xl.meta", { "docs/a/xl.meta": "XL2 \x01\0\x04\0" }, /rclone/],
+  ["a volume on which cask has other data", { ".cask/files.sqlite": "" }, /different data/],
+])("refuses %s even with CASK_TAKEOVER_PARTIAL", async (_what, files, message) => {
+  await expect(dryRun([await volumeWith(files)], { CASK_TAKEOVER_PARTIAL: "true" }, () => {})).rejects.toThrow(message);
+});
+
+test("refuses further drives, and a data folder that would be a bucket", async () => {
+  const folder = await volumeWith({});
+  await expect(dryRun([folder, await folders.make()], {}, () => {})).rejects.toThrow("this folder alone");
+  for (const CASK_DISK_BACKEND_ROOT of [folder, join(folder, "cask")])
+    await expect(dryRun([folder], { CASK_DISK_BACKEND_ROOT }, () => {})).rejects.toThrow("outside the volume");
+});
+
+test("reads no file through a symbolic link", async () => {
+  const [folder, outside] = [await volumeWith({}), await volumeWith({ "part.1": "secret" })];
+  fs.symlinkSync(outside, join(folder, "link"));
+  const volume = await Volume.open(folder, [], new AbortController().signal);
+  expect(() => volume.read("link/part.1")).toThrow("symbolic link");
+  await expect(volume.chunks("link/part.1", 10).next()).rejects.toThrow("symbolic link");
+});
+
+test.each([
+  ["an endless array", "ddffffffff", "truncated"],
+  ["an endless binary", "c6ffffffff00", "truncated"],
+  ["deep nesting", "dc2710".repeat(1_000), "too many"],
+  ["countless values", "80".repeat(600_000), "too many"],
+])("MessagePack with %s is an error", (_what, hex, message) => {
+  expect(() => unpackAll(Buffer.from(hex, "hex"))).toThrow(message);
+});
+
+test("a refusal has a bounded length, and names can't forge its lines", () => {
+  const problems = new Problems();
+  for (let i = 0; i < 5_000; i++) problems.add("docs/a\nb", "it is damaged");
+  expect(() => problems.assertAcceptable("/data", false)).toThrow(
+    /problems:(\n {2}docs\/a%0Ab: it is damaged){200}\n {2}and 4,800 more/,
+  );
+});
+
+test("a file that cask may not read is never left out as damaged", () => {
+  const problems = new Problems();
+  problems.add("docs/a", Object.assign(new Error("permission denied"), { code: "EACCES", syscall: "open" }));
+  expect(() => problems.assertAcceptable("/data", true)).toThrow("read all of MinIO's files");
+});
