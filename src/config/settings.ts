@@ -313,7 +313,7 @@ export const SETTINGS = {
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
     example: "true",
-    desc: "`true` drops leading slashes of keys and ACLs of uploads, as MinIO does; `auto`: only after a takeover; `hint`: the same, and otherwise logs them",
+    desc: "`true` drops leading slashes and upload ACLs, as MinIO does; `auto` and `hint`: after a takeover",
   }),
   CASK_TAKEOVER_PARTIAL: v.flag({
     default: "false",

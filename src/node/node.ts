@@ -67,9 +67,13 @@ export interface CaskNode extends Supervisable {
 
 /** Creates all parts of a node. Does not listen for requests yet. */
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
-  const folder = dependencies.config.CASK_STATE_DIR;
-  if (existsSync(join(folder, TAKEOVER_FILE)) && (await readTakeover(folder))?.state === "running")
-    throw new CaskError("BAD_ROOT", `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`);
+  for (const folder of [dependencies.config.CASK_STATE_DIR, dependencies.config.CASK_DISK_BACKEND_ROOT]) {
+    if (existsSync(join(folder, TAKEOVER_FILE)) && (await readTakeover(folder))?.state === "running")
+      throw new CaskError(
+        "BAD_ROOT",
+        `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`,
+      );
+  }
   return withParts(dependencies, withServers);
 }
 

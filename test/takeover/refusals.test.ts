@@ -27,14 +27,16 @@ test.each([
   ["a later xl.meta", { "docs/a/xl.meta": "XL2 \x01\0\x04\0" }, /rclone/],
   ["a volume on which cask has other data", { ".cask/files.sqlite": "" }, /different data/],
 ])("refuses %s even with CASK_TAKEOVER_PARTIAL", async (_what, files, message) => {
-  await expect(dryRun([await volumeWith(files)], { CASK_TAKEOVER_PARTIAL: "true" }, () => {})).rejects.toThrow(message);
+  await expect(dryRun([await volumeWith(files)], { CASK_TAKEOVER_PARTIAL: "true" }, jest.fn())).rejects.toThrow(
+    message,
+  );
 });
 
 test("refuses further drives, and a data folder that would be a bucket", async () => {
   const folder = await volumeWith({});
-  await expect(dryRun([folder, await folders.make()], {}, () => {})).rejects.toThrow("this folder alone");
+  await expect(dryRun([folder, await folders.make()], {}, jest.fn())).rejects.toThrow("this folder alone");
   for (const CASK_DISK_BACKEND_ROOT of [folder, join(folder, "cask")])
-    await expect(dryRun([folder], { CASK_DISK_BACKEND_ROOT }, () => {})).rejects.toThrow("outside the volume");
+    await expect(dryRun([folder], { CASK_DISK_BACKEND_ROOT }, jest.fn())).rejects.toThrow("outside the volume");
 });
 
 test("reads no file through a symbolic link", async () => {

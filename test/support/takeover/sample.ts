@@ -1,6 +1,8 @@
 /** Fills MinIO with one of everything, and records what clients see of it. */
+
 import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
+import type { ListObjectVersionsOutput } from "@aws-sdk/client-s3";
 import { sealed } from "../access/envelope.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
@@ -190,7 +192,7 @@ const COMPARED =
 export async function versionsOf({ s3 }: Server, Bucket: string) {
   const all = [];
   for (let marker: object | undefined = {}; marker; ) {
-    const page = await s3.listObjectVersions({ Bucket, MaxKeys: 3, ...(marker as object) });
+    const page: ListObjectVersionsOutput = await s3.listObjectVersions({ Bucket, MaxKeys: 3, ...(marker as object) });
     all.push(...(page.Versions ?? []), ...(page.DeleteMarkers ?? []));
     marker = page.IsTruncated
       ? { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker }
