@@ -42,7 +42,7 @@ spec:
                 allowPrivilegeEscalation: false
                 capabilities:
                   drop:
-                    - ALL
+                  - ALL
               command: [node, /app/dist/cli/cask.js]
               args:
                 - backup

@@ -78,10 +78,10 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - labelSelector:
-                matchLabels:
-                  app: cask
-              topologyKey: kubernetes.io/hostname
+          - labelSelector:
+              matchLabels:
+                app: cask
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: cask
           image: "cask"
@@ -89,7 +89,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-                - ALL
+              - ALL
           # Without arguments, a MINIO_* variable would start `cask server`, which has other ports.
           args: [/app/dist/main.js]
           ports:
