@@ -73,4 +73,10 @@ client --insecure mb it/server >/dev/null
 client cp /app/LICENSE it/server/ >/dev/null
 client cat it/server/LICENSE | grep MIT >/dev/null
 [ "$(client stat -c %U /data)" = node ]
+
+check 'docker stop ends a waiting mc'
+start "$image" ready local
+await sh -c "docker logs $name 2>&1 | grep -q ."
+docker stop $name >/dev/null
+[ "$(docker wait $name)" = 143 ]
 echo ok

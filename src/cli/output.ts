@@ -5,3 +5,8 @@ export function exitWhenOutputFails(): void {
     process.exit(1);
   });
 }
+
+/** The first process of a container gets only the signals that it handles. */
+export function exitOnSignals(): void {
+  process.on("SIGINT", () => process.exit(130)).on("SIGTERM", () => process.exit(143));
+}

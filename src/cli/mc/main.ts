@@ -1,10 +1,11 @@
 import { processVariables } from "../../config/process-variables.ts";
 import { SystemClock } from "../../core/async/clock.ts";
-import { exitWhenOutputFails } from "../output.ts";
+import { exitOnSignals, exitWhenOutputFails } from "../output.ts";
 import { mc } from "./mc.ts";
 
 export async function main(words: readonly string[]): Promise<void> {
   exitWhenOutputFails();
+  exitOnSignals();
   const { stdout, stderr } = process;
   process.exitCode = await mc(words, {
     env: processVariables(),
