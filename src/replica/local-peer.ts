@@ -2,6 +2,7 @@ import { LRUCache } from "lru-cache";
 import type { Clock } from "../core/async/clock.ts";
 import { eachWithTimeout, withTimeout } from "../core/async/deadlines.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
+import { patient } from "../core/async/patient-clock.ts";
 import { asCaskError, CaskError } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
@@ -38,7 +39,7 @@ export interface LocalPeerOptions {
   readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere">;
   /** True after a disk was replaced: a missing blob may have been stored here. */
   readonly isIncomplete: () => boolean;
-  readonly writes: Pick<WriteState, "isWriteable" | "isDraining" | "begun" | "durable">;
+  readonly writes: Pick<WriteState, "isWriteable" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
   /** Whether the blob was deleted, so that no replica of it may be stored. */
   readonly isDeleted?: (key: Key) => boolean;
@@ -70,7 +71,7 @@ export class LocalPeer implements Peer {
   private readonly unresolved = new Map<Key, Generation>();
 
   constructor(options: LocalPeerOptions) {
-    this.options = options;
+    this.options = { ...options, clock: patient(options.clock) };
     this.uuid = options.uuid;
     this.reader = new ReplicaReader({
       uuid: options.uuid,
@@ -90,6 +91,8 @@ export class LocalPeer implements Peer {
   async put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
     signal?.throwIfAborted();
     if (!this.options.writes.isWriteable) throw new CaskError("READ_ONLY", `node ${this.uuid} accepts no new blobs`);
+    const checking = this.options.writes.charge(source.sizeBytes);
+    if (checking) await checking;
     const outcome = await this.commit(key, source);
     this.verifiedTimes.set(key, this.options.clock.wallMs());
     return { store: this.store, outcome };

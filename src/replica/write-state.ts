@@ -1,4 +1,5 @@
 import { untilAny, withTimeout } from "../core/async/deadlines.ts";
+import { patient } from "../core/async/patient-clock.ts";
 import { asCaskError, CaskError, hasCode, messageOf, SPACE_ADVICE, systemCode } from "../core/errors.ts";
 import { PEER_SYNC_MIN_BYTES_PER_MS, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
@@ -40,6 +41,8 @@ export class WriteState {
   private readonly options: WriteStateOptions;
   private space: Space = { freeBytes: null, totalBytes: null };
   private lookedAtMs = Number.NEGATIVE_INFINITY;
+  /** Stored since `space` was read. */
+  private unseenBytes = 0;
   private failure: string | null = null;
   private probing: Promise<void> | undefined;
   private begunSinceCommit = false;
@@ -48,7 +51,7 @@ export class WriteState {
   private conflictUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: WriteStateOptions) {
-    this.options = options;
+    this.options = { ...options, clock: patient(options.clock) };
   }
 
   get isWriteable(): boolean {
@@ -97,6 +100,20 @@ export class WriteState {
     this.conflictUntilMs = this.options.clock.nowMs() + CONFLICT_READ_ONLY_MS;
   }
 
+  /**
+   * Must be called before a replica is stored. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
+   * rejects with NO_SPACE if less is free. Fast uploads would otherwise go far below that between two checks.
+   */
+  charge(sizeBytes: number): Promise<void> | undefined {
+    const [{ freeBytes }, { keepFreeBytes }] = [this.space, this.options];
+    this.unseenBytes += sizeBytes;
+    if (freeBytes === null || freeBytes - this.unseenBytes >= keepFreeBytes) return undefined;
+    return this.look(0).then(() => {
+      this.unseenBytes += sizeBytes; // a small blob is not on the disk yet
+      if (this.isLow) throw new CaskError("NO_SPACE", `${this.reason}; ${SPACE_ADVICE}`);
+    });
+  }
+
   /** Must be called when a blob is about to be written. */
   begun(): void {
     this.begunSinceCommit = true;
@@ -135,6 +152,7 @@ export class WriteState {
     const { backend, clock, log, keepFreeBytes } = this.options;
     if (clock.nowMs() - this.lookedAtMs < maxAgeMs) return;
     this.lookedAtMs = clock.nowMs();
+    const { unseenBytes } = this;
     try {
       this.space = await withTimeout(clock, DISK_STALL_MS, backend.space(), () => late("report its free space"));
     } catch (error) {
@@ -142,6 +160,7 @@ export class WriteState {
       this.begun(); // `probe` finds out whether the storage still works
       return;
     }
+    this.unseenBytes = Math.max(0, this.unseenBytes - unseenBytes);
     const free = this.space.freeBytes;
     const wasLow = this.isLow;
     this.isLow = free !== null && free < keepFreeBytes * (wasLow ? HYSTERESIS : 1);

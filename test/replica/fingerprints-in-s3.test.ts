@@ -27,7 +27,12 @@ let file: string;
 
 async function start(): Promise<void> {
   ({ backend } = await openS3(server.url, { prefix: "n", stateDir }));
-  const writes = { isWriteable: true, begun: () => undefined, durable: (work: unknown) => work };
+  const writes = {
+    isWriteable: true,
+    charge: () => undefined,
+    begun: () => undefined,
+    durable: (work: unknown) => work,
+  };
   peer = new LocalPeer(stub<LocalPeerOptions>({ uuid: "a", backend, writes, clock: new SystemClock(), log: spyLog() }));
 }
 

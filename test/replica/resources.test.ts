@@ -144,7 +144,12 @@ describe("the local peer", () => {
         stage: steps.slow({ write: null, commit: "stored", abort: null }),
       }),
     };
-    const writes = { isWriteable: true, durable: (commit: unknown) => commit, ...steps.instant("begun") };
+    const writes = {
+      isWriteable: true,
+      charge: () => undefined,
+      durable: (commit: unknown) => commit,
+      ...steps.instant("begun"),
+    };
     return {
       steps,
       clock,

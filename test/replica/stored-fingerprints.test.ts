@@ -34,7 +34,12 @@ async function start(): Promise<void> {
   disk = await openDisk(root);
   inventory = new Inventory({ inner: disk.backend, known: disk.backend.known });
   log = spyLog();
-  const writes = { isWriteable: true, begun: () => undefined, durable: (work: unknown) => work };
+  const writes = {
+    isWriteable: true,
+    charge: () => undefined,
+    begun: () => undefined,
+    durable: (work: unknown) => work,
+  };
   const options = { uuid: "a", backend: inventory, writes, isIncomplete: () => false, onQuarantined: () => undefined };
   peer = new LocalPeer(stub<LocalPeerOptions>({ ...options, clock: new SystemClock(), log }));
 }

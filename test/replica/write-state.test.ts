@@ -43,6 +43,19 @@ function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = 
 }
 
 describe("free space", () => {
+  test("fast uploads stop at CASK_KEEP_FREE, and cause no checks while there is room", async () => {
+    const { watch, look, disk } = setUp();
+    await look(KEEP + 1_000);
+    const upload = async () => {
+      await watch.charge(300);
+      disk.freeBytes = Number(disk.freeBytes) - 300;
+    };
+    for (let i = 0; i < 3; i++) await upload();
+    expect(disk.looks).toBe(1);
+    await upload();
+    await expect(upload()).rejects.toMatchObject({ code: "NO_SPACE" });
+  });
+
   test("makes the node read-only below CASK_KEEP_FREE, with a message that says what to do", async () => {
     const { watch, look, warnings } = setUp();
     expect(await look(KEEP)).toBe(true);

@@ -8,12 +8,16 @@ export interface Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
   /** Calls `then` once, unless the returned function is called first. Keeps no process alive. */
   timer(ms: number, then: () => void): () => void;
+  /** True if timers fire late while the process lacks CPU time. */
+  readonly mayLag?: boolean;
 }
 
 /** The longest timer in Node.js, 24 days. Longer ones would fire immediately. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
 export class SystemClock implements Clock {
+  readonly mayLag = true;
+
   wallMs(): number {
     return Date.now();
   }

@@ -1,6 +1,7 @@
 import { rename } from "node:fs/promises";
 import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
+import { patient } from "../../core/async/patient-clock.ts";
 import { beginSlice } from "../../core/async/slice.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -341,7 +342,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
   return {
     call: (call) => {
       const writing = writer.call(call);
-      return WRITES[call.name].isLimited ? withTimeout(clock, WRITE_TIMEOUT_MS, writing, late) : writing;
+      return WRITES[call.name].isLimited ? withTimeout(patient(clock), WRITE_TIMEOUT_MS, writing, late) : writing;
     },
     close: () => writer.close(),
   };

@@ -4,6 +4,7 @@ import type { LocalPeerOptions } from "../../../src/replica/local-peer.ts";
 export const HEALTHY_WRITES: LocalPeerOptions["writes"] = {
   isWriteable: true,
   isDraining: false,
+  charge: () => undefined,
   begun: () => undefined,
   durable: (commit) => commit,
 };
