@@ -13,10 +13,12 @@ test("docs/architecture.md names only files and folders that exist", () => {
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
 });
 
-test("only storage, replicas and transfers know pooled buffers", () => {
+test("only storage, replicas, transfers and hash threads know pooled buffers", () => {
   const knowing = sourceFiles("src").filter(({ text }) => text.includes("/buffer-pool.ts"));
   expect(
-    knowing.map(({ path }) => path).filter((path) => !/^src\/(storage|replica|http\/transfer)\//.test(path)),
+    knowing
+      .map(({ path }) => path)
+      .filter((path) => !/^src\/(storage|replica|http\/transfer|core\/(hashing|memory))\//.test(path)),
   ).toEqual([]);
 });
 

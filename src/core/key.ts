@@ -1,4 +1,4 @@
-import { createHash, type Hash, hash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import { CaskError } from "./errors.ts";
 
 /** `sha1:<40 lowercase hex>`, the hash of a blob's bytes. */
@@ -37,16 +37,7 @@ export function keyOfHex(hex: string): Key {
 
 /** Hashes bytes incrementally. `digest()` must be called at most once. */
 export class KeyHasher {
-  private readonly hash: Hash;
-
-  constructor(hash = createHash("sha1")) {
-    this.hash = hash;
-  }
-
-  /** Returns the key of the bytes so far. More may follow. */
-  digestSoFar(): Key {
-    return new KeyHasher(this.hash.copy()).digest();
-  }
+  private readonly hash = createHash("sha1");
 
   update(bytes: Uint8Array): void {
     this.hash.update(bytes);

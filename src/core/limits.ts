@@ -16,7 +16,7 @@ export const STAGED_IN_MEMORY_MAX_BYTES = 32 * MIB;
 export const READ_CHUNK_BYTES = 64 * KIB;
 /** Readers of large blobs use buffers of this size while their total is within the second limit. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
-export const READ_LARGE_CHUNKS_MAX_BYTES = 24 * MIB;
+export const READ_LARGE_CHUNKS_MAX_BYTES = 32 * MIB;
 /** Large uploads are collected in buffers of this size; the second constant is their number. */
 export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
 export const UPLOAD_BUFFERS_MAX_COUNT = 24;

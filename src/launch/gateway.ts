@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { availableParallelism } from "node:os";
 import { cannotStart } from "../config/minio/variables.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
@@ -11,6 +12,9 @@ const OPEN_WITHIN_MS = 10_000;
 
 /** Connections that may wait for one node to take them. */
 const WAITING_MAX_COUNT = 1_000;
+
+/** A node batches what its own clients send, so further nodes help only if there are cores for them. */
+const SERVING_MAX_COUNT = Math.ceil(availableParallelism() / 2);
 
 const FLAGS = { s3: "--address", main: "--console-address" } as const;
 
@@ -61,7 +65,7 @@ export class Gateway {
   }
 
   /**
-   * The healthy nodes take turns with S3. The console address is also the first node's own, so that node keeps it
+   * The first healthy nodes share S3. The console address is also the first node's own, so that node keeps it
    * while its drive works. A node that is unhealthy or unresponsive gets connections only if all are.
    */
   private choose(api: Api): Child | undefined {
@@ -71,7 +75,7 @@ export class Gateway {
     const working = responsive.filter(({ report }) => !report?.hasDriveFailed);
     const healthy = working.filter(({ report }) => report?.isHealthy);
     const best = [healthy, working, responsive].find(({ length }) => length > 0) ?? running;
-    if (api === "s3") return best[this.handedCount++ % best.length];
+    if (api === "s3") return best[this.handedCount++ % Math.min(best.length, SERVING_MAX_COUNT)];
     return working[0] === children[0] ? working[0] : best[0];
   }
 

@@ -24,6 +24,9 @@ interface Assignment {
   readonly address: Pick<MachineAddress, "port" | "isOwn">;
 }
 
+/** By default, each node would size its heap as if it had the machine to itself. */
+const SMALL_HEAP = ["--max-semi-space-size=4", "--heap-growing-percent=100"];
+
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
 /** Runs `cask server` until a signal ends it. `words`: those after `server`. Rejects with BAD_CONFIG. */
@@ -82,7 +85,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
       async command() {
         const { words, env, drive } = await machine.prepare(index);
         const assignment: Assignment = { drive, address: { port, isOwn: index === 0 } };
-        const args = [...process.execArgv, process.argv[1] as string, "server", SUPERVISED, ...words];
+        const args = [...SMALL_HEAP, ...process.execArgv, process.argv[1] as string, "server", SUPERVISED, ...words];
         return { args, env: { ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
       },
     }),

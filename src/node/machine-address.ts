@@ -48,6 +48,14 @@ export class MachineAddress {
     };
   }
 
+  /** While this node's drive fails, its S3 clients must reconnect, so that the supervisor gives them another node. */
+  wrapS3(handler: RequestListener, hasDriveFailed: () => boolean): RequestListener {
+    return (req, res) => {
+      if (hasDriveFailed()) res.shouldKeepAlive = false;
+      handler(req, res);
+    };
+  }
+
   private standIn(handler: RequestListener, req: IncomingMessage, res: ServerResponse): void {
     const { firstNode } = this;
     const isFromPeer = req.url === PATH.heartbeat || req.url?.startsWith(PATH.local);

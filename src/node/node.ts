@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
@@ -9,6 +10,7 @@ import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
+import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import { late, loadLateModules } from "../core/late.ts";
 import { SystemRandom } from "../core/random.ts";
 import { programBeside } from "../core/threads/thread.ts";
@@ -46,6 +48,9 @@ const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
 
+/** The main thread can't feed more. 0 turns the threads off. */
+const HASH_THREADS_MAX_COUNT = 4;
+
 const DAY_MS = 86_400_000;
 
 /** These workers look often, because other nodes may change. A node that must stay alone lets them sleep. */
@@ -81,6 +86,7 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
 export async function withParts<T>(dependencies: NodeDependencies, complete: (parts: NodeParts) => T): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
+  HASH_POOL.maxThreads = Math.min(HASH_THREADS_MAX_COUNT, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") loadLateModules();
   const opened = await openBackend(config, {
@@ -237,6 +243,7 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const cockatielHandler = builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files));
   const handler = wrapped("main", mainHandler);
   const fastPath = base.access.isPublic && !auditFile ? mainApi().fastPathOf(contexts.blobs) : undefined;
+  const s3 = wrapped("s3", s3Handler(s3Context(parts, base, status)));
   const onStop = () => dashboard.stop();
   return {
     dashboard,
@@ -249,6 +256,6 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
       onStop,
     }),
     cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
-    s3: serve("CASK_S3_API_PORT", wrapped("s3", s3Handler(s3Context(parts, base, status))), config.CASK_S3_API_HOST),
+    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, () => status.writes.isFailing) ?? s3, config.CASK_S3_API_HOST),
   };
 }

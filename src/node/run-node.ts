@@ -45,7 +45,7 @@ async function main({ read = fromEnvironment, isSupervised, drive, address, onSt
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
-  setFlagsFromString(HEAP_GROWTH);
+  if (!address) setFlagsFromString(HEAP_GROWTH); // the nodes of several drives get theirs from the supervisor
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);

@@ -91,6 +91,8 @@ export function rowOf(
 
 /** Sees the content of a copy while it is stored. */
 export interface ContentObserver {
+  /** The MD5 of the content, if it need not be computed. */
+  readonly md5?: string | undefined;
   update(bytes: Uint8Array): void;
   /** Called after the last byte. */
   end(): Promise<Pick<ObjectDetails, "checksums">>;
@@ -99,8 +101,9 @@ export interface ContentObserver {
 /** Returns the content of another object as an upload. */
 export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const md5 = createHash("md5");
-  const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observer ? [md5, observer] : [md5]);
-  const complete = async () => ({ etag: md5.digest("hex"), ...(await observer?.end()) });
+  const observers = [...(observer?.md5 ? [] : [md5]), ...(observer ? [observer] : [])];
+  const chunks = observed(opened.kind === "whole" ? [opened.bytes] : opened.chunks, observers);
+  const complete = async () => ({ etag: observer?.md5 ?? md5.digest("hex"), ...(await observer?.end()) });
   return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
 }
 

@@ -12,6 +12,7 @@ import {
   VOUCH_MIN_BYTES_PER_MS,
   VOUCH_TIMEOUT_MS,
 } from "../core/limits.ts";
+import { releasedWhenSent } from "../core/memory/sent-chunks.ts";
 import {
   type BatchItem,
   COPIES_MAX_BYTES,
@@ -136,7 +137,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     const { sizeBytes } = source;
     return this.run(`PUT ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal, sizeBytes }, async (stall) => {
       const headers = { "content-length": String(sizeBytes), "content-type": "application/octet" };
-      const body = source.inMemory?.() ?? progressing(source.read(), sizeBytes, stall);
+      const body = source.inMemory?.() ?? progressing(releasedWhenSent(source.read()), sizeBytes, stall);
       const answer = await this.ask({ method: "PUT", path: PATH.localBlob(key), headers, body }, stall);
       if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorIn(answer);
       const outcome = header(answer, HEADER.outcome);

@@ -108,9 +108,10 @@ export async function* contentChunks(chunks: AsyncIterable<Uint8Array>, sizeByte
       releaseBuffer(chunk);
       continue;
     }
-    if (held) yield held;
-    held = chunk.subarray(0, left);
-    left -= held.length;
+    const content = chunk.subarray(0, left);
+    left -= content.length;
+    if (left > 0) yield content;
+    else held = content;
   }
   if (held) yield held;
 }

@@ -1,7 +1,9 @@
 import { type Clock, IdleTimeout } from "../core/async/clock.ts";
 import { abortable } from "../core/async/deadlines.ts";
 import { asCaskError, CaskError } from "../core/errors.ts";
-import { hexOf, type Key, KeyHasher, keyOfBytes } from "../core/key.ts";
+import { HASH_POOL } from "../core/hashing/hash-pool.ts";
+import type { RunningHash } from "../core/hashing/running-hash.ts";
+import { hexOf, type Key, keyOfBytes, keyOfHex } from "../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../core/limits.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { BlobSource } from "../peer/peer.ts";
@@ -94,26 +96,31 @@ async function receiveWhole(
 
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
   const stage = await options.backend.stage(options.sizeBytes);
+  const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
+  // A node that only receives replicas has little else to do, and saves the memory of the threads.
+  const hasher = HASH_POOL.open("sha1", mayBeLarge && !options.expected ? options.sizeBytes : 0);
+  const release = () => {
+    hasher.close();
+    return stage.abort();
+  };
   const fail = async (error: unknown): Promise<never> => {
-    await stage.abort();
+    await release();
     throw error;
   };
-  const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
   const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
-  const { hasher, tail, ...body } = await fill(stage, chunks, blocks, options).catch(fail);
+  const { tail, ...body } = await fill(stage, chunks, { hasher, blocks }, options).catch(fail);
   const seal = async (footer?: Uint8Array) => {
     if (footer) {
-      hasher.update(footer);
       blocks?.add(footer);
-      await stage.write(footer);
+      await Promise.all([hasher.update(footer), stage.write(footer)]);
     }
-    const key = hasher.digest();
+    const key = keyOfHex(await hasher.digest());
     if (blocks && !isSmall(stage.sizeBytes)) {
       stage.setFingerprints?.(encodeFingerprints(key, stage.sizeBytes, blocks.end()));
     }
     return { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
   };
-  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => void stage.abort() };
+  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => void release() };
 }
 
 async function stageBytes(
@@ -140,30 +147,31 @@ function assertKey(expected: Key | undefined, key: Key): void {
 async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
-  blocks: BlockFingerprints | null,
+  { hasher, blocks }: { readonly hasher: RunningHash; readonly blocks: BlockFingerprints | null },
   { maxBytes, complete, expected }: BesidesBody,
 ) {
-  const hasher = new KeyHasher();
   let tail: Uint8Array = Buffer.alloc(0);
   let receivedBytes = 0;
   let writing: Promise<void> | undefined;
+  let hashing: Promise<unknown> | undefined;
   try {
     for await (const chunk of chunks) {
       if (chunk.length === 0) continue;
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
-      if (writing) await writing;
+      if (writing) await Promise.all([writing, hashing]);
       tail = tailOf(tail, chunk); // before the chunk is released
       writing = writeAndRecycle(stage, chunk);
       writing.catch(() => undefined); // the next await of it rejects
-      hasher.update(chunk);
+      hashing = hasher.update(chunk);
+      hashing.catch(() => undefined);
       blocks?.add(chunk);
     }
     const digests = await complete();
-    await writing;
-    const key = hasher.digestSoFar();
+    await Promise.all([writing, hashing]);
+    const key = keyOfHex(await hasher.digestSoFar());
     assertKey(expected, key);
-    return { hasher, tail, sha1: hexOf(key), sizeBytes: receivedBytes, digests };
+    return { tail, sha1: hexOf(key), sizeBytes: receivedBytes, digests };
   } catch (error) {
     await writing?.catch(() => undefined);
     throw error;

@@ -1,8 +1,15 @@
 import { KIB, UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
-import { BufferPool, copyInto, freeAlone, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
+import { BufferPool, copyInto, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
 
 /** Reused, because each byte is overwritten before it is read. Aligned for direct writes. */
 export const UPLOAD_BUFFERS = new BufferPool(UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT, { aligned: true });
+
+/** A stream needs two or three buffers at a time, so these are smaller and more. */
+const STREAM_BUFFERS = new BufferPool(512 * KIB, 64);
+
+export function poolFor(sizeBytes: number): BufferPool {
+  return sizeBytes <= UPLOAD_BUFFER_BYTES ? UPLOAD_BUFFERS : STREAM_BUFFERS;
+}
 
 /** Yields `otherwise` if no buffer is free: waiting would let slow clients block others. */
 export async function* inOneBuffer(
@@ -20,16 +27,21 @@ export async function* inOneBuffer(
   yield bytes;
 }
 
-/** Lets `read` work on each chunk while the receiver does. Waits for it before the next chunk, and at the end. */
+/**
+ * Lets `read` work on each chunk while the receiver does. Waits for it before the next chunk, and at the end. Like a
+ * `RunningHash`, it must retain a pooled chunk that it still needs when it returns.
+ */
 export async function* alsoReadBy(
   read: (chunk: Uint8Array) => Promise<unknown>,
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   let reading: Promise<unknown> | undefined;
   for await (const chunk of chunks) {
-    await reading;
-    const own = retainBuffer(chunk);
-    reading = read(own).finally(() => releaseBuffer(own));
+    await reading?.catch((error: unknown) => {
+      releaseBuffer(chunk);
+      throw error;
+    });
+    reading = read(chunk);
     reading.catch(() => undefined); // it is awaited later, unless the receiver leaves
     yield chunk;
   }
@@ -39,13 +51,15 @@ export async function* alsoReadBy(
 export interface InBuffersOptions {
   /** Nobody else uses the chunks, so their memory can be freed once they are copied. */
   readonly chunksAreOwn?: boolean;
+  /** The source frees each chunk when it is asked for the next one. */
+  readonly chunksAreLent?: boolean;
   readonly pool?: BufferPool;
 }
 
 /** Collects small chunks in large buffers, which the receiver releases, while any are free. */
 export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
-  { chunksAreOwn = false, pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
+  { chunksAreOwn = false, chunksAreLent = false, pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
 ): AsyncGenerator<Uint8Array> {
   let buffer: Buffer | null = null;
   let filled = 0;
@@ -65,7 +79,7 @@ export async function* inBuffers(
         filled = 0;
         yield full;
       }
-      if (at < chunk.length) yield chunk.subarray(at);
+      if (at < chunk.length) yield chunksAreLent ? Buffer.from(chunk.subarray(at)) : chunk.subarray(at);
       else if (chunksAreOwn) freeAlone(chunk);
     }
     if (!buffer) return;
@@ -75,6 +89,21 @@ export async function* inBuffers(
   } finally {
     if (buffer) releaseBuffer(buffer);
   }
+}
+
+/** Collects what `decode` cuts out of received chunks, and frees each of these at once instead of leaving it to the garbage collector. */
+export function decodedInBuffers(
+  received: AsyncIterable<Uint8Array>,
+  decode: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+  sizeBytes: number,
+): AsyncGenerator<Uint8Array> {
+  async function* lent() {
+    for await (const chunk of received) {
+      yield chunk;
+      freeAlone(chunk);
+    }
+  }
+  return inBuffers(decode(lent()), { chunksAreLent: true, pool: poolFor(sizeBytes) });
 }
 
 const PLAIN_BUFFERS = new BufferPool(512 * KIB, 32);

@@ -2,6 +2,7 @@ import { copyAs, onlyAdds } from "../access/add-only.ts";
 import { tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
+import { hasherOf } from "../core/hashing/hashers.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
 import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
@@ -28,7 +29,6 @@ import {
   checksumElements,
   checksumOf,
   FULL_OBJECT,
-  hasherOf,
   modeOfObject,
 } from "./content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange } from "./context.ts";
@@ -164,7 +164,7 @@ export const copyObject: Answer = async (exchange) => {
     return context.objects.writeOpened({ ...object, expected, onBegin }, opened, {
       signal,
       requested,
-      observer: observerOf(algorithm, source),
+      observer: { ...observerOf(algorithm, source), md5: md5Of(source) },
     });
   });
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
@@ -198,6 +198,11 @@ function observerOf(algorithm: string | null, source: ObjectVersion): ContentObs
   const wanted = algorithm ?? (mode?.type === "COMPOSITE" ? mode.algorithm : null);
   if (wanted !== null) return checksumObserver(wanted, FULL_OBJECT);
   return { update: () => undefined, end: async () => (checksums ? { checksums } : {}) };
+}
+
+/** The ETag of a multipart or an encrypted object need not be its MD5. */
+function md5Of({ details: { etag = "", encryption } }: ObjectVersion): string | undefined {
+  return !encryption && /^[0-9a-f]{32}$/.test(etag) ? etag : undefined;
 }
 
 function isReplaced({ request }: S3Exchange, header: string): boolean {

@@ -1,9 +1,10 @@
 /** A limit on bytes. Nobody waits for it: without a grant, the caller uses another way. */
 export class ByteBudget {
+  readonly maxBytes: number;
   freeBytes: number;
 
   constructor(bytes: number) {
-    this.freeBytes = bytes;
+    this.maxBytes = this.freeBytes = bytes;
   }
 
   /** Returns whether the bytes were granted. The caller must give them back. */

@@ -36,6 +36,11 @@ export class Thread<Question, Answer> {
     return this.hasStarted && !this.ended;
   }
 
+  /** False for a thread that could not start, because another one would fail too. */
+  get hasDied(): boolean {
+    return this.hasStarted && this.ended !== undefined;
+  }
+
   /** Rejects if the thread has ended, or ends before its answer. */
   async ask(question: Question): Promise<Answer> {
     this.start();

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
-import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
-import { abortable } from "../../core/async/deadlines.ts";
+import { finished } from "node:stream";
+import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { copyInto, freeAlone } from "../../core/memory/buffer-pool.ts";
@@ -102,25 +102,45 @@ function joined(parts: readonly Buffer[]): Buffer {
   return whole;
 }
 
-/** Iterates over a request's body, with a time limit for each chunk instead of the whole. */
+/**
+ * Iterates over a request's body, with a time limit for each chunk instead of the whole. The request flows while the reader
+ * keeps up: the stream's own iterator would stop and restart the socket for each chunk.
+ */
 export async function* receivedChunks(
   req: IncomingMessage,
   { readTimeoutMs, clock }: ReadTiming,
 ): AsyncGenerator<Uint8Array> {
-  const stall = new IdleTimeout(clock, readTimeoutMs, stalled);
-  const iterator = req.iterator({ destroyOnReturn: false }) as AsyncIterator<Uint8Array>;
+  const queue: Buffer[] = [];
+  let outcome: CaskError | "complete" | undefined;
+  let wake: (() => void) | undefined;
+  const onData = (chunk: Buffer) => {
+    if (queue.push(chunk) > 1) req.pause();
+    wake?.();
+  };
+  const end = (how: typeof outcome) => {
+    outcome ??= how;
+    wake?.();
+  };
+  const detach = finished(req, { writable: false }, (error) =>
+    end(error ? asCaskError(error, "BAD_REQUEST", "the upload ended early") : "complete"),
+  );
+  req.on("data", onData);
   try {
     while (true) {
-      stall.progress();
-      const { done, value } = await abortable(iterator.next(), stall.signal);
-      stall.pause();
-      if (done) return;
-      yield value;
+      if (outcome instanceof CaskError) throw outcome;
+      if (queue.length > 0) yield queue.shift() as Buffer;
+      else if (outcome) return;
+      else {
+        const cancel = clock.timer(readTimeoutMs, () => end(stalled()));
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          req.resume();
+        });
+        cancel();
+      }
     }
-  } catch (error) {
-    throw asCaskError(error, "BAD_REQUEST", "the upload ended early");
   } finally {
-    stall.stop();
-    void iterator.return?.(); // otherwise the rest of a refused upload could not be discarded
+    detach();
+    req.off("data", onData).pause(); // the rest of a refused upload is discarded after the response
   }
 }

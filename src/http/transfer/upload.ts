@@ -5,7 +5,7 @@ import { type Key, keyOfHex } from "../../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
-import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
+import { inBuffers, inOneBuffer, poolFor } from "../../replica/upload-buffers.ts";
 import { isSmall } from "../../replica/verify.ts";
 import { formUpload, type UploadOfUnknownKey } from "./form-upload.ts";
 import { contentLength, type ReadTiming, readBytes, readInto, receivedChunks } from "./read-body.ts";
@@ -79,7 +79,7 @@ function rawBody(req: IncomingMessage, length: number | undefined, timing: ReadT
   if (!length) return { chunks: received() };
   if (length <= CACHED_UPLOAD_MAX_BYTES) return { whole: () => collected(req, length, timing) };
   if (isSmall(length)) return { chunks: inOneBuffer((buffer) => collected(req, length, timing, buffer), received) };
-  return { chunks: inBuffers(received(), { chunksAreOwn: true }) };
+  return { chunks: inBuffers(received(), { chunksAreOwn: true, pool: poolFor(length) }) };
 }
 
 /** Returns the same body, and passes its bytes to `update` while they are read. */

@@ -6,8 +6,8 @@ const KEYS_MAX_COUNT = 1_000;
 const BLOCK_BYTES = 64;
 const DIGEST_BYTES = 32;
 
-/** Long enough for a request's string to sign. */
-const SHORT_CHARS = 256;
+/** Long enough for the string to sign of a request, and of a chunk. */
+const SHORT_CHARS = 384;
 
 /** Returns the signature of a text in hexadecimal. */
 export type Sign = (text: string) => string;

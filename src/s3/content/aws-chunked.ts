@@ -1,20 +1,13 @@
-import { createHash } from "node:crypto";
+import { IN_THREAD_MIN_BYTES } from "../../core/hashing/hash-pool.ts";
+import { decodedInBuffers } from "../../replica/upload-buffers.ts";
 import { S3Error } from "../errors.ts";
 import { ChunkInput, incomplete } from "./chunk-input.ts";
+import { ChunkSignatures, type ChunkSigner } from "./chunk-signatures.ts";
 
 /** As in S3, only the last chunk may be smaller. */
 const CHUNK_MIN_BYTES = 8_192;
-const EMPTY_HASH = createHash("sha256").digest("hex");
 const TRAILER_LINES_MAX_COUNT = 16;
 const TRAILER_SIGNATURE = "x-amz-trailer-signature";
-
-/** Signs chunks with the request's signing key. */
-export interface ChunkSigner {
-  readonly signature: string;
-  /** The date and credential scope, as in the string to sign. */
-  readonly scope: string;
-  readonly sign: (text: string) => string;
-}
 
 export interface ChunkedOptions {
   /** Null: chunks have no signatures, or these are not checked. */
@@ -32,13 +25,23 @@ export interface ChunkedOptions {
  * Decodes the encoding `aws-chunked`: a line with the size in hexadecimal and perhaps a signature,
  * the bytes, and an empty line. The last chunk has no bytes and is followed by headers.
  */
-export async function* decodeChunked(
+export function decodeChunked(
   received: AsyncIterable<Uint8Array>,
   options: ChunkedOptions,
 ): AsyncGenerator<Uint8Array> {
   const { signer, isSigned, sizeBytes } = options;
-  const input = new ChunkInput(received);
-  const chain = signer && isSigned ? new SignatureChain(signer) : null;
+  const chain = signer && isSigned ? new ChunkSignatures(signer) : null;
+  const decode = (raw: AsyncIterable<Uint8Array>) => decodedPieces(new ChunkInput(raw), chain, options);
+  const chunks = sizeBytes >= IN_THREAD_MIN_BYTES ? decodedInBuffers(received, decode, sizeBytes) : decode(received);
+  return chain ? chain.verified(chunks, sizeBytes) : chunks;
+}
+
+async function* decodedPieces(
+  input: ChunkInput,
+  chain: ChunkSignatures | null,
+  options: ChunkedOptions,
+): AsyncGenerator<Uint8Array> {
+  const { isSigned, sizeBytes } = options;
   let decoded = 0;
   let previous = CHUNK_MIN_BYTES;
   while (true) {
@@ -53,15 +56,13 @@ export async function* decodeChunked(
     previous = size;
     decoded += size;
     if (decoded > sizeBytes) throw incomplete(`more than the ${sizeBytes} bytes in x-amz-decoded-content-length`);
-    const hash = chain && createHash("sha256");
+    chain?.expectChunk(decoded, signature);
     for (let left = size; left > 0; ) {
       const bytes = await input.bytes(left);
       left -= bytes.length;
-      hash?.update(bytes);
       yield bytes;
     }
     if (size > 0) await input.emptyLine();
-    if (hash) chain?.check("PAYLOAD", `${EMPTY_HASH}\n${hash.digest("hex")}`, signature);
     if (size === 0) break;
   }
   if (decoded < sizeBytes) throw incomplete(`${decoded} of ${sizeBytes} bytes arrived`);
@@ -77,7 +78,7 @@ function chunkHead(line: string, isSigned: boolean): { size: number; signature: 
 
 async function readTrailers(
   input: ChunkInput,
-  chain: SignatureChain | null,
+  chain: ChunkSignatures | null,
   { announced, trailers, isSigned }: ChunkedOptions,
 ): Promise<void> {
   const isDone = () => !isSigned || announced.length === 0 || trailers.has(TRAILER_SIGNATURE);
@@ -98,23 +99,5 @@ async function readTrailers(
   if (announced.length === 0) return;
   if (isSigned && !/^[0-9a-f]{64}$/.test(signature)) throw incomplete("the signature behind it is malformed");
   const text = [...trailers].map(([name, value]) => `${name}:${value}\n`).join("");
-  chain?.check("TRAILER", createHash("sha256").update(text).digest("hex"), signature);
-}
-
-/** Each signature covers the previous one, so that chunks can't be moved. */
-class SignatureChain {
-  private readonly signer: ChunkSigner;
-  private previous: string;
-
-  constructor(signer: ChunkSigner) {
-    this.signer = signer;
-    this.previous = signer.signature;
-  }
-
-  check(kind: "PAYLOAD" | "TRAILER", text: string, signature: string): void {
-    const { signer, previous } = this;
-    const expected = signer.sign(`AWS4-HMAC-SHA256-${kind}\n${signer.scope}\n${previous}\n${text}`);
-    if (expected !== signature) throw new S3Error(403, "SignatureDoesNotMatch", "the signature of a chunk is wrong");
-    this.previous = signature;
-  }
+  chain?.expectTrailer(text, signature);
 }

@@ -1,38 +1,34 @@
-import { createHash, type Hash } from "node:crypto";
-import { checksumOf, type Hasher, hasherOf } from "./checksums.ts";
+import { HASH_POOL } from "../../core/hashing/hash-pool.ts";
+import { observed } from "../../http/transfer/upload.ts";
+import type { UploadBody } from "../../replica/staged-upload.ts";
+import { alsoReadBy } from "../../replica/upload-buffers.ts";
 
-/** What is computed besides the MD5. */
-export interface WantedHashes {
-  /** The checksum algorithm. */
-  readonly algorithm: string | null;
-  readonly hasSha256: boolean;
+export interface HashedBody {
+  readonly body: UploadBody;
+  /** In hexadecimal. Must be called after the body was read. */
+  readonly digestOf: (algorithm: string) => Promise<string>;
 }
 
-export interface Digests {
-  /** In hexadecimal, like `sha256`. */
-  readonly md5: string;
-  readonly sha256: string | null;
-  /** In base64. Empty without an algorithm. */
-  readonly checksum: string;
-}
-
-/** The hashes of one body that S3 needs. */
-export class BodyHashes {
-  private readonly md5 = createHash("md5");
-  private readonly sha256: Hash | null;
-  private readonly checksum: Hasher | null;
-
-  constructor({ algorithm, hasSha256 }: WantedHashes) {
-    this.checksum = algorithm === null ? null : hasherOf(algorithm);
-    this.sha256 = hasSha256 ? createHash("sha256") : null;
+/** Returns the same body, which is hashed while it is read. */
+export function hashedBody(
+  body: UploadBody & { readonly sizeBytes: number | undefined },
+  algorithms: ReadonlySet<string>,
+  pool = HASH_POOL,
+): HashedBody {
+  const hashes = [...algorithms].map((algorithm) => [algorithm, pool.open(algorithm, body.sizeBytes)] as const);
+  const update = (bytes: Uint8Array) => Promise.all(hashes.map(([, hash]) => hash.update(bytes)));
+  let digests: Map<string, Promise<string>> | undefined;
+  const end = () => (digests ??= new Map(hashes.map(([algorithm, hash]) => [algorithm, hash.digest()])));
+  async function* each(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    try {
+      yield* alsoReadBy(update, chunks);
+    } finally {
+      // Also for a body that broke off, so that the threads forget it.
+      for (const digest of end().values()) digest.catch(() => undefined);
+    }
   }
-
-  update(bytes: Uint8Array): void {
-    for (const hash of [this.md5, this.sha256, this.checksum]) hash?.update(bytes);
-  }
-
-  async end(): Promise<Digests> {
-    const checksum = this.checksum ? await checksumOf(this.checksum) : "";
-    return { md5: this.md5.digest("hex"), sha256: this.sha256?.digest("hex") ?? null, checksum };
-  }
+  return {
+    body: "whole" in body ? observed(body, update) : { chunks: each(body.chunks) },
+    digestOf: (algorithm) => end().get(algorithm) as Promise<string>,
+  };
 }

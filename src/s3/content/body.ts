@@ -1,16 +1,15 @@
 import type { Upload } from "../../blobs/put.ts";
 import { type ReadTiming, receivedChunks } from "../../http/transfer/read-body.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import { inBuffers } from "../../replica/upload-buffers.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
-import { type ChunkSigner, decodeChunked } from "./aws-chunked.ts";
+import { decodeChunked } from "./aws-chunked.ts";
+import { hashedBody } from "./body-hashes.ts";
 import { CHECKSUM_PREFIX, type ChecksumMode, checkAlgorithm, checksumIn, isChecksum } from "./checksums.ts";
-import { HashThread, IN_THREAD_MIN_BYTES } from "./hash-thread.ts";
+import type { ChunkSigner } from "./chunk-signatures.ts";
 
 const STREAMING = /^STREAMING-(UNSIGNED-PAYLOAD-TRAILER|AWS4-HMAC-SHA256-PAYLOAD(-TRAILER)?)$/;
 const SDK_ALGORITHM = "x-amz-sdk-checksum-algorithm";
-const HASHES = new HashThread();
 
 export interface BodyOptions extends ReadTiming {
   readonly signer: ChunkSigner | null;
@@ -36,18 +35,22 @@ export function bodyOf(request: S3Request, options: BodyOptions): Upload {
     (isChunked ? chunkedUpload(request, contentHash, trailers, options) : rawUpload(request.http, options));
 
   const sha256 = hashIn(contentHash);
-  const { body, digests } = HASHES.hashed(raw, { algorithm: announced?.algorithm ?? null, hasSha256: sha256 !== null });
+  const { body, digestOf } = hashedBody(
+    raw,
+    new Set(["md5", announced?.algorithm ?? "md5", ...(sha256 ? ["sha256"] : [])]),
+  );
   const complete = async () => {
     await raw.complete();
-    const found = await digests();
-    if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== found.md5)
+    const md5 = await digestOf("md5");
+    if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== md5)
       throw badDigest("Content-MD5");
-    if (found.sha256 !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
-    if (!announced) return { etag: found.md5 };
+    if (sha256 && (await digestOf("sha256")) !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
+    if (!announced) return { etag: md5 };
     const header = CHECKSUM_PREFIX + announced.algorithm;
+    const checksum = Buffer.from(await digestOf(announced.algorithm), "hex").toString("base64");
     const wanted = announced.value ?? trailers.get(header);
-    if (wanted === undefined || wanted === found.checksum) {
-      return { etag: found.md5, checksums: { [header]: found.checksum } };
+    if (wanted === undefined || wanted === checksum) {
+      return { etag: md5, checksums: { [header]: checksum } };
     }
     if (!isChecksum(announced.algorithm, wanted)) throw invalidChecksum(header);
     throw badDigest(header);
@@ -71,12 +74,7 @@ function chunkedUpload(
     announced,
     trailers,
   });
-  return {
-    chunks: sizeBytes >= IN_THREAD_MIN_BYTES ? inBuffers(chunks) : chunks,
-    sizeBytes,
-    expected: undefined,
-    complete: async () => undefined,
-  };
+  return { chunks, sizeBytes, expected: undefined, complete: async () => undefined };
 }
 
 /** Returns the SHA-256 in `x-amz-content-sha256`, or null if the client sent none. */

@@ -48,9 +48,8 @@ export class ChunkInput {
 
   private async more(): Promise<boolean> {
     const { done, value } = await this.chunks.next();
-    if (done) return false;
-    this.rest = value;
-    return true;
+    this.rest = done ? Buffer.alloc(0) : value; // the former chunk may have been freed
+    return !done;
   }
 }
 

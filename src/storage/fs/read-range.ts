@@ -10,7 +10,7 @@ import { storageFailure } from "./storage-error.ts";
 export const READ_WHOLE_BUFFERS_MAX_COUNT = 32;
 
 /** Reusable buffers of that size. */
-const READ_LARGE_BUFFERS_MAX_COUNT = 24;
+const READ_LARGE_BUFFERS_MAX_COUNT = 48;
 
 /** Shared by all readers: the memory is always overwritten before it is returned. */
 const LARGE_BUFFERS = new BufferPool(READ_LARGE_CHUNK_BYTES, READ_LARGE_BUFFERS_MAX_COUNT);
@@ -48,7 +48,9 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
       try {
         const bytes = await chunk.bytes;
         at += chunk.sizeBytes;
-        if (chunk.isLarge && at <= end) ahead = beginLarge(options, at);
+        // Among many readers, each needs one large buffer more than anybody needs a second.
+        const isRoomy = 2 * options.readBudget.freeBytes >= options.readBudget.maxBytes;
+        if (chunk.isLarge && at <= end && isRoomy) ahead = beginLarge(options, at);
         yield bytes;
       } finally {
         chunk.release();
@@ -99,7 +101,7 @@ function beginSmall(options: ReadRangeOptions, at: number): Chunk {
 }
 
 function memoryOf(pool: BufferPool, sizeBytes: number): Buffer {
-  return (sizeBytes === pool.bufferBytes && pool.take()) || Buffer.allocUnsafeSlow(sizeBytes);
+  return pool.take()?.subarray(0, sizeBytes) ?? Buffer.allocUnsafeSlow(sizeBytes);
 }
 
 function begin(options: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {

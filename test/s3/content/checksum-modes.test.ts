@@ -1,12 +1,6 @@
 import { hash } from "node:crypto";
-import {
-  checkAlgorithm,
-  checksumOf,
-  combined,
-  hasherOf,
-  isChecksum,
-  modeIn,
-} from "../../../src/s3/content/checksums.ts";
+import { hasherOf } from "../../../src/core/hashing/hashers.ts";
+import { checkAlgorithm, checksumOf, combined, isChecksum, modeIn } from "../../../src/s3/content/checksums.ts";
 import { outcomeOf, stub } from "../../support/fakes/stub.ts";
 
 test.each([

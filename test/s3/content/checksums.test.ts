@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
+import { CrcKind } from "../../../src/core/hashing/crc.ts";
 import { combineCrcs } from "../../../src/s3/content/combine-crcs.ts";
-import { CrcKind } from "../../../src/s3/content/crc.ts";
 
 const CRC32 = { polynomial: 0xedb88320n, bytes: 4 } as const;
 

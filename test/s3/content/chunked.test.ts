@@ -1,9 +1,11 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { crc32 } from "node:zlib";
+import { Thread } from "../../../src/core/threads/thread.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { decodeChunked } from "../../../src/s3/content/aws-chunked.ts";
 import { streamOf } from "../../support/fakes/stub.ts";
+import { until } from "../../support/processes/processes.ts";
 import {
   type Answered,
   dateOf,
@@ -31,15 +33,17 @@ afterAll(() => node.stop());
 
 interface Encoding {
   readonly kind: "UNSIGNED-PAYLOAD-TRAILER" | "AWS4-HMAC-SHA256-PAYLOAD" | "AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
+  readonly content?: Buffer;
   readonly chunkBytes?: number;
   readonly checksum?: string;
   readonly announcedBytes?: number;
   readonly change?: (encoded: string) => string;
 }
 
-/** Uploads CONTENT as `/docs/a`, encoded in chunks. */
+/** Uploads the content as `/docs/a`, encoded in chunks. */
 async function upload({
   kind,
+  content = CONTENT,
   chunkBytes = 8_192,
   checksum = CRC,
   announcedBytes,
@@ -54,7 +58,7 @@ async function upload({
       path: "/docs/a",
       headers: {
         "x-amz-content-sha256": `STREAMING-${kind}`,
-        "x-amz-decoded-content-length": String(announcedBytes ?? CONTENT.length),
+        "x-amz-decoded-content-length": String(announcedBytes ?? content.length),
         ...(hasTrailer ? { "x-amz-trailer": TRAILER } : {}),
       },
     },
@@ -67,8 +71,8 @@ async function upload({
     previous = sign(`AWS4-HMAC-SHA256-${what}\n${date}\n${scopeOf(date)}\n${previous}\n${text}`);
     return previous;
   };
-  const pieces = Array.from({ length: Math.ceil(CONTENT.length / chunkBytes) }, (_piece, i) =>
-    CONTENT.subarray(i * chunkBytes, (i + 1) * chunkBytes).toString(),
+  const pieces = Array.from({ length: Math.ceil(content.length / chunkBytes) }, (_piece, i) =>
+    content.subarray(i * chunkBytes, (i + 1) * chunkBytes).toString(),
   );
   let encoded = "";
   for (const piece of [...pieces, ""]) {
@@ -170,6 +174,34 @@ it("rejects chunks in the wrong order", async () => {
     return [second, first, ...rest].join("");
   };
   expect(await upload({ kind: KINDS[1], change: swapped })).toMatchObject({ code: "SignatureDoesNotMatch" });
+});
+
+describe("a large body, which other threads hash", () => {
+  const large = { kind: KINDS[1], content: Buffer.alloc(2 ** 21, "0123456"), chunkBytes: 65_536 };
+  const send = (method: string) => sendSigned(url, { method, path: "/docs/a" }, WRITER);
+  beforeAll(async () => {
+    const ask = jest.spyOn(Thread.prototype, "ask");
+    await until("a thread hashes", () =>
+      upload(large).then(() => ask.mock.calls.some(([{ algorithm }]) => algorithm === "sha256")),
+    );
+    ask.mockRestore();
+  });
+  beforeEach(() => send("DELETE"));
+
+  it.each([8_193, 65_536, 1_500_000])("is stored from chunks of %i bytes", async (chunkBytes) => {
+    expect((await upload({ ...large, chunkBytes })).headers["etag"]).toBe(
+      `"${createHash("md5").update(large.content).digest("hex")}"`,
+    );
+    expect(sha256((await send("GET")).bytes)).toBe(sha256(large.content));
+  });
+
+  it.each([0, 7, 8, 31, 32])("is not stored with a wrong signature in chunk %i", async (wrong) => {
+    let number = 0;
+    const change = (text: string) =>
+      text.replaceAll(/=\w{64}/g, (right) => (number++ === wrong ? `=${"0".repeat(64)}` : right));
+    expect(await upload({ ...large, change })).toMatchObject({ code: "SignatureDoesNotMatch" });
+    expect((await send("HEAD")).status).toBe(404);
+  });
 });
 
 describe("chunks that arrive byte by byte", () => {
