@@ -1,7 +1,7 @@
 /**
  * `npm run bench-apis [-- --only s3get4k,s3list --rounds 5 --seconds 2]`: runs the rows of `npm run bench`
  * that compare signed S3 with named files, blobs, and other S3 servers. Those take part if `minio`,
- * `garage`, `weed` or `versitygw` is installed.
+ * `garage`, `weed` or `versitygw` is installed. The rows of sdk.ts follow.
  */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -207,3 +207,4 @@ try {
   await Promise.all(apis.map((api) => api.stop()));
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
+await import("./sdk.ts");

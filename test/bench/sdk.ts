@@ -1,0 +1,172 @@
+/**
+ * The rows of `npm run bench-apis` with a real SDK: 20 clients of minio-go, which signs each chunk of an upload, against
+ * `cask server` and `minio server` with their defaults. `--only sdk`, `drives` or `machines` chooses one layout, and
+ * `--only sdk-put10m` one row. They need Go.
+ */
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { promisify } from "node:util";
+import { until } from "../support/processes/processes.ts";
+import { sendSigned } from "../support/s3/signed-request.ts";
+import { type Server, serverOf } from "./servers.ts";
+import { buildsIn, isChosen, takeTurns } from "./turns.ts";
+import { cpuSeconds, type Round } from "./wrk.ts";
+
+const CLIENTS_COUNT = 20;
+const KEY = { name: "bench", secret: "a-secret-of-the-bench" };
+const ENV = {
+  PATH: process.env["PATH"],
+  MINIO_ROOT_USER: KEY.name,
+  MINIO_ROOT_PASSWORD: KEY.secret,
+  MINIO_UPDATE: "off",
+  MINIO_CI_CD: "1",
+};
+
+const LAYOUTS = { sdk: "one drive", drives: "four drives", machines: "four servers on this machine" };
+const SIZES = [
+  { suffix: "4k", label: "4 KiB", sizeBytes: 4_096, count: 4_000 },
+  { suffix: "1m", label: "1 MiB", sizeBytes: 2 ** 20, count: 400 },
+  { suffix: "10m", label: "10 MiB", sizeBytes: 10 * 2 ** 20, count: 60 },
+];
+const WORKS = {
+  put: ["put"],
+  get: ["get"],
+  /** The shares of MinIO's warp. */
+  mixed: "get head put get head get delete get head put get head get delete get head put get head get".split(" "),
+  copy: ["copy"],
+};
+
+type Size = (typeof SIZES)[number];
+
+const home = mkdtempSync(join(tmpdir(), "cask-bench-"));
+let client: string | undefined;
+
+function buildClient(): string {
+  copyFileSync(join(import.meta.dirname, "sdk-client.go"), join(home, "main.go"));
+  writeFileSync(join(home, "go.mod"), "module client\ngo 1.25\nrequire github.com/minio/minio-go/v7 v7.4.1\n");
+  execFileSync("go", ["build", "-mod=mod", "-buildvcs=false", "-o", "client", "."], { cwd: home });
+  return join(home, "client");
+}
+
+/** The ports are fixed, because servers of one host must be a few ports apart. */
+function start(
+  name: string,
+  [program = "", ...first]: string[],
+  layout: string,
+  folder: string,
+  firstPort: number,
+): Server[] {
+  const ports = (layout === "machines" ? [0, 10, 20, 30] : [0]).map((offset) => firstPort + offset);
+  const drives =
+    layout === "machines"
+      ? ports.map((port) => `http://127.0.0.1:${port}${folder}/${port}`)
+      : [`${folder}/${firstPort}${layout === "drives" ? "-{1...4}" : ""}`];
+  return ports.map((port) => {
+    const line = [
+      ...first,
+      "server",
+      ...drives,
+      `--address=127.0.0.1:${port}`,
+      `--console-address=127.0.0.1:${port + 1}`,
+    ];
+    const env = { ...ENV, HOME: folder, ...(layout === "machines" && { CASK_GOSSIP_PORT: String(port + 5) }) };
+    return serverOf(name, `http://127.0.0.1:${port}`, spawn(program, line, { env, stdio: "ignore" }));
+  });
+}
+
+function pidsOf(servers: readonly Server[]): number[] {
+  const parents = servers.flatMap(({ pids }) => pids);
+  return [...parents, ...(String(spawnSync("pgrep", ["-P", parents.join()]).stdout).match(/\d+/g) ?? []).map(Number)];
+}
+
+function memoryOf(servers: readonly Server[], field: "VmRSS" | "VmHWM"): string {
+  const kib = pidsOf(servers).map((pid) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/status`, "utf8").split(`${field}:`)[1] ?? "", 10),
+  );
+  return `${servers[0]?.name} ${Math.round(kib.reduce((sum, each) => sum + each) / 1_024)} MiB`;
+}
+
+async function load(
+  servers: readonly Server[],
+  steps: string[],
+  size: Pick<Size, "sizeBytes" | "count">,
+  wanted = 0,
+): Promise<Round> {
+  client ??= buildClient();
+  spawnSync("sync");
+  const job = {
+    ...size,
+    steps,
+    seconds: wanted,
+    clients: CLIENTS_COUNT,
+    addresses: servers.map(({ url }) => new URL(url).host),
+  };
+  const before = cpuSeconds(pidsOf(servers));
+  const { stdout } = await promisify(execFile)(client, [JSON.stringify(job)], { env: ENV, maxBuffer: 2 ** 28 });
+  const { seconds, us } = JSON.parse(stdout);
+  const sorted = Float64Array.from(us ?? []).sort();
+  const [p50Us = 0, p99Us = 0, p999Us = 0] = [0.5, 0.99, 0.999].map(
+    (share) => sorted[Math.floor(share * sorted.length)],
+  );
+  return {
+    perSecond: sorted.length / seconds,
+    p50Us,
+    p99Us,
+    p999Us,
+    cpuUs: (1e6 * (cpuSeconds(pidsOf(servers)) - before)) / sorted.length,
+  };
+}
+
+async function measure(layout: string, where: string, size: Size): Promise<void> {
+  const rows = Object.entries(WORKS)
+    .map(([work, steps]) => ({
+      name: `${layout}-${work}${size.suffix}`,
+      what: `${work} ${size.label}, ${where}`,
+      connections: CLIENTS_COUNT,
+      steps,
+    }))
+    .filter((row) => isChosen(row) || isChosen({ ...row, name: layout }));
+  if (rows.length === 0) return;
+  const folder = mkdtempSync(join(home, "data-"));
+  const programs = buildsIn(folder).map(({ name, main }) => ({
+    name,
+    line: [process.execPath, join(dirname(main), "cli/cask.js")],
+  }));
+  if (spawnSync("minio", ["--version"]).status === 0) programs.push({ name: "MinIO", line: ["minio"] });
+  const sides = programs.map(({ name, line }, i) => ({
+    name,
+    servers: start(name, line, layout, folder, 19_000 + 100 * i),
+  }));
+  try {
+    for (const { name, servers } of sides) {
+      await until(`${name} accepts objects`, async () => {
+        await sendSigned(servers[0]?.url ?? "", { method: "PUT", path: "/bench" }, KEY);
+        return Boolean(await load(servers, ["fill"], { sizeBytes: 1, count: CLIENTS_COUNT }));
+      });
+    }
+    const idle = sides.map(({ servers }) => memoryOf(servers, "VmRSS"));
+    for (const { servers } of sides) await load(servers, ["fill"], size);
+    for (const row of rows)
+      await takeTurns(
+        row,
+        sides.map(({ name, servers }) => ({ name, turn: (seconds) => load(servers, row.steps, size, seconds) })),
+      );
+    console.log(
+      `\nmemory at the start: ${idle.join(", ")}; peak: ${sides.map(({ servers }) => memoryOf(servers, "VmHWM")).join(", ")}`,
+    );
+  } finally {
+    await Promise.all(sides.flatMap(({ servers }) => servers.map((server) => server.stop())));
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+try {
+  if (spawnSync("go", ["version"]).status !== 0)
+    console.log("the rows with a real SDK are skipped: Go is not installed");
+  else
+    for (const [layout, where] of Object.entries(LAYOUTS)) for (const size of SIZES) await measure(layout, where, size);
+} finally {
+  rmSync(home, { recursive: true, force: true });
+}
