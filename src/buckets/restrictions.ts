@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
-import { isMarked, markedForMinio } from "../iam/policy/minio.ts";
+import { asBucketPolicyOfMinio, isMarked } from "../iam/policy/minio.ts";
 import { denialsIn, isCovered, statementsIn } from "../iam/policy/statement-json.ts";
 import { BLOCKS, type BucketSettings, type PublicAccessBlock } from "./settings.ts";
 
@@ -44,10 +44,10 @@ function strictestPolicy(bucket: string, ownText: string | null, otherText: stri
   const kept = own.filter((each) => each.Effect === "Deny" || isCovered(each, other));
   const added = other.filter((each) => (each.Effect === "Deny" || isCovered(each, own)) && !isCovered(each, kept));
   const denying = [ownText, otherText].filter((text) => denialsIn(text).length > 0);
-  const sparesKeys = denying.length > 0 && denying.every(isMarked);
-  if (kept.length === own.length && added.length === 0 && sparesKeys === isMarked(ownText)) return {};
+  const isOfMinio = [ownText, otherText].some(isMarked) && denying.every(isMarked);
+  if (kept.length === own.length && added.length === 0 && isOfMinio === isMarked(ownText)) return {};
   const Statement = [...kept, ...added];
   if (Statement.length === 0) return { policy: null, publicPrefixes: [], publicLists: undefined };
   const text = JSON.stringify({ Version: "2012-10-17", Statement });
-  return settingsOfPolicy(sparesKeys ? markedForMinio(text) : text, bucket);
+  return settingsOfPolicy(isOfMinio ? asBucketPolicyOfMinio(text) : text, bucket);
 }

@@ -166,7 +166,6 @@ function withServers(built: NodeParts): CaskNode {
       built.objectLayer.objects.feed.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
-      built.log.info({}, "stopped");
     },
   };
 }

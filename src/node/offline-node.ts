@@ -1,4 +1,4 @@
-import { LogRing } from "../core/log.ts";
+import { LogRing, silentLogger } from "../core/log.ts";
 import { buildAccess } from "./access.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { withParts } from "./node.ts";
@@ -26,6 +26,7 @@ export async function withOfflineNode(
     });
     await work(offlineNodeOf(parts));
   } finally {
-    await stopParts(parts, async () => undefined);
+    // "stopped" in the log would alarm the operator, whose server is about to start.
+    await stopParts({ ...parts, log: silentLogger() }, async () => undefined);
   }
 }

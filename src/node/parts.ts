@@ -89,6 +89,7 @@ export async function stopParts(
   await bounded("the token of the directory", objectLayer.generationToken.stop());
   await bounded("the metadata database", metastore.close());
   await bounded("the storage", replicas.backend.close());
+  log.info({}, "stopped");
 }
 
 /** Each part is built from those before it. */

@@ -7,8 +7,8 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { count } from "../core/json.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
-import { markedForMinio } from "../iam/policy/minio.ts";
-import { denialsIn, statementsIn } from "../iam/policy/statement-json.ts";
+import { asBucketPolicyOfMinio } from "../iam/policy/minio.ts";
+import { statementsIn } from "../iam/policy/statement-json.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { KMS } from "../s3/attributes/encryption.ts";
 import { tagsInXml } from "../s3/attributes/tags.ts";
@@ -65,9 +65,7 @@ const SETTINGS: Readonly<Record<string, Setting>> = {
   PolicyConfigJSON: {
     title: "policy",
     read: (text, bucket) =>
-      statementsIn(text).length === 0
-        ? {}
-        : settingsOfPolicy(denialsIn(text).length > 0 ? markedForMinio(text) : text, bucket),
+      statementsIn(text).length === 0 ? {} : settingsOfPolicy(asBucketPolicyOfMinio(text), bucket),
   },
   QuotaConfigJSON: {
     title: "quota",
@@ -91,6 +89,8 @@ export async function readBuckets(volume: Volume, config: Config, problems: Prob
 }
 
 async function settingsOf(volume: Volume, bucket: string, config: Config, problems: Problems) {
+  // Such as the folders that a NAS or Windows keeps on each disk.
+  if (!/^[a-z0-9][a-z0-9.-]+[a-z0-9]$/.test(bucket) && !(await volume.hasObjectsIn(bucket))) return undefined;
   checkBucket(bucket);
   const settings: Settings & { createdMs: number } = { createdMs: Math.ceil(volume.stat(bucket)?.mtimeMs || 1) };
   // Start scripts create buckets with mkdir.
@@ -130,6 +130,8 @@ function lifecycleIn(text: string): Settings {
   checkElements(body, ["Rule", "ExpiryUpdatedAt"]);
   const rules = listOf(body["Rule"]);
   checkCount(rules, RULES_MAX_COUNT, "rules");
+  if (rules.flatMap((rule) => listOf(rule["NoncurrentVersionExpiration"])).some((old) => !old["NoncurrentDays"]))
+    throw new Error("a rule for noncurrent versions needs NoncurrentDays, as on Amazon S3");
   return rules.length > 0 ? { lifecycle: { rules: rules.map(lifecycleRuleIn) } } : {};
 }
 

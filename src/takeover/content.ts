@@ -22,7 +22,7 @@ export function partsOf(volume: Volume, folder: string, { data, internal }: XlVe
   const compression = internal.get("compression")?.toString();
   if (compression && !COMPRESSIONS.includes(compression)) throw new Error(`its compression ${compression} is unknown`);
   if (!data) return [];
-  const { inline, blockBytes, parts } = data;
+  const { blockBytes, parts } = data;
   const sizeOf = ({ storedBytes, actualBytes }: XlPart) => {
     if (!compression) return key ? plainSize(storedBytes) : storedBytes;
     return Number((parts.length === 1 && internal.get("actual-size")) || actualBytes);
@@ -31,6 +31,8 @@ export function partsOf(volume: Volume, folder: string, { data, internal }: XlVe
     const [{ number, storedBytes }, sizeBytes] = [part, sizeOf(part)];
     if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw new Error(`the size of its part ${number} is invalid`);
     const file = `${folder}/${data.folder}/part.${number}`;
+    // Releases before 2025 drop the flag when an object is copied onto itself.
+    const inline = internal.has("inline-data") || !volume.stat(file) ? data.inline : undefined;
     const fileBytes = storedBytes + HASH_BYTES * Math.ceil(storedBytes / blockBytes);
     const foundBytes = fileBytes && (inline?.length ?? volume.sizeOf(file));
     if (foundBytes !== fileBytes)

@@ -32,7 +32,7 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
 
 export function bothHaveData(folder: string, dataFolder: string): CaskError {
   return cannotStart(
-    `MinIO and cask have different data in ${folder}, and cask can't merge them. To keep MinIO's data, move ${dataFolder} out of the way. To keep cask's, move ${path.join(folder, MINIO_FOLDER)} out of the way`,
+    `MinIO and cask have different data in ${folder}, and cask can't merge them. To keep cask's data, move ${path.join(folder, MINIO_FOLDER)} out of the way. To copy MinIO's instead, move ${dataFolder}. Delete neither before you have checked the result`,
   );
 }
 

@@ -128,7 +128,14 @@ class Translation implements SourceIam {
     const policies = attached.filter((each) => this.files.policies.has(each) || OF_MINIO.has(each));
     if (policies.length > ATTACHED_MAX_COUNT) throw new Error(`it has more than ${ATTACHED_MAX_COUNT} policies`);
     for (const policy of policies) this.addPolicy(policy);
-    this.addKey(name, credentials, policies.length > 0 ? { policies } : {});
+    // Recent releases lock out the members of a disabled group, and earlier ones don't.
+    const [group] =
+      [...this.files.groups].find(([, each]) => each?.status === "disabled" && each.members.includes(name)) ?? [];
+    this.addKey(name, group ? { ...credentials, status: "off" } : credentials, policies.length > 0 ? { policies } : {});
+    if (group)
+      this.notes.push(
+        `the user ${name} is disabled, because its group ${group} is: "mc admin user enable" undoes that`,
+      );
     const administering = attached.find(
       (each) => /^(consoleAdmin|diagnostics)$/.test(each) || this.policies.get(each)?.includes('"admin:'),
     );

@@ -1,8 +1,10 @@
 /** What a takeover can't keep, and how it tells the operator. */
+
 import * as v from "valibot";
 import { cannotStart } from "../config/minio/variables.ts";
 import { type CaskError, fieldsOf, messageOf, systemCode } from "../core/errors.ts";
 import { formatCount, formatNumber } from "../core/format.ts";
+import { S3Error } from "../s3/errors.ts";
 
 const SHOWN_MAX_COUNT = 200;
 const LINE_MAX_CHARS = 2_000;
@@ -41,7 +43,7 @@ export class Problems {
   }
 
   add(subject: string, error: unknown): void {
-    const line = printable(`${subject}: ${messageOf(error)}`);
+    const line = printable(`${subject}: ${(error instanceof S3Error && error.advice) || messageOf(error)}`);
     const advice = error instanceof Blocker ? error.advice : adviceForSystem(error);
     if (this.count++ < SHOWN_MAX_COUNT || (advice && !this.blockers.has(advice))) this.lines.push(line);
     if (advice) this.blockers.add(advice);

@@ -11,7 +11,7 @@ import { readBuckets, type SourceBucket } from "./buckets.ts";
 import { readConfig } from "./content.ts";
 import { readIam, type SourceIam } from "./iam.ts";
 import { objectsOf } from "./objects.ts";
-import { Blocker, jsonParser, Problems, printable, refusal, unsupportedFormat } from "./problems.ts";
+import { Blocker, jsonParser, type Problems, printable, refusal, unsupportedFormat } from "./problems.ts";
 import type { Volume } from "./volume.ts";
 
 /** The row, its indexes and the footer of one version. */
@@ -61,10 +61,7 @@ export async function readSetup(volume: Volume, config: Config, problems: Proble
   const iam = await readIam(volume, config.CASK_ACCESS_KEYS, problems);
   const notes = [...iam.notes];
   for (const [folder, note] of Object.entries(NOT_COPIED)) {
-    for await (const _first of volume.objectsIn(`${MINIO_FOLDER}/${folder}`, new Problems())) {
-      notes.push(note);
-      break;
-    }
+    if (await volume.hasObjectsIn(`${MINIO_FOLDER}/${folder}`)) notes.push(note);
   }
   return { iam, notes: notes.map(printable), buckets: await readBuckets(volume, config, problems) };
 }

@@ -27,8 +27,8 @@ const FILE_MAX_BYTES = 192 * MIB;
 /** Metadata is read synchronously, which takes a fraction of the CPU time. Health probes get a turn this often. */
 const STEP_COUNT = 32;
 
-/** The data of versions, and what an interrupted write leaves. */
-const OF_VERSION = /\/[0-9a-f-]{36}\/part\.\d+(\.meta)?$|\/xl\.meta\.bkp$/;
+/** The data of versions, and what interrupted writes and file managers leave. */
+const IGNORED = /\/[0-9a-f-]{36}\/part\.\d+(\.meta)?$|\/(xl\.meta\.bkp|\.DS_Store|Thumbs\.db|\.gitkeep)$/;
 
 export function settingsPathOf(bucket: string): string {
   return `${MINIO_FOLDER}/buckets/${bucket}/.metadata.bin`;
@@ -103,8 +103,13 @@ export class Volume {
       if (entry.isDirectory()) yield* this.objectsIn(name, problems);
       else if (entry.name === "xl.meta") yield folder;
       else if (entry.name === "xl.json") problems.add(folder, unsupportedFormat("it has the format xl.json"));
-      else if (!OF_VERSION.test(name)) problems.add(name, "it is a plain file or a link, not one of MinIO's objects");
+      else if (!IGNORED.test(name)) problems.add(name, "it is a plain file or a link, not one of MinIO's objects");
     }
+  }
+
+  async hasObjectsIn(folder: string): Promise<boolean> {
+    for await (const _first of this.objectsIn(folder, new Problems())) return true;
+    return false;
   }
 
   /** Changes with any object, bucket setting or user. It needs no master key, and no decoder that may change. */
@@ -112,7 +117,7 @@ export class Volume {
     const [buckets, ignored] = [this.buckets(), new Problems()];
     const digestOf = (text: string) => BigInt(`0x${hash("sha256", text)}`);
     // Unlike a hash of the list, XOR needs no sorting.
-    let digest = digestOf(buckets.join("/"));
+    let digest = 0n;
     for (const top of [
       ...buckets,
       ...buckets.map(settingsPathOf),

@@ -1,5 +1,6 @@
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
+import { partsOf } from "../../src/takeover/content.ts";
 import { dryRun } from "../../src/takeover/dry-run.ts";
 import { unpackAll } from "../../src/takeover/format/message-pack.ts";
 import { Problems } from "../../src/takeover/problems.ts";
@@ -68,4 +69,36 @@ test("a file that cask may not read is never left out as damaged", () => {
   const problems = new Problems();
   problems.add("docs/a", Object.assign(new Error("permission denied"), { code: "EACCES", syscall: "open" }));
   expect(() => problems.assertAcceptable("/data", true)).toThrow("read all of MinIO's files");
+});
+
+test("ignores what a NAS and file managers leave, and a new empty folder is no change of MinIO's data", async () => {
+  const [folder, print] = [await volumeWith({ "@eaDir/index": "", "docs/.DS_Store": "" }), jest.fn()];
+  await dryRun([folder], { CASK_KEEP_FREE: "0" }, print);
+  expect(print).toHaveBeenCalledWith(expect.stringContaining("in 1 bucket"));
+  const volume = await Volume.open(folder, [], new AbortController().signal);
+  const before = await volume.digest();
+  fs.mkdirSync(join(folder, "fresh"));
+  expect(await volume.digest()).toBe(before);
+});
+
+test("reads inline data whose flag an older MinIO has dropped", async () => {
+  const [volume, bytes] = [
+    await Volume.open(await volumeWith({}), [], new AbortController().signal),
+    Buffer.from("hello"),
+  ];
+  const inline = Buffer.concat([volume.hashes.ofBlock(bytes), bytes]);
+  const data = {
+    folder: "absent",
+    inline,
+    blockBytes: 2 ** 20,
+    parts: [{ number: 1, storedBytes: 5, actualBytes: 5 }],
+  };
+  const [part] = partsOf(volume, "docs/a", {
+    id: "null",
+    modifiedMs: 0,
+    internal: new Map(),
+    headers: new Map(),
+    data,
+  });
+  expect((await part?.read().next())?.value).toEqual(bytes);
 });

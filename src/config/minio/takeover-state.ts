@@ -30,10 +30,12 @@ export function writeTakeover(stateFolder: string, state: TakeoverState): Promis
   return new StateFile(stateFolder, TAKEOVER_FILE).write(state, state.state === "done");
 }
 
-/** Changes when MinIO starts or stores an object, and also when the volume is copied. */
-export function activityOf(folder: string): Promise<string> {
-  return stat(path.join(folder, MINIO_FOLDER, "tmp")).then(
-    ({ mtimeMs }) => String(mtimeMs),
-    () => "",
-  );
+/** Changes when MinIO starts, or stores or deletes an object, and also when the volume is copied. */
+export async function activityOf(folder: string): Promise<string> {
+  const timeOf = (name: string) =>
+    stat(path.join(folder, MINIO_FOLDER, name)).then(
+      ({ mtimeMs }) => mtimeMs,
+      () => "",
+    );
+  return (await Promise.all(["tmp", "tmp/.trash"].map(timeOf))).join();
 }

@@ -69,8 +69,13 @@ const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined }
   CASK_MINIO_COMPAT: () => "hint",
   CASK_HISTORY_GIVES_WAY: () => "true",
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
-  CASK_KEEP_FREE: ({ folder }) =>
-    String(Math.min(2 ** 30, Math.max(2 ** 24, Math.floor(diskOf(folder).sizeBytes / 20)))),
+  CASK_KEEP_FREE: ({ env, folder }) =>
+    String(
+      Math.min(
+        2 ** 30,
+        Math.max(2 ** 24, Math.floor(diskOf(env["CASK_DISK_BACKEND_ROOT"]?.trim() || folder).sizeBytes / 20)),
+      ),
+    ),
   CASK_GOSSIP_PORT: gossipPort,
 };
 

@@ -86,8 +86,8 @@ function isPlain(statement: Statement, bucket: string): boolean {
 }
 
 /** Returns the prefixes that a statement makes listable. StringEquals and StringLike reveal the same object keys. */
-function listedBy({ actions, conditions: [condition, ...more] = [] }: Statement): string[] | null {
-  if ([...actions].join() !== "s3:ListBucket" || more.length > 0) return null;
+function listedBy({ actions, isLiteral, conditions: [condition, ...more] = [] }: Statement): string[] | null {
+  if (isLiteral || [...actions].join() !== "s3:ListBucket" || more.length > 0) return null;
   if (condition?.conditionKey !== "prefix" || condition.test !== "matches") return null;
   return condition.values.every(({ cost }) => cost === 0) ? condition.values.map(({ head }) => head) : null;
 }

@@ -82,7 +82,9 @@ export function readPolicy(text: string, source: string, options: PolicyOptions 
       // MinIO ignores the principal of a user policy.
       if (ofBucket || (Principal !== undefined && !isForMinio)) checkPrincipal(Principal, fields);
       const read = statementsOf(fields, `${name} of ${source}`, { ...options, isForMinio });
-      return ofBucket && Id === MINIO_ID ? read.map((one) => ({ ...one, sparesKeys: one.denies === true })) : read;
+      return ofBucket && Id === MINIO_ID
+        ? read.map((one) => ({ ...one, sparesKeys: one.denies === true, isLiteral: true }))
+        : read;
     } catch (error) {
       throw refusal(`${name}: ${messageOf(error)}`);
     }

@@ -47,6 +47,8 @@ export interface Statement {
   readonly denies?: boolean;
   /** As on MinIO, this Deny of a bucket policy limits only what everybody may do. */
   readonly sparesKeys?: boolean;
+  /** As on MinIO, a condition on the prefix admits only listings with that very prefix. */
+  readonly isLiteral?: boolean;
   /** It stands in for a corrupt policy. */
   readonly isUnknown?: boolean;
   readonly actions: ReadonlySet<Action>;

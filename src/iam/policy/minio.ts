@@ -3,7 +3,7 @@
 import { type Action, groupOf, withVersion } from "./actions.ts";
 import type { Statement } from "./evaluate.ts";
 import type { Pattern } from "./pattern.ts";
-import { denialsIn, isCovered, type StatementJson } from "./statement-json.ts";
+import { denialsIn, isCovered, type StatementJson, statementsIn } from "./statement-json.ts";
 
 /**
  * The `Id` of a stored policy that has MinIO's meaning. The statements stay as they were sent, so clients read back
@@ -28,10 +28,18 @@ export function isMarked(text: string | null): boolean {
  * keep their meaning. A new Deny must bind everybody, and then all do.
  */
 export function withMeaningOf(former: string | null, text: string): string {
-  const [known, denials] = [isMarked(former) ? denialsIn(former) : [], denialsIn(text)];
+  if (!isMarked(former)) return text;
+  const known = denialsIn(former);
   const isKnown = (denial: StatementJson) =>
     known.some((each) => isCovered(denial, [each]) && isCovered(each, [denial]));
-  return denials.length > 0 && denials.every(isKnown) ? markedForMinio(text) : text;
+  return denialsIn(text).every(isKnown) ? asBucketPolicyOfMinio(text) : text;
+}
+
+/** Marks a bucket policy only if that changes its meaning. */
+export function asBucketPolicyOfMinio(text: string): string {
+  return statementsIn(text).some(({ Effect, Condition }) => Effect === "Deny" || Condition)
+    ? markedForMinio(text)
+    : text;
 }
 
 /** Returns a stored policy as its author sent it. */

@@ -111,7 +111,9 @@ export const getEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
   const { objects, hasEncryptedDisks } = exchange.context;
   const { isEncrypted, kmsKeyId } = await objects.bucketRequests.settings(exchange.request.bucket);
-  if (!isEncrypted && !objects.keySelector.isForAll && !hasEncryptedDisks)
+  // MinIO does not report its automatic encryption as a bucket setting.
+  const isForAll = objects.keySelector.isForAll && exchange.context.minioCompat !== true;
+  if (!isEncrypted && !isForAll && !hasEncryptedDisks)
     throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
   const rule = {
     ApplyServerSideEncryptionByDefault: {

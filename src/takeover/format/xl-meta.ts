@@ -100,7 +100,7 @@ function versionIn(entry: Buffer, inline: Inline): XlVersion {
   if (parts.reduce((sum, { storedBytes }) => sum + storedBytes, 0) !== object.Size)
     throw new Error("the sizes of its parts don't add up");
   if (parts.length === 0) parts.push({ number: 1, storedBytes: 0, actualBytes: 0 });
-  const own = version.internal.has("inline-data") && parts.length === 1 ? inline[id] : undefined;
+  const own = parts.length === 1 ? inline[id] : undefined;
   return {
     ...version,
     headers: object.MetaUsr,

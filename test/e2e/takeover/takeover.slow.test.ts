@@ -93,14 +93,11 @@ async function begin(more: Partial<ConstructorParameters<typeof MinioVolumes>[0]
 
 check("clients see what MinIO showed, and MinIO's files stay unchanged", async () => {
   const cask = await Server.start(CASK, volume, { MINIO_KMS_AUTO_ENCRYPTION: "on" });
-  await cask.stop();
   expect(cask.output).toContain("operator keeps the S3 permissions of consoleAdmin");
-  const again = await Server.start(CASK, volume);
-  await until("automatic encryption is off", async () => (await statusOf(again, "/docs?encryption")) === 404);
-  expect(await record(again)).toEqual(sample.seen);
-  expect((await again.send("PUT /empty/over-quota", noise(1_001))).status).toBeGreaterThanOrEqual(400);
-  await expectMinioCompat(again);
-  await again.stop();
+  expect(await record(cask)).toEqual(sample.seen);
+  expect((await cask.send("PUT /empty/over-quota", noise(1_001))).status).toBeGreaterThanOrEqual(400);
+  await expectMinioCompat(cask);
+  await cask.stop();
   const ofMinio = Object.entries(contentOf(volume)).filter(([name]) => !name.startsWith(".cask"));
   expect(Object.fromEntries(ofMinio)).toEqual(contentOf(original));
 });

@@ -101,6 +101,10 @@ export class Writer {
     await this.putParts("docs", "one-part", [noise(10)], { Tagging: "in=parts" });
     for (const ChecksumAlgorithm of ["SHA1", "SHA256", "CRC32C"] as const)
       await this.server.s3.putObject({ Bucket: "docs", Key: ChecksumAlgorithm, Body: "summed", ChecksumAlgorithm });
+    await this.send("PUT /docs/SHA256", "", {
+      "x-amz-copy-source": "/docs/SHA256",
+      "x-amz-metadata-directive": "REPLACE",
+    });
     await this.put("docs/cask.json", "{}", {
       "x-minio-source-mtime": "2021-03-04T05:06:07.089Z",
       "content-type": "application/pdf",
@@ -155,6 +159,10 @@ export class Writer {
       "PUT /site?policy",
       forEverybody(allow("GetObject", "site/*"), deny("GetObject", "site/private/*")),
     );
+    await this.send(
+      "PUT /docs?policy",
+      forEverybody(allow("ListBucket", "docs", { StringEquals: { "s3:prefix": ["s3/"] } })),
+    );
     await this.admin("set-bucket-quota?bucket=empty", '{"quota":1000,"quotatype":"hard"}');
   }
 
@@ -170,6 +178,7 @@ export class Writer {
       await this.attach(group, "readonly", true);
     }
     await this.attach("shop", "web");
+    await this.attach("idle", "readwrite");
     await this.attach("former", "readwrite");
     await this.attach("operator", "consoleAdmin");
     await this.admin("set-group-status?group=retired&status=disabled");
@@ -236,7 +245,7 @@ export async function record(server: Server): Promise<Record<string, unknown>> {
       "GET /site",
       "GET /docs/SHA1",
       "DELETE /site/absent",
-      ...(name ? [] : ["GET /site/public/a"]),
+      ...(name ? [] : ["GET /site/public/a", "GET /docs", "GET /docs?prefix=s3%2F", "GET /docs?prefix=s3%2FR"]),
     ])
       seen[`${name} ${line}`] = (await server.send(line, "", {}, name === null ? null : keyOf(name))).status;
   }
