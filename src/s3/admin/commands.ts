@@ -3,7 +3,7 @@ import { CaskError } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
 import { unmarked } from "../../iam/policy/minio.ts";
 import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
-import { fromMinio, noSuchPolicy } from "../../iam/stored-policies.ts";
+import { BUILT_IN, fromMinio, noSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { Command, Commands } from "./command.ts";
@@ -63,9 +63,9 @@ export const COMMANDS: Commands = {
   "POST idp/builtin/policy/detach": attaching("detach", "policiesDetached"),
   // `mc admin policy set` of older clients
   "PUT set-user-or-group-policy": {
-    run({ policies }, given) {
+    run(context, given) {
       if (given("isGroup") === "true") throw noGroups();
-      return policies.attach(given("userOrGroup"), namesIn([given("policyName")]), "only");
+      return attach(context, given("userOrGroup"), namesIn([given("policyName")]), "only");
     },
   },
 };
@@ -74,10 +74,19 @@ function attaching(how: "attach" | "detach", field: string): Command {
   const run: Command["run"] = async (context, _given, body) => {
     const { policies, user, group } = attachmentIn(parseJsonObject(body));
     if (group) throw noGroups();
-    await context.policies.attach(user, namesIn(policies), how);
+    await attach(context, user, namesIn(policies), how);
     return { [field]: namesIn(policies), updatedAt: new Date(context.clock.wallMs()).toISOString() };
   };
   return { isEncrypted: true, run };
+}
+
+/** `consoleAdmin` is stored, not built in, so that nodes of every version know it. No policy can allow administration. */
+async function attach({ policies, log }: S3Context, user: string, names: string[], how: "attach" | "detach" | "only") {
+  const wantsAdmin = how !== "detach" && names.includes("consoleAdmin");
+  if (wantsAdmin && !(await policies.list()).has("consoleAdmin"))
+    await policies.put("consoleAdmin", fromMinio(BUILT_IN.get("readwrite") as string));
+  await policies.attach(user, names, how);
+  if (wantsAdmin) log.warn({}, `${user} has the S3 permissions of consoleAdmin, but can't administer the cluster`);
 }
 
 function namesIn(lists: readonly string[]): string[] {
