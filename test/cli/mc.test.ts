@@ -181,6 +181,35 @@ test("mirror and rm spare what is excluded, young, or has no source folder", asy
   expect(await keys()).toEqual(["a.keep"]);
 });
 
+test.each([
+  ["rm -r --force B//", "empty folder name"],
+  ["rm -r --force B/logs//", "empty folder name"],
+  ["mirror --remove ~ B//", "empty folder name"],
+  ["mirror --remove B/typo/ B/logs", "does not exist"],
+  ["mirror --remove B/typo/ ~", "does not exist"],
+])("mc %s removes nothing", async (line, reason) => {
+  await ok("cp ~/a.txt B/logs/1");
+  expect(await run(line)).toEqual(failure(reason));
+  expect([await keys(), await readdir(home)]).toEqual([["logs/1"], ["a.txt"]]);
+});
+
+test.each(["attach it consoleAdmin --user boss", "set it consoleAdmin user=boss"])(
+  "mc admin policy %s allows only S3, and keeps a stored policy of that name",
+  async (line) => {
+    const asBoss = { env: { MC_HOST_it: node.s3Url.replace("//", "//boss:secret-of-boss@") } };
+    await ok("admin user add it boss secret-of-boss");
+    await ok(`admin policy ${line}`);
+    await ok("cp ~/a.txt B", asBoss);
+    expect(await run("admin user add it other secret-of-other", asBoss)).toEqual(failure("AccessDenied"));
+    const Statement = [{ Effect: "Allow", Action: ["s3:GetObject"], Resource: ["arn:aws:s3:::*"] }];
+    await ok("admin policy create it consoleAdmin -", { input: JSON.stringify({ Version: "2012-10-17", Statement }) });
+    await ok(`admin policy ${line}`);
+    expect(await run("cp ~/a.txt B", asBoss)).toEqual(failure("AccessDenied"));
+    await ok("admin user rm it boss");
+    await ok("admin policy rm it consoleAdmin");
+  },
+);
+
 test("a download stays in its folder", async () => {
   await ok("cp ~/a.txt B/in/../out");
   expect(await run("mirror B/in ~/down")).toEqual(failure("would leave the folder"));

@@ -47,6 +47,11 @@ export async function remoteAt(call: Call, target: string): Promise<Remote> {
   return { s3: await clientOf(call, await findAlias(call, target)), alias, Bucket, Key: rest.join("/") };
 }
 
+/** An unset variable in `BUCKET/$FOLDER/` must not widen a removal to the whole bucket. */
+export function checkRemovable(target: string): void {
+  if (/^[^/]+\/+[^/].*\/\//s.test(target)) throw new Error(`${target} has an empty folder name, so nothing is removed`);
+}
+
 export async function bucketAt(call: Call, target: string): Promise<Remote> {
   const remote = await remoteAt(call, target);
   if (remote.Bucket === "") throw new Error(`expected ALIAS/BUCKET, not ${target}`);
@@ -63,9 +68,12 @@ export function withSlash(key: string): string {
   return key === "" || key.endsWith("/") ? key : `${key}/`;
 }
 
-export async function isFolder({ s3, Bucket, Key }: Remote): Promise<boolean> {
-  if (Key === withSlash(Key)) return true;
-  return Boolean((await s3.listObjectsV2({ Bucket, Prefix: `${Key}/`, MaxKeys: 1 })).Contents?.length);
+export async function isFolder(remote: Remote): Promise<boolean> {
+  return remote.Key === withSlash(remote.Key) || (await hasObjects(remote));
+}
+
+export async function hasObjects({ s3, Bucket, Key }: Remote): Promise<boolean> {
+  return Boolean((await s3.listObjectsV2({ Bucket, Prefix: withSlash(Key), MaxKeys: 1 })).Contents?.length);
 }
 
 /** A key means the folder of that name if there is one, and otherwise all keys that begin with it. */

@@ -3,7 +3,7 @@ import type { ObjectCannedACL, StorageClass } from "@aws-sdk/client-s3";
 import { forEachOf } from "../../../client/for-each.ts";
 import { type Call, unless } from "../call.ts";
 import { type Attributes, type Entry, HEADER_FIELDS, type Place, placeAt } from "../places.ts";
-import { bucketsOf, withSlash } from "../remote.ts";
+import { bucketsOf, checkRemovable, hasObjects, withSlash } from "../remote.ts";
 
 const CONCURRENCY = 4;
 
@@ -35,6 +35,8 @@ export async function mirror(call: Call, source: string, target: string): Promis
   const [from, to, attributes] = [await placeAt(call, source), await placeAt(call, target), attributesOf(call)];
   checkEnds(from, to);
   if (!(await from.isFolder())) throw new Error(`${source} is not a folder`);
+  if (from.remote?.Key && !(await hasObjects(from.remote))) throw new Error(`${source} does not exist`);
+  if (to.remote && call.has("remove")) checkRemovable(target);
   if (!to.remote) await mkdir(target, { recursive: true });
   else if (!to.remote.Bucket) {
     if (call.has("remove")) throw new Error("--remove is not supported for all buckets at once: name a bucket");
