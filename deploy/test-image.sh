@@ -47,6 +47,11 @@ serve -e CASK_DISK_BACKEND_ROOT=/data/a/b "$image"
 [ "$(status 8080/healthz)" = 200 ]
 [ "$(inside stat -c %U /data/a/b/node.json)" = node ]
 
+check 'a file named node.json makes no plain node'
+serve --entrypoint sh "$image" -c 'mkdir /data/config; echo {} >/data/config/node.json; exec /usr/bin/docker-entrypoint.sh'
+await inside curl -fs localhost:9000/minio/health/live
+[ "$(status 9000)" = 403 ]
+
 check 'sh expands braces, and lets docker stop reach the server'
 serve --user 1234 --entrypoint sh "$image" -c 'mkdir /data/{one,two} && minio server /data'
 inside test -d /data/two
