@@ -31,6 +31,13 @@ function configOf(values: object) {
   }).config;
 }
 
+async function parentChart() {
+  const parent = await folders.make();
+  cpSync("deploy/chart", join(parent, "charts/cask"), { recursive: true });
+  writeFileSync(join(parent, "Chart.yaml"), "apiVersion: v2\nname: shop\nversion: 1.0.0\n");
+  return parent;
+}
+
 const ALL = {
   nodes: 3,
   buckets: ["uploads"],
@@ -125,17 +132,30 @@ const ALL = {
   });
 
   test("takes the name of the release, unless it is a subchart or has an override", async () => {
-    const parent = await folders.make();
-    cpSync("deploy/chart", join(parent, "charts/cask"), { recursive: true });
-    writeFileSync(join(parent, "Chart.yaml"), "apiVersion: v2\nname: shop\nversion: 1.0.0\n");
+    const parent = await parentChart();
     const namesOf = (values: object, chart?: string) => {
       const names = helm("template shop", values, chart).match(/(?<=^ {2}name: |\bapp: |secretName: )[\w-]+/gm);
-      return [...new Set(names?.map((name) => name.replace(/-(nodes|clients)$/, "")))];
+      return [...new Set(names?.map((name) => name.replace(/-(nodes|clients|name-check)$/, "")))];
     };
     expect(namesOf({ podLabels: { app: "other" } })).toEqual(["shop"]);
     expect(namesOf({ global: { a: 1 }, cask: { enabled: true } }, parent)).toEqual(["shop-cask"]);
     expect(namesOf({ nameOverride: "s3" })).toEqual(["shop-s3"]);
     expect(namesOf({ cask: { fullnameOverride: "minio" } }, parent)).toEqual(["minio"]);
+  });
+
+  test("has a hook that fails if a rendered subchart is installed under the name of the release", async () => {
+    const parent = await parentChart();
+    const [, hook = ""] = helm("template my-shop", {}, parent).split("helm.sh/hook: pre-upgrade");
+    const [program, ...words] = JSON.parse(/command: (\["sh".*)/.exec(hook)?.[1] ?? "");
+    const runWith = (service: string) =>
+      spawnSync(program, words, { env: { ...process.env, [`${service}_SERVICE_PORT_S3`]: "9000" }, encoding: "utf8" });
+    expect(runWith("MY_SHOP_CASK_CLIENTS").status).toBe(0);
+    expect(runWith("MY_SHOP_CLIENTS")).toMatchObject({
+      status: 1,
+      stdout: expect.stringContaining("fullnameOverride=my-shop"),
+    });
+    expect(helm("template my-shop", { cask: { fullnameOverride: "my-shop" } }, parent)).not.toContain("helm.sh/hook");
+    expect(helm("template my-shop --is-upgrade", {}, parent)).not.toContain("helm.sh/hook");
   });
 
   test("keeps both kinds of pods restricted when single fields are replaced or removed", () => {
