@@ -1,4 +1,5 @@
 /** Reads MinIO's bucket settings with the parsers that S3 requests use. */
+
 import * as v from "valibot";
 import { RULES_MAX_COUNT } from "../buckets/lifecycle-rules.ts";
 import { type BucketSettings, EXPIRY_MAX_MS } from "../buckets/settings.ts";
@@ -10,14 +11,14 @@ import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { asBucketPolicyOfMinio } from "../iam/policy/minio.ts";
 import { statementsIn } from "../iam/policy/statement-json.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
-import { KMS } from "../s3/attributes/encryption.ts";
 import { tagsInXml } from "../s3/attributes/tags.ts";
-import { checkKinds } from "../s3/notifications/kinds.ts";
 import { eventRulesIn } from "../s3/notifications/rules.ts";
 import { lifecycleRuleIn } from "../s3/versions/lifecycle.ts";
 import { objectLockIn } from "../s3/versions/object-lock.ts";
 import { versioningIn } from "../s3/versions/versioning.ts";
 import { checkCount, checkElements, listOf, parseXml, textIn } from "../s3/xml.ts";
+import { KMS } from "../serving/rules/encryption.ts";
+import { checkKinds } from "../serving/rules/event-kinds.ts";
 import { readConfig } from "./content.ts";
 import { missingKey } from "./format/encryption.ts";
 import { unpackAll } from "./format/message-pack.ts";

@@ -1,14 +1,16 @@
 /** Translates MinIO's objects into what a restore takes. */
+
 import { importedId } from "../metadata/foreign-ids.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { Restorable, RestoredVersion } from "../objects/restore.ts";
 import { fileIn } from "../protocol/restore-line.ts";
-import { ENCRYPTION, KMS, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
+import { ENCRYPTION, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
 import { STORAGE_CLASS } from "../s3/attributes/storage-class.ts";
 import { CHECKSUM_PREFIX, type Checksums } from "../s3/content/checksums.ts";
 import { KEPT_HEADERS } from "../s3/objects.ts";
 import { METADATA_PREFIX } from "../s3/read-object.ts";
 import { LOCK_HEADERS } from "../s3/versions/object-lock.ts";
+import { KMS } from "../serving/rules/encryption.ts";
 import type { SourceBucket } from "./buckets.ts";
 import { type Part, partsOf } from "./content.ts";
 import { Cursor } from "./format/cursor.ts";

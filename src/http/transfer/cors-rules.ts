@@ -23,3 +23,8 @@ export function problemOfRules(rules: readonly CorsRule[]): string | null {
     ? `the rules have more than ${RULES_MAX_CHARS} characters`
     : null;
 }
+
+/** A bucket's own CORS rules override `origins`, which are those of CASK_S3_API_ORIGINS. */
+export function corsInEffect(own: readonly CorsRule[], origins: readonly string[]): readonly CorsRule[] {
+  return own.length > 0 ? own : [{ origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];
+}

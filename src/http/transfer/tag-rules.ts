@@ -1,5 +1,6 @@
 /** As in S3. */
 export const OBJECT_TAGS_MAX_COUNT = 10;
+export const BUCKET_TAGS_MAX_COUNT = 50;
 export const KEY_MAX_CHARS = 128;
 export const VALUE_MAX_CHARS = 256;
 

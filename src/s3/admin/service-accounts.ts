@@ -9,10 +9,10 @@ import type { StoredKey } from "../../iam/iam-records.ts";
 import { unmarked } from "../../iam/policy/minio.ts";
 import { Pattern } from "../../iam/policy/pattern.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
-import { noSuchAccessKey } from "../../iam/stored-keys.ts";
 import { fromMinio } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
+import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts";
 import { S3Error } from "../errors.ts";
 import type { Commands } from "./command.ts";
 
@@ -168,15 +168,7 @@ async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, 
 async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, body: string) {
   const given = newAccountIn(parseJsonObject(body));
   const [parent, rows] = [userFor(caller, given.targetUser), await storedKeys.current()];
-  const configured = (await storedKeys.list()).find(({ name, createdMs }) => name === parent && createdMs === null);
-  // Such a key has no identity, so its name may get greater permissions for somebody else.
-  if (configured && !administersAll(configured))
-    throw new CaskError(
-      "BAD_REQUEST",
-      `${parent} is in CASK_ACCESS_KEYS, where only admin keys can have service accounts`,
-    );
-  const parentId = configured ? "" : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
-  if (parentId === undefined) throw noSuchAccessKey(parent);
+  const parentId = await parentIdOf(storedKeys, parent);
   if (!administersAll(caller) && accountsOf(rows, parent).length >= SELF_MADE_MAX_COUNT)
     throw new CaskError("BAD_REQUEST", `a user can create at most ${SELF_MADE_MAX_COUNT} service accounts: remove one`);
   const account = {
@@ -191,7 +183,7 @@ async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, 
     endIn(given.expiration, clock.wallMs()),
   ];
   const { secret } = await storedKeys
-    .add({ name, right: "read", buckets: [], isUser: true, account, endsMs }, given.secretKey || undefined)
+    .add({ name, ...ACCOUNT_KEY, account, endsMs }, given.secretKey || undefined)
     .catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED")
         ? new S3Error(400, "XMinioIAMServiceAccountNotAllowed", error.message)

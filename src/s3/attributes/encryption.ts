@@ -4,15 +4,11 @@ import type { EncryptionRequest } from "../../encryption/key-selector.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { S3Context } from "../../serving/context.ts";
+import { ALGORITHM, checkEncryption, KMS, masterIdOf, masterKeyFor } from "../../serving/rules/encryption.ts";
 import type { S3Exchange } from "../context.ts";
-import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
+import { invalidArgument, S3Error } from "../errors.ts";
 import { latin1Of, textOf } from "../headers.ts";
 import type { S3Request } from "../request.ts";
-
-export const ALGORITHM = "AES256";
-
-/** Its key id names a master key, as with MinIO's static key. */
-export const KMS = "aws:kms";
 
 /** Requests server-side encryption, and confirms it in a response. */
 export const ENCRYPTION = "x-amz-server-side-encryption";
@@ -30,20 +26,6 @@ const LOOPBACK = /^(::1$|(::ffff:)?127\.)/;
 
 type Exchange = Pick<S3Exchange, "context" | "request">;
 
-/** Returns whether cask must encrypt. Without encryption keys, CASK_ENCRYPTED_DISKS leaves that to the disks. */
-export function checkEncryption(asked: unknown, { hasEncryptedDisks, objects }: S3Context): boolean {
-  if (asked === undefined) return false;
-  if (asked !== KMS && String(asked).startsWith("aws:")) throw notImplemented(`the encryption ${asked}`);
-  if (asked !== KMS && asked !== ALGORITHM)
-    throw invalidArgument(`the encryption ${asked} is unknown: use ${ALGORITHM}`);
-  if (!objects.keyring.isEmpty || objects.keySelector.status().length > 0) return true;
-  if (asked === KMS) throw notImplemented(`the encryption ${KMS} without a master key. Set CASK_ENCRYPTION_KEYS`);
-  if (hasEncryptedDisks) return false;
-  throw notImplemented(
-    `${ALGORITHM} without a key. Set CASK_ENCRYPTION_KEYS, or CASK_ENCRYPTED_DISKS=true if all disks are encrypted`,
-  );
-}
-
 /** Rejects header combinations that S3 rejects too. That error takes precedence over NotImplemented. */
 export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
   const asked = headers[ENCRYPTION];
@@ -58,19 +40,7 @@ export function checkContradictions(headers: S3Exchange["request"]["headers"]): 
 export function encryptionIn(exchange: Exchange): EncryptionRequest {
   const [{ context }, { headers }] = [exchange, exchange.request];
   if (!checkEncryption(headers[ENCRYPTION], context)) return customerKeyIn(exchange);
-  return masterKeyFor(context, headers[KMS_KEY_ID]?.toString());
-}
-
-/** Without a key id, the newest master key is meant. Throws if the id names none. */
-export function masterKeyFor(context: S3Context, kmsKeyId: string | undefined): EncryptionRequest {
-  if (!kmsKeyId) return "master";
-  const id = masterIdOf(context, kmsKeyId);
-  if (id) return `master:${id}`;
-  throw new S3Error(400, "KMS.NotFoundException", `Invalid keyId ${kmsKeyId}: name a key of CASK_ENCRYPTION_KEYS`);
-}
-
-function masterIdOf({ objects }: S3Context, kmsKeyId: string): string | undefined {
-  return objects.keyring.idOf(textOf(kmsKeyId).replace(/^arn:aws:kms:/, ""));
+  return masterKeyFor(context, textOf(headers[KMS_KEY_ID]?.toString() ?? ""));
 }
 
 /** Adds the bucket's default `aws:kms` to an upload that asks for no encryption. */
@@ -93,7 +63,7 @@ export function masterKeyHeaders(context: S3Context, object: Pick<ObjectVersion,
   if (!encryption || hasCustomerKey(object)) return {};
   if (headers[ENCRYPTION] !== KMS) return { [ENCRYPTION]: ALGORITHM };
   const named = headers[KMS_KEY_ID] ?? "";
-  const isSame = masterIdOf(context, named) === encryption.key;
+  const isSame = masterIdOf(context, textOf(named)) === encryption.key;
   return { [ENCRYPTION]: KMS, [KMS_KEY_ID]: isSame ? named : latin1Of(context.objects.keyring.nameOf(encryption.key)) };
 }
 

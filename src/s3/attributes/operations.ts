@@ -2,6 +2,7 @@ import { withConditions } from "../../access/caller.ts";
 import { ignoresPublicAcls } from "../../buckets/settings.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { type Acl, etagOf, type ObjectAttributes, type ObjectVersion } from "../../metadata/object-version.ts";
+import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
 import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
@@ -11,7 +12,7 @@ import { findObject } from "../read-object.ts";
 import { countIn } from "../request.ts";
 import { listOf, malformed, textIn, type XmlElements } from "../xml.ts";
 import { aclIn, aclInXml, grantsOf } from "./acl.ts";
-import { ALGORITHM, checkEncryption, KMS, masterKeyFor, unlocked } from "./encryption.ts";
+import { unlocked } from "./encryption.ts";
 import { storageClassOf } from "./storage-class.ts";
 import { type Tags, tagsInXml } from "./tags.ts";
 
@@ -134,10 +135,8 @@ export const putEncryption: Answer = async (exchange) => {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
     if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
       throw notImplemented("BlockedEncryptionTypes: use a policy");
-    const kmsKeyId = byDefault["SSEAlgorithm"] === KMS ? (textIn(byDefault["KMSMasterKeyID"]) ?? "") : undefined;
-    if (byDefault["KMSMasterKeyID"] && !kmsKeyId) throw invalidArgument("KMSMasterKeyID is only for aws:kms");
-    await objects.keySelector.choose(bucket, masterKeyFor(exchange.context, kmsKeyId)); // otherwise each upload would fail
-    await objects.bucketRequests.set(bucket, { isEncrypted: true, kmsKeyId });
+    const [algorithm, keyId] = [byDefault["SSEAlgorithm"], textIn(byDefault["KMSMasterKeyID"])];
+    await objects.bucketRequests.set(bucket, await encryptionChange(exchange.context, bucket, algorithm, keyId));
   }
   sendEmpty(exchange, 200);
 };

@@ -1,25 +1,15 @@
-import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
-import { S3Error } from "../errors.ts";
+import { BUCKET_TAGS_MAX_COUNT, OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
+import { tagsOf } from "../../serving/rules/tags.ts";
 import type { S3Request } from "../request.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
 
 export type Tags = Readonly<Record<string, string>>;
-
-/** As in S3. */
-const BUCKET_TAGS_MAX_COUNT = 50;
 
 /** Returns the tags in the header of an upload, or undefined. */
 export function tagsIn({ headers }: Pick<S3Request, "headers">): Tags | undefined {
   const header = headers["x-amz-tagging"];
   if (header === undefined) return undefined;
   return tagsOf([...new URLSearchParams(String(header))], OBJECT_TAGS_MAX_COUNT);
-}
-
-function tagsOf(pairs: readonly (readonly [key: string, value: string])[], maxCount: number): Tags {
-  if (pairs.length > maxCount) throw new S3Error(400, "BadRequest", `at most ${maxCount} tags are possible`);
-  const problem = problemOfTags(pairs);
-  if (problem) throw new S3Error(400, "InvalidTag", problem);
-  return Object.fromEntries(pairs);
 }
 
 /** Reads `TagSet` in the body of a request, or in one of its elements. */

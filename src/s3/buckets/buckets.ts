@@ -3,6 +3,7 @@ import { type BucketSettings, OWNERSHIPS } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
+import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
 import { checkChecksum } from "../content/checksums.ts";
@@ -88,11 +89,6 @@ export const createBucket: Answer = async (exchange) => {
   response.setHeader("x-amz-bucket-arn", `arn:aws:s3:::${bucket}`);
   sendEmpty(exchange, 200);
 };
-
-export function checkOwnership(ownership: BucketSettings["ownership"], acl: BucketSettings["acl"]): void {
-  if (ownership !== "BucketOwnerEnforced" || acl === "private") return;
-  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public files");
-}
 
 export const headBucket: Answer = async (exchange) => {
   await mustExist(exchange);

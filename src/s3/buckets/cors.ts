@@ -1,6 +1,12 @@
 import type { ServerResponse } from "node:http";
 import type { CorsRule } from "../../buckets/settings.ts";
-import { CORS_METHODS, HEADER_NAME, problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
+import {
+  CORS_METHODS,
+  corsInEffect,
+  HEADER_NAME,
+  problemOfRules,
+  RULES_MAX_COUNT,
+} from "../../http/transfer/cors-rules.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -78,7 +84,7 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   if (!isValid) {
     throw new S3Error(400, "BadRequest", "send Origin, Access-Control-Request-Method, and valid names of headers");
   }
-  const rule = rulesOf(context, request.bucket, origin).find(
+  const rule = rulesOf(context, request.bucket).find(
     (each) => appliesTo(each, origin, method) && headers.every((name) => matches(each.headers, name)),
   );
   if (!rule) throw new S3Error(403, "AccessForbidden", "no CORS rule of the bucket allows this request");
@@ -91,14 +97,11 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
 /** Returns the CORS rule that allows this method and origin, if any. */
 export function ruleFor(context: S3Context, bucket: string, method: string, origin?: string): CorsRule | undefined {
   if (origin === undefined) return undefined;
-  return rulesOf(context, bucket, origin).find((each) => appliesTo(each, origin, method));
+  return rulesOf(context, bucket).find((each) => appliesTo(each, origin, method));
 }
 
-/** A bucket's CORS rules override CASK_S3_API_ORIGINS. */
-function rulesOf({ objects, s3Origins }: S3Context, bucket: string, origin: string): readonly CorsRule[] {
-  const own = bucket === "" ? [] : objects.buckets.settings(bucket).cors;
-  if (own.length > 0 || !matches(s3Origins, origin)) return own;
-  return [{ origins: s3Origins, methods: CORS_METHODS, headers: ["*"], exposed: ["*"] }];
+function rulesOf({ objects, s3Origins }: S3Context, bucket: string): readonly CorsRule[] {
+  return corsInEffect(bucket === "" ? [] : objects.buckets.settings(bucket).cors, s3Origins);
 }
 
 /** Adds the CORS response headers. */

@@ -6,11 +6,12 @@ import {
   OWNERSHIPS,
   type PublicAccessBlock,
 } from "../../buckets/settings.ts";
+import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
-import { bodyXml, checkOwnership, currentSettings, mustExist } from "./buckets.ts";
+import { bodyXml, currentSettings, mustExist } from "./buckets.ts";
 
 async function set(exchange: S3Exchange, changes: Partial<BucketSettings>, status: number): Promise<void> {
   await mustExist(exchange);

@@ -4,12 +4,12 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { type EventFilter, matches, type ObjectEvent } from "../../metadata/store/events/event.ts";
 import { recordOf } from "../../notifications/record.ts";
+import { checkKinds } from "../../serving/rules/event-kinds.ts";
 import { Watcher } from "../../serving/watcher.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import type { Answer, S3Exchange } from "../context.ts";
 import { invalidArgument } from "../errors.ts";
 import { countIn, type S3Request } from "../request.ts";
-import { checkKinds } from "./kinds.ts";
 
 const [PING_SECONDS, PING_MAX_SECONDS] = [10, 60];
 const PING = '{"Records":null}\n';

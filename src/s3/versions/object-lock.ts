@@ -1,7 +1,6 @@
-import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
-import { parseDate } from "../../http/transfer/dates.ts";
-import { type Lock, type ObjectVersion, RETENTION_MODES, type Retention } from "../../metadata/object-version.ts";
+import { type Lock, type ObjectVersion, RETENTION_MODES } from "../../metadata/object-version.ts";
 import type { DefaultRetention } from "../../metadata/store/versions/versioning.ts";
+import { checkLockable, retentionOf, retentionPeriod } from "../../serving/rules/object-lock.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
@@ -17,9 +16,6 @@ const [MODE, UNTIL, HOLD] = ["mode", "retain-until-date", "legal-hold"].map((nam
 /** The object lock headers of an upload. */
 export const LOCK_HEADERS = [MODE, UNTIL, HOLD];
 export const BYPASS = "x-amz-bypass-governance-retention";
-
-/** As in S3. */
-const YEARS_MAX_COUNT = 100;
 
 export const putLockConfiguration: Answer = async (exchange) => {
   await configure(exchange, { objectLock: objectLockIn(await bodyXml(exchange, "ObjectLockConfiguration")) });
@@ -37,15 +33,7 @@ function defaultIn(element: unknown): DefaultRetention {
   const mode = RETENTION_MODES.find((each) => each === Mode);
   const text = textIn(Days ?? Years) ?? "";
   if (!mode || (Days !== undefined && Years !== undefined) || !/^-?\d+$/.test(text)) throw malformed();
-  const count = Number(text);
-  if (count < 1 || count > YEARS_MAX_COUNT * (Days === undefined ? 1 : 365)) {
-    throw new S3Error(
-      400,
-      "InvalidRetentionPeriod",
-      `the default retention must be from 1 day to ${YEARS_MAX_COUNT} years`,
-    );
-  }
-  return Days === undefined ? { mode, years: count } : { mode, days: count };
+  return retentionPeriod(mode, Number(text), Days === undefined ? "years" : "days");
 }
 
 export const getLockConfiguration: Answer = async (exchange) => {
@@ -58,36 +46,17 @@ export const getLockConfiguration: Answer = async (exchange) => {
   sendXml(exchange, "ObjectLockConfiguration", { ObjectLockEnabled: "Enabled", Rule });
 };
 
-async function mustHaveLock(exchange: S3Exchange): Promise<void> {
-  if ((await currentSettings(exchange)).objectLock) return;
-  throw new S3Error(400, "InvalidRequest", "Bucket is missing Object Lock Configuration");
-}
-
 /** Returns the lock that the headers of an upload ask for. */
 export async function lockIn(exchange: S3Exchange): Promise<Lock> {
   const [mode, until, hold] = LOCK_HEADERS.map((name) => exchange.request.headers[name]?.toString());
   if ((mode ?? until ?? hold) === undefined) return {};
-  await mustHaveLock(exchange);
+  checkLockable(await currentSettings(exchange));
   if ((mode === undefined) !== (until === undefined))
     throw invalidArgument(`${UNTIL} and ${MODE} must both be supplied`);
   if (hold !== undefined && hold !== "ON" && hold !== "OFF")
     throw invalidArgument("Legal Hold must be either of 'ON' or 'OFF'");
-  const retention = until === undefined ? undefined : retentionOf(exchange, mode, until, invalidArgument);
+  const retention = until === undefined ? undefined : retentionOf(exchange.context, mode, until);
   return { retention, legalHold: hold === undefined ? undefined : hold === "ON" };
-}
-
-function retentionOf(
-  { context }: S3Exchange,
-  given: unknown,
-  until: string,
-  wrong: (what: string) => S3Error,
-): Retention {
-  const mode = RETENTION_MODES.find((each) => each === given);
-  if (!mode) throw wrong("Unknown wormMode directive");
-  const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
-  if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
-  if (untilMs > context.objects.certainMs()) return { mode, untilMs };
-  throw invalidArgument("The retain until date must be in the future!");
 }
 
 /** The object lock headers of a download. */
@@ -110,7 +79,7 @@ export function mayBypass(exchange: S3Exchange, name: string): boolean {
 
 async function lockable(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
-  await mustHaveLock(exchange);
+  checkLockable(await currentSettings(exchange));
   const version = await findVersion(exchange, { bucket, name }, query.get("versionId"));
   if (version.isStale) await exchange.context.objects.findLatest(bucket, name); // rejects while that is so
   setVersionHeader(exchange, version);
@@ -122,7 +91,7 @@ export const putRetention: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "Retention");
   checkElements(body, ["Mode", "RetainUntilDate"]);
   const [mode, until] = [textIn(body["Mode"]), textIn(body["RetainUntilDate"])];
-  const retention = mode || until ? retentionOf(exchange, mode, until ?? "", malformed) : null;
+  const retention = mode || until ? retentionOf(exchange.context, mode, until ?? "", malformed) : null;
   const version = await lockable(exchange);
   const change = { kind: "retention", retention, mayBypass: mayBypass(exchange, version.name) } as const;
   await exchange.context.objects.history.change(version, change);

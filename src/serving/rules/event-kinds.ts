@@ -1,5 +1,5 @@
 import { EVENT_KINDS, isOfKind } from "../../metadata/store/events/event.ts";
-import { invalidArgument, notImplemented } from "../errors.ts";
+import { invalidArgument, notImplemented } from "./s3-error.ts";
 
 /** `mc` and MinIO's SDKs subscribe to reads by default, so these are accepted beside other types, but never sent. */
 const READS = /^s3:ObjectAccessed:(\*|Get|Head|GetRetention|GetLegalHold|Attributes)$/;

@@ -1,0 +1,40 @@
+import { type BucketSettings, blocksPolicies } from "../../buckets/settings.ts";
+import { hasCode, messageOf } from "../../core/errors.ts";
+import { readBucketPolicy, type StoredPolicy, settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
+import type { Statement } from "../../iam/policy/evaluate.ts";
+import { isMarked, unmarked, withMeaningOf } from "../../iam/policy/minio.ts";
+import type { BaseContext } from "../context.ts";
+import { notImplemented, S3Error } from "./s3-error.ts";
+
+/** Returns what to store for a new bucket policy. Throws an S3Error. */
+export function policyChange(
+  { access }: BaseContext,
+  bucket: string,
+  former: BucketSettings,
+  text: string,
+): StoredPolicy {
+  const [statements, blocked] = [statementsIn(text, bucket), blocksPolicies(former)];
+  if (access.isOpen && statements.some(({ denies }) => denies)) {
+    throw notImplemented("a Deny while everybody may do everything: set CASK_ACCESS_KEYS");
+  }
+  if (blocked !== null && statements.some(({ denies }) => !denies)) throw new S3Error(403, "AccessDenied", blocked);
+  return settingsOfPolicy(withMeaningOf(former.policy, text), bucket);
+}
+
+/** A stored policy as its author sent it. */
+export function shownPolicy(policy: string): string {
+  return isMarked(policy) ? JSON.stringify(unmarked(policy)) : policy;
+}
+
+function statementsIn(text: string, bucket: string): Statement[] {
+  try {
+    return readBucketPolicy(text, bucket);
+  } catch (error) {
+    throw hasCode(error, "BAD_REQUEST") ? new S3Error(400, "MalformedPolicy", messageOf(error)) : error;
+  }
+}
+
+export function checkOwnership(ownership: BucketSettings["ownership"], acl: BucketSettings["acl"]): void {
+  if (ownership !== "BucketOwnerEnforced" || acl === "private") return;
+  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public files");
+}
