@@ -91,7 +91,7 @@ export class Access {
   }
 
   /** The access key whose permissions apply to anonymous requests. */
-  private get anonymousKey(): AccessKey | null {
+  get anonymousKey(): AccessKey | null {
     return this.keys.find((key) => key.name === ANONYMOUS) ?? null;
   }
 
@@ -198,12 +198,15 @@ export class Access {
     return may("s3:ListBucket") || may("s3:GetObject");
   }
 
-  /** Whether anonymous requests may read all objects in the bucket, whatever their ACLs. */
-  isOpenBucket(bucket: string): boolean {
-    return this.may(
-      { key: this.anonymousKey, conditionValues: { isSecure: true } },
-      { action: "s3:GetObject", bucket },
-    );
+  /** Whether every anonymous client may read the object, over the protocol of this request. */
+  isPublicObject(req: Head, object: Pick<Question, "bucket" | "scope" | "file">): boolean {
+    const caller = { key: this.anonymousKey, conditionValues: { isSecure: this.isSecure(req) } };
+    return this.may(caller, { ...object, action: "s3:GetObject" });
+  }
+
+  /** False while this node may lack changes of bucket settings. */
+  get knowsBuckets(): boolean {
+    return this.options.buckets.areKnown();
   }
 
   /** The object keys that the caller may list. Valid only for the prefix and delimiter in its condition values. */
@@ -228,7 +231,7 @@ export class Access {
   }
 
   /** The policies that apply to a request. A valid access key also has the permissions of `anonymous`. */
-  private sourcesOf({ key, session }: Caller, { action, bucket }: Question): Sources {
+  sourcesOf({ key, session }: Omit<Caller, "conditionValues">, { action, bucket }: Question): Sources {
     const own = key?.name === ANONYMOUS ? null : key;
     const isExempt =
       CORRECTING.has(action) &&

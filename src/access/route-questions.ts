@@ -5,6 +5,7 @@ import type { Action } from "../iam/policy/actions.ts";
 import type { Question } from "../iam/policy/evaluate.ts";
 import { AS_OF, VERSION_ID } from "../protocol/files.ts";
 import { decodePath, FILES_PATH, type Need, pathOf, type Route } from "../protocol/routes.ts";
+import { SETTINGS_ACTIONS, topicNamed } from "./settings-actions.ts";
 
 export const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 
@@ -80,6 +81,11 @@ export function changeBy({ method }: Pick<IncomingMessage, "method">): Action {
 
 /** Only plain listings can be public. A browser is refused, so that it asks for credentials. */
 function aboutBucket(req: IncomingMessage, bucket: string, query: URLSearchParams): Question {
+  // Settings need no listing, so that an administrator can correct a bucket policy that denies everything.
+  if (query.has("settings") && [...query.keys()].every((name) => name === "settings" || name === "saved")) {
+    const topic = req.method === "POST" && topicNamed(query.get("settings"));
+    return { action: topic ? SETTINGS_ACTIONS[topic][0] : "s3:GetBucketPolicy", bucket, without: "bucket" };
+  }
   const [, action = "s3:ListBucket"] = OF_PARAMETER.find(([name]) => query.has(name)) ?? [];
   const isPlain =
     req.method !== "POST" && !wantsPage(req) && [...query.keys()].every((name) => LIST_PARAMETERS.includes(name));

@@ -120,6 +120,10 @@ export class Buckets {
     return settings;
   }
 
+  hasIntactSettings(bucket: string): boolean {
+    return this.stored(bucket).corrupt.length === 0;
+  }
+
   /** Throws DONT_KNOW if a setting is corrupt. For callers that must not act on the substitutes that `settings` returns. */
   assertIntact(bucket: string): void {
     const [kind] = this.stored(bucket).corrupt;
@@ -127,12 +131,12 @@ export class Buckets {
   }
 
   /** Whether anonymous clients may read the object. A policy may admit only some, by their address or headers. */
-  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">, clients: "some" | "all" = "some"): boolean {
+  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
     return evaluate(
       sources,
       { action: "s3:GetObject", bucket, scope: name, file: { acl } },
-      { isSecure: true, client: clients === "some" ? clients : undefined },
+      { isSecure: true, client: "some" },
     ).isAllowed;
   }
 

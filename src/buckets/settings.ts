@@ -60,7 +60,7 @@ export function blocksPolicies({ publicAccessBlock }: BucketSettings): string | 
 }
 
 /** The prefixes of the objects that everybody may read, unless they have an ACL, and of those that everybody may list. */
-export function publicParts(settings: BucketSettings): Record<"files" | "lists", readonly string[]> {
+function publicParts(settings: BucketSettings): Record<"files" | "lists", readonly string[]> {
   const { acl, publicPrefixes, publicLists = [], publicAccessBlock } = settings;
   const byPolicy = publicAccessBlock?.RestrictPublicBuckets
     ? { files: [], lists: [] }

@@ -1,6 +1,7 @@
 import { type PutResult, tooFewReplicas } from "../blobs/put.ts";
 import { type Html, html } from "../http/html.ts";
 import { pathTo } from "../protocol/routes.ts";
+import { INVALID, problemNotice } from "./controls.ts";
 
 export function uploadPage(maxUpload: string): Html {
   return html`
@@ -19,15 +20,16 @@ export function uploadedPage(result: PutResult): Html {
   return html`
 <p class="notice" data-level="${success ? "good" : "bad"}">${text}</p>
 ${success ? null : html`<p>${tooFewReplicas(result).message}</p>`}
-<p>Key: <a class="mono" href="${pathTo("file", key)}">${key}</a> · <a href="${pathTo("copies", key)}">show its replicas</a></p>
+<p>Blob hash: <a class="mono" href="${pathTo("file", key)}">${key}</a> · <a href="${pathTo("copies", key)}">show its replicas</a></p>
 <p><a href="${pathTo("upload")}">Upload another file</a></p>`;
 }
 
-export function joinPage(): Html {
+export function joinPage(url = "", problem?: string): Html {
   return html`
 <p>This node joins the nodes in <code>CASK_NEIGHBORS</code> automatically. Enter another one here.</p>
 <form action="${pathTo("join")}" method="post">
-<label>Base URL or gossip address <input name="url" placeholder="http://host:8080 or host:7946" required></label>
+${problemNotice(problem)}
+<label>Base URL or gossip address <input name="url" value="${url}" ${problem && INVALID} placeholder="http://host:8080 or host:7946" required></label>
 <button>Join</button>
 </form>`;
 }

@@ -1,21 +1,6 @@
 import { type Html, html } from "../http/html.ts";
 import { pathTo } from "../protocol/routes.ts";
 
-const PAGES = [
-  ["/", "Cluster"],
-  [pathTo("buckets"), "Files"],
-  [pathTo("config"), "Node"],
-  [pathTo("log"), "Log"],
-] as const;
-
-const PAGES_OF_ADMINISTRATORS = [...PAGES, [pathTo("keys"), "Keys"]] as const;
-
-/** For those who may see files only. `/` itself leads them to their files. */
-const PAGES_OF_FILES = [
-  [pathTo("buckets"), "Files"],
-  [pathTo("login"), "Log in"],
-] as const;
-
 export interface Page {
   readonly path: string;
   readonly title: string;
@@ -26,6 +11,7 @@ export interface Page {
   /** Whether the request may see the state of the cluster. */
   readonly mayInspect: boolean;
   readonly isAdministrator: boolean;
+  readonly isSingleServer?: boolean;
   /** The name of the access key, unless that is `anonymous`. */
   readonly user?: string | undefined;
   readonly name: string;
@@ -40,12 +26,17 @@ export function layout({
   hasHeading = false,
   mayInspect,
   isAdministrator,
+  isSingleServer,
   user,
   name,
   version,
   body,
 }: Page): string {
-  const pages = isAdministrator ? PAGES_OF_ADMINISTRATORS : mayInspect ? PAGES : PAGES_OF_FILES;
+  const pages = [[pathTo("buckets"), "Buckets"]];
+  if (isAdministrator) pages.push([pathTo("keys"), "Access keys"]);
+  if (mayInspect)
+    pages.push(["/", isSingleServer ? "Status" : "Cluster"], [pathTo("config"), "Node"], [pathTo("log"), "Log"]);
+  else if (user === undefined) pages.push([pathTo("login"), "Log in"]);
   const links = pages.map(([href, text]) =>
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
@@ -62,7 +53,7 @@ export function layout({
 <link rel="stylesheet" href="${pathTo("assets", "style.css")}">
 ${all.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
 <body>
-<header><a class="brand" href="/">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
+<header><a class="brand" href="${isSingleServer ? pathTo("buckets") : "/"}">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
 <main>
 ${hasHeading ? null : html`<h1>${title}</h1>`}
 ${body}

@@ -2,6 +2,7 @@ import { formatBytes } from "../core/format.ts";
 import { type Html, html, withCode } from "../http/html.ts";
 import type { ConsoleContext } from "../serving/context.ts";
 import type { Status } from "../serving/status/status.ts";
+import { time } from "./time.ts";
 
 /** The settings of this node, and what else only engineers need. */
 export function nodePage({ node, replication, gossip }: Status, settings: ConsoleContext["settings"]): Html {
@@ -10,7 +11,7 @@ export function nodePage({ node, replication, gossip }: Status, settings: Consol
 <table class="facts-table">
 <tr><th>UUID</th><td class="mono">${node.uuid}</td></tr>
 <tr><th>Storage</th><td>${node.backend}, volume <span class="mono">${node.store}</span></td></tr>
-<tr><th>Started</th><td>${node.started}</td></tr>
+<tr><th>Started</th><td>${time(node.started)}</td></tr>
 <tr><th>Replicas of each blob</th><td>${replication.wanted}, at most ${replication.max}</td></tr>
 ${gossipRows(gossip)}
 </table>
@@ -29,7 +30,8 @@ ${gossipRows(gossip)}
 }
 
 function gossipRows(gossip: Status["gossip"]): Html {
-  if (!gossip) return html`<tr><th>Gossip</th><td>none: this node has no CASK_CLUSTER_SECRET</td></tr>`;
+  if (!gossip)
+    return html`<tr><th>Gossip</th><td>none: this node has no CASK_CLUSTER_SECRET or no gossip port</td></tr>`;
   const { address, encrypted, healthScore, packetsIn, packetsOut, streamBytesIn, streamBytesOut, drops } = gossip;
   const dropped = Object.entries(drops).map(([reason, count]) => `${count} ${reason}`);
   const health =

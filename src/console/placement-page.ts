@@ -19,7 +19,7 @@ export function placementPage({ placement, id, nodes, zones, moves }: ShownPlace
   );
   return html`
 <p>${placement === "ring" ? "This node places blobs by the ring." : `This node places blobs by ${id === null ? "the ring until there is a table" : `table ${id}`}.`}
-The keys are divided into partitions. Bytes are estimated from the replicas of this node.</p>
+Blob hashes are divided into partitions. Bytes are estimated from the replicas of this node.</p>
 <section>
 <table class="cards"><thead><tr><th>Node</th>${hasZones && html`<th>Zone</th>`}<th class="number">Now</th><th class="number">With the next table</th></tr></thead>
 <tbody>${rows}</tbody></table>

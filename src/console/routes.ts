@@ -11,6 +11,7 @@ import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { store } from "../serving/blobs.ts";
 import type { ConsoleContext, PageContext } from "../serving/context.ts";
+import { machinesOf } from "../serving/status/machines.ts";
 import { statusJson } from "../serving/status/status.ts";
 import { sendAsset } from "./assets.ts";
 import { nameOf } from "./dashboard/overview.ts";
@@ -43,7 +44,7 @@ export function pageRoutes(context: ConsoleContext): Router {
   page("join", "Join a node", joinPage);
   page("log", "Log", () => logPage(context.logRing.lines));
   router.get(expressPath("login"), (_req, res) =>
-    context.access.isOpen ? redirect(res, "/") : sendPage(context, res, loginPage("/")),
+    context.access.isOpen ? redirect(res, startPage(context)) : sendPage(context, res, loginPage("/")),
   );
   router.post(expressPath("login"), (req, res) => logIn(context, req, res));
   router.get(expressPath("logout"), (req, res) => {
@@ -62,7 +63,22 @@ export function pageRoutes(context: ConsoleContext): Router {
 
 async function cluster(context: ConsoleContext, res: Response): Promise<void> {
   const body = await context.dashboard.page();
-  sendPage(context, res, { path: "/", title: "Cluster", body, hasHeading: true, scripts: ["dashboard.js"] });
+  sendPage(context, res, {
+    path: "/",
+    title: isSingleServer(context) ? "Status" : "Cluster",
+    body,
+    hasHeading: true,
+    scripts: ["dashboard.js"],
+  });
+}
+
+/** One machine, with any number of drives. */
+function isSingleServer({ cluster }: PageContext): boolean {
+  return machinesOf([cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)]).length === 1;
+}
+
+function startPage(context: PageContext): string {
+  return isSingleServer(context) ? pathTo("buckets") : "/";
 }
 
 async function logIn(context: ConsoleContext, req: Request, res: Response): Promise<void> {
@@ -71,7 +87,11 @@ async function logIn(context: ConsoleContext, req: Request, res: Response): Prom
   const [name, next] = [fields.get("name") ?? "", ownPath(fields.get("next"))];
   const cookie = context.logins.begin(req, name, fields.get("secret") ?? "");
   if (cookie) noteForAudit(req, { key: name });
-  if (cookie) return redirect(res.setHeader("set-cookie", [cookie, context.sessions.forget()]), next);
+  if (cookie)
+    return redirect(
+      res.setHeader("set-cookie", [cookie, context.sessions.forget()]),
+      next === "/" ? startPage(context) : next,
+    );
   context.log.warn({ from: req.socket.remoteAddress }, "refused a login: the access key or its secret is wrong");
   res.status(401).setHeader("www-authenticate", QUIET_CHALLENGE);
   sendPage(context, res, loginPage(next, "The access key or its secret is wrong.", name));
@@ -146,7 +166,13 @@ export function answerError(context: ConsoleContext, req: Request, res: Response
     const content =
       error.code === "FORBIDDEN" && given
         ? refusedOperation(context, { action, given, back })
-        : { title: "Request failed", body: errorPage(error.code, error.message, back) };
+        : {
+            title: "Request failed",
+            body:
+              route.name === "join" && given
+                ? joinPage(String(given["url"] ?? ""), error.message)
+                : errorPage(error.code, error.message, back),
+          };
     return pageText(context, req, { path: back, ...content });
   };
   if (wantsPage(req)) setPageHeaders(res); // other errors are the same as those of requests that bypass express
@@ -182,7 +208,7 @@ export function sendRefusal(
     return void sendError(req, res, thrown, page ? { ...context, page } : context);
   }
   const user = userOf(context, req);
-  const problem = user && `The access key ${user} does not have the right for that. Log in with another one.`;
+  const problem = user && `The access key ${user} does not have permission for that. Log in with another one.`;
   const content = loginPage(ownPath(req.method === "GET" ? req.url : null), problem);
   setPageHeaders(res.setHeader("www-authenticate", QUIET_CHALLENGE));
   const error = user ? thrown : new CaskError("UNAUTHORIZED", "you are not logged in: load the page again");
@@ -208,7 +234,14 @@ function pageText(context: PageContext, req: IncomingMessage, content: Content):
     mayInspect: access.may(access.callerOf(req), { action: "cask:Inspect", bucket: null }),
     isAdministrator: key !== null && administersAll(key),
   };
-  return layout({ ...content, ...rights, user: userOf(context, req), name: nameOf(cluster.uuid), version });
+  return layout({
+    ...content,
+    ...rights,
+    isSingleServer: isSingleServer(context),
+    user: userOf(context, req),
+    name: nameOf(cluster.uuid),
+    version,
+  });
 }
 
 function setPageHeaders(res: ServerResponse): void {

@@ -18,7 +18,11 @@ export function withParents(
     const candidates = account.parentId === "" ? configured.filter(administersAll) : parentOf(key, rows) ? keys : [];
     const parent = candidates.find(({ name }) => name === account.parent);
     if (!parent || parent.account) return [];
-    const { right, buckets, grants, policies } = parent;
-    return { ...key, right, buckets, ...(grants && { grants }), policies };
+    return inheriting(key, parent);
   });
+}
+
+export function inheriting(key: AccessKey, parent: AccessKey): AccessKey {
+  const { right, buckets, grants, policies } = parent;
+  return { ...key, right, buckets, ...(grants && { grants }), policies };
 }

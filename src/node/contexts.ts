@@ -102,7 +102,14 @@ export function mainPortContexts(
   return {
     browsers,
     blobs: { ...base, cluster, get, put },
-    files: { ...page, get, ...pick(objectLayer, "multipart", "accessTimes", "cacheObjects", "uniqueObjects") },
+    files: {
+      ...page,
+      get,
+      targets: parts.targets,
+      hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
+      s3Origins: config.CASK_S3_API_ORIGINS,
+      ...pick(objectLayer, "multipart", "accessTimes", "cacheObjects", "uniqueObjects"),
+    },
     pages: { ...page, get, put, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,

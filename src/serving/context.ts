@@ -138,7 +138,7 @@ export interface PageContext extends BaseContext {
 }
 
 /** `/files/` and its pages, the build caches, and Cockatiel's API. */
-export interface FilesContext extends PageContext {
+export interface FilesContext extends PageContext, Pick<S3Context, "targets" | "hasEncryptedDisks" | "s3Origins"> {
   readonly get: Get;
   readonly multipart: MultipartUploads;
   readonly accessTimes: AccessTimes;

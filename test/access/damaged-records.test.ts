@@ -65,6 +65,8 @@ test.each([
     const backup = async () => (await node.http(BOSS, "GET /backup/")).body;
     expect(await downloads()).toEqual([503, 503, set === putBucketPolicy ? 403 : 503]);
     expect(await backup()).toContain("damaged on disk");
+    const buckets = await node.http(BOSS, "GET /files/", "", { accept: "text/html" });
+    expect(buckets.body.includes("access unknown")).toBe(set === putBucketPolicy);
     await set();
     expect(await downloads()).toEqual([200, 403, 403]);
     expect(await backup()).toContain('"done":true');

@@ -66,7 +66,7 @@ test("leads only to paths of this node, and hides the cookie from scripts", asyn
       { origin: "https://store" },
       `name=boss&secret=secret-of-boss&next=${next}`,
     );
-    expect(headers["location"]).toBe(next.startsWith("/files/") ? next : "/");
+    expect(headers["location"]).toBe(next.startsWith("/files/") ? next : "/files/");
     expect(String(headers["set-cookie"])).toContain("; HttpOnly; SameSite=Lax; Secure");
   }
 });

@@ -205,7 +205,7 @@ test.each([
   const access = {
     keyFor: ({ method }: IncomingMessage) => method && key,
     keyOf: () => key,
-    isOpenBucket: () => false,
+    isPublicObject: () => false,
     callerOf: () => ({ conditionValues: {} }),
     sign: (_key: unknown, text: string) => text,
     verify: (_key: unknown, text: string, signature: string) => text === signature,

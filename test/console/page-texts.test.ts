@@ -1,14 +1,18 @@
+import type { BucketAccess, Reach } from "../../src/access/effective-access.ts";
 import { DEFAULTS } from "../../src/buckets/settings.ts";
+import { bucketsPage } from "../../src/console/buckets/buckets-page.ts";
 import { fileTable } from "../../src/console/buckets/file-table.ts";
-import { blobPage, bucketsPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
-import { type SettingsPage, settingsPage } from "../../src/console/buckets/settings-page.ts";
+import { blobPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
+import { settingsPage } from "../../src/console/buckets/settings-page.ts";
+import type { SettingsPage } from "../../src/console/buckets/settings-section.ts";
 import { healthSection } from "../../src/console/dashboard/health-section.ts";
 import { forgottenPage, operations } from "../../src/console/dashboard/operations.ts";
 import { overviewOf } from "../../src/console/dashboard/overview.ts";
 import { repairSection } from "../../src/console/dashboard/repair-section.ts";
 import { trafficSection } from "../../src/console/dashboard/traffic-section.ts";
 import { secretPage, uploadedPage } from "../../src/console/forms.ts";
-import { keysPage } from "../../src/console/keys-page.ts";
+import { keyForm } from "../../src/console/keys/key-forms.ts";
+import { keysPage } from "../../src/console/keys/keys-page.ts";
 import { layout } from "../../src/console/layout.ts";
 import { logPage } from "../../src/console/log-page.ts";
 import { nodePage } from "../../src/console/node-page.ts";
@@ -43,33 +47,47 @@ function textOf({ text }: Html): string {
 const TIME = "2026-01-02T03:04:05.678Z";
 const RULES = {
   ...DEFAULTS,
-  publicPrefixes: ["a/"],
   ttlSeconds: 7_200,
   quotaBytes: 4_096,
   maxBytes: 2 ** 20,
   cors: [{ origins: ["https://a.example", "null"], methods: ["GET", "PUT"], headers: [], exposed: [] }],
 };
 
+function anonymous(read: Reach, rest: Reach = "no"): BucketAccess {
+  const area = { prefix: "", isExact: false, read, list: rest, create: rest, overwrite: rest, delete: rest };
+  return { areas: [area], configure: rest, objectAcls: [], reasons: [] };
+}
+
+const SUMMARY = { settings: DEFAULTS, isIntact: true, isEncrypted: false, anonymous: anonymous("no") };
+const SETTINGS: SettingsPage = {
+  ...SUMMARY,
+  bucket: "docs",
+  files: 0,
+  bytes: 0,
+  keepMs: 604_800_000,
+  may: () => true,
+  openedBy: null,
+  s3Origins: [],
+  webhooks: [],
+  hasMasterKey: false,
+  encryptsAll: false,
+  hasEncryptedDisks: false,
+};
+const isReading = (action: string) => /^s3:(Get|List)/.test(action);
+
 test.each<[string, Partial<SettingsPage>]>([
   ["rules", { settings: RULES, files: 1, bytes: 1_024, saved: "expiry" }],
   [
     "a refused form",
-    { maySetQuota: false, refused: { topic: "cache", fields: new URLSearchParams("max=-1"), problem: "too low" } },
+    {
+      may: (action) => action !== "cask:Administer",
+      refused: { topic: "cache", fields: new URLSearchParams("max=-1"), problem: "too low" },
+    },
   ],
-  ["public files, to a reader", { mayConfigure: false, settings: { ...DEFAULTS, acl: "public-read" } }],
-  ["an open bucket", { mayConfigure: false, isOpen: true }],
+  ["public files, to a reader", { may: isReading, anonymous: anonymous("yes") }],
+  ["an open bucket", { may: isReading, openedBy: "no keys", anonymous: anonymous("yes", "yes") }],
 ])("the settings page shows %s", (_what, more) => {
-  const page = {
-    bucket: "docs",
-    files: 0,
-    bytes: 0,
-    settings: DEFAULTS,
-    keepMs: 604_800_000,
-    mayConfigure: true,
-    maySetQuota: true,
-    isOpen: false,
-  };
-  expect(textOf(settingsPage({ ...page, ...more }))).toMatchSnapshot();
+  expect(textOf(settingsPage({ ...SETTINGS, ...more }))).toMatchSnapshot();
 });
 
 const FILE = { name: "a/b/c.txt", file: { sizeBytes: 5, modifiedMs: Date.parse(TIME), type: null } };
@@ -92,7 +110,7 @@ test.each<[string, Partial<FilesPage>]>([
     next: null,
     isDeleted: false,
     maxUploadBytes: 9,
-    settings: DEFAULTS,
+    summary: SUMMARY,
     mayInspect: false,
   };
   expect(textOf(await filesPage({ ...page, ...more }))).toMatchSnapshot();
@@ -158,16 +176,22 @@ test.each<[string, () => Html | Promise<Html>]>([
     "buckets",
     () =>
       bucketsPage({
+        address: "http://a",
         mayCreate: true,
-        buckets: [RULES, DEFAULTS, { ...DEFAULTS, publicPrefixes: [""] }, null].map((settings, i) => ({
+        buckets: [
+          { ...SUMMARY, settings: RULES, anonymous: anonymous("depends") },
+          SUMMARY,
+          { ...SUMMARY, anonymous: anonymous("yes") },
+          null,
+        ].map((summary, i) => ({
           bucket: `b${i}`,
           files: i,
           bytes: 9,
-          settings,
+          summary,
         })),
       }),
   ],
-  ["no buckets", () => bucketsPage({ mayCreate: false, buckets: [] })],
+  ["no buckets", () => bucketsPage({ address: "http://a", mayCreate: false, buckets: [] })],
   [
     "a search",
     () =>
@@ -189,7 +213,10 @@ test.each<[string, () => Html | Promise<Html>]>([
         }),
       ),
   ],
-  ["stored keys", () => keysPage(stub({ keys: [KEY], needs_old_secret: true }), null)],
+  [
+    "stored keys",
+    () => keysPage(stub({ keys: [KEY], needs_old_secret: true }), keyForm({ buckets: ["a"], policies: ["readonly"] })),
+  ],
   [
     "configured keys",
     () => keysPage(stub({ keys: [{ name: "boss", right: "admin" }], needs_old_secret: null }), "CASK_CLUSTER_SECRET"),
@@ -372,5 +399,7 @@ test("a table has its files in groups of 50", async () => {
 });
 
 test("the bar of a quota shows how much is used", () => {
-  expect(settingsPage(stub({ settings: RULES, files: 1, bytes: 1_024 })).text).toContain('class="part" width="25"');
+  expect(settingsPage({ ...SETTINGS, settings: RULES, files: 1, bytes: 1_024 }).text).toContain(
+    'class="part" width="25"',
+  );
 });

@@ -23,7 +23,7 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
   const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
   const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
   const file = await objects.find(bucket, name);
-  const isPublic = access.isOpenBucket(bucket) || objects.buckets.isPublic({ ...file, acl: file.details.acl }, "all");
+  const isPublic = access.isPublicObject(req, { bucket, scope: name, file: file.details });
   res.setHeader("cache-control", "no-store");
   if (isPublic || !key) return sendJson(res, 200, { path: pathOfFile(file), expires: null } satisfies SharedLink);
   const signed = new URLSearchParams({

@@ -12,7 +12,10 @@ export function examplesFor(
   const [{ name, secret }, [first]] = [key, grantsOf(key)];
   const bucket = first?.bucket ? `${first.bucket}/` : "";
   const place = bucket + (first?.prefix ?? "");
-  const curl = `curl -H ${quoted(`Authorization: Bearer ${secret}`)} ${address}/files/${bucket}`;
+  const credentials = key.isUser
+    ? `-u ${quoted(`${name}:${secret}`)}`
+    : `-H ${quoted(`Authorization: Bearer ${secret}`)}`;
+  const curl = `curl ${credentials} ${address}/files/${bucket}`;
   const endpoint = s3AddressOf({ cluster, settings }, address);
   if (endpoint === null) return { curl };
   return {

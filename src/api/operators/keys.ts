@@ -1,17 +1,27 @@
 import { type Request, type Response, Router } from "express";
-import { addedKeyPage, keysPage, noKeysPage } from "../../console/keys-page.ts";
-import { policySections } from "../../console/policies-page.ts";
+import { correctable } from "../../console/controls.ts";
+import { keyAccess } from "../../console/keys/key-access.ts";
+import { accountForm, type KeyChoices, keyForm, reviewPage } from "../../console/keys/key-forms.ts";
+import { keyPage } from "../../console/keys/key-page.ts";
+import { addedKeyPage, keysPage, noKeysPage } from "../../console/keys/keys-page.ts";
+import { policySections } from "../../console/keys/policies-page.ts";
 import { addressOf, sendPage } from "../../console/routes.ts";
-import { CaskError } from "../../core/errors.ts";
+import type { AccessKey } from "../../core/access-key.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
 import { GRANTED_RIGHTS, grantsOf, readGrant, rightsFrom } from "../../core/grants.ts";
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { inheriting } from "../../iam/account-parents.ts";
 import type { NewKey } from "../../iam/key-validation.ts";
+import { checkKey, checkSecret } from "../../iam/key-validation.ts";
 import type { ListedKey } from "../../iam/stored-keys.ts";
+import { noSuchAccessKey } from "../../iam/stored-keys.ts";
+import { fromMinio } from "../../iam/stored-policies.ts";
 import type { AddedKey, KeyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
+import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts";
 import { secondsIn } from "../files/share.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
@@ -40,12 +50,32 @@ async function list(context: OperatorContext, req: Request, res: Response): Prom
   });
   const all: KeyList = { keys, needs_old_secret: storedKeys.needsOldSecret() };
   if (!wantsPage(req)) return sendJson(res, 200, all);
+  if (req.query["name"] !== undefined) return showKey(context, res, keys, textIn(req.query, "name"));
   const { missingSetting } = storedKeys;
-  sendKeysPage(
-    context,
-    res,
-    html`${keysPage(all, missingSetting)}${missingSetting === null && policySections(await policies.list())}`,
-  );
+  const page = keysPage(all, missingSetting ?? keyForm(await choicesOf(context)));
+  sendKeysPage(context, res, html`${page}${missingSetting === null && policySections(await policies.list())}`);
+}
+
+async function choicesOf({ objects, policies }: OperatorContext): Promise<KeyChoices> {
+  // Access keys must stay manageable while too few nodes respond for a consistent bucket listing.
+  return { buckets: objects.buckets.list(), policies: [...(await policies.list()).keys()] };
+}
+
+async function showKey(context: OperatorContext, res: Response, keys: KeyList["keys"], name: string): Promise<void> {
+  const { access, storedKeys } = context;
+  const key = keys.findLast((each) => each.name === name); // a stored key that a configured one hides can still be deleted
+  if (!key) throw noSuchAccessKey(name);
+  const usable = key.created ? storedKeys.usable.find((each) => each.name === name) : access.keyOf(name);
+  const isParent =
+    storedKeys.missingSetting === null &&
+    (await parentIdOf(storedKeys, name).catch(ignoring("BAD_REQUEST"))) !== undefined;
+  const page = keyPage({
+    key,
+    access: await keyAccess(context, usable ?? null),
+    policies: (await choicesOf(context)).policies,
+    accounts: isParent ? keys.filter(({ account }) => account?.parent === name) : null,
+  });
+  sendKeysPage(context, res, page, `Access key ${name}`);
 }
 
 function shown({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
@@ -56,12 +86,83 @@ function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
   return { ...key, ...(endsMs !== undefined && { ends: new Date(endsMs).toISOString() }) };
 }
 
+/** The console's form has two steps before the key is created: `review` shows its access, and `edit` the form again. */
 async function add(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const given = await operation(context, req, res);
+  const sent = await operation(context, req, res);
+  if (!wantsPage(req)) return create(context, res, sent);
+  const { step, ...entered } = sent;
+  const [fields, given] = [formOf(entered), withChoices(entered)];
+  const send = (body: Html) =>
+    sendKeysPage(context, res, body, fields.has("parent") ? "Create a service account" : "Create an access key");
+  const edit = async (problem?: string) =>
+    send(fields.has("parent") ? accountForm(fields, problem) : keyForm(await choicesOf(context), fields, problem));
+  try {
+    if (step === undefined) await create(context, res, given);
+    else if (step === "review") send(reviewPage(fields, await keyAccess(context, await preview(context, given))));
+    else await edit();
+  } catch (error) {
+    const { status, problem } = correctable(error);
+    res.status(status);
+    await edit(problem);
+  }
+}
+
+/** The fields to show again. The operator's own secret is never sent back. */
+export function formOf({ secret: _, ...given }: Record<string, unknown>): URLSearchParams {
+  return new URLSearchParams(Object.entries(given).map(([name, value]): [string, string] => [name, String(value)]));
+}
+
+/** Adds the checkboxes of `keyForm` to the fields that programs send. */
+function withChoices(entered: Record<string, unknown>): Record<string, unknown> {
+  const given = Object.fromEntries(Object.entries(entered).filter(([name]) => !/^(bucket|policy):/.test(name)));
+  const checked = (kind: string) =>
+    Object.keys(entered).flatMap((name) => (name.startsWith(kind) ? name.slice(kind.length) : []));
+  if (given["key_secret"] === "") delete given["key_secret"];
+  if ("parent" in given) return given;
+  const buckets = checked("bucket:");
+  return {
+    ...given,
+    buckets: [...(buckets.includes("*") ? ["*"] : buckets), ...placesIn(given)],
+    policies: [...checked("policy:"), ...namesIn(given)].join(),
+  };
+}
+
+/** Returns the access key as requests would have it, or null if its parent is unusable. */
+async function preview(context: OperatorContext, given: Record<string, unknown>): Promise<AccessKey | null> {
+  const key = await wantedKey(context, given);
+  checkKey(key, !key.policies && !key.account);
+  if ("key_secret" in given) checkSecret(textIn(given, "key_secret"), key);
+  if (!key.account) return { ...key, secret: "" };
+  const parent = context.access.keyOf(key.account.parent);
+  return parent && inheriting({ ...key, secret: "" }, parent);
+}
+
+async function wantedKey(
+  { storedKeys, policies, clock }: OperatorContext,
+  given: Record<string, unknown>,
+): Promise<NewKey> {
+  const time = given["for"] === undefined ? "" : textIn(given, "for");
+  const end = time === "" ? {} : { endsMs: Math.floor(clock.wallMs()) + 1_000 * secondsIn(time, KEY_MAX_DAYS) };
+  if ("parent" in given) {
+    assertKnown("field", Object.keys(given), ["name", "parent", "policy", "for", "key_secret", "secret"]);
+    const [parent, text] = [textIn(given, "parent"), textIn({ policy: "", ...given }, "policy")];
+    const account = {
+      parent,
+      parentId: await parentIdOf(storedKeys, parent),
+      policy: text.trim() ? fromMinio(text) : undefined,
+    };
+    return { name: textIn(given, "name"), ...ACCOUNT_KEY, ...end, account };
+  }
+  const key = { ...keyIn(given), ...end };
+  if (key.policies) await storedKeys.current();
+  policies.checkAttachable(key, key.policies ?? []);
+  return key;
+}
+
+async function create(context: OperatorContext, res: Response, given: Record<string, unknown>): Promise<void> {
+  const { req } = res;
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
-  const wanted = keyIn(given, context.clock.wallMs());
-  if (wanted.policies) await context.storedKeys.current();
-  context.policies.checkAttachable(wanted, wanted.policies ?? []);
+  const wanted = await wantedKey(context, given);
   const key = await context.storedKeys.add(wanted, secret);
   context.log.warn({}, `an operator added the access key ${key.name}`);
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
@@ -76,15 +177,13 @@ async function add(context: OperatorContext, req: Request, res: Response): Promi
 }
 
 /** A key is for all buckets only if the request says so. */
-function keyIn(given: Record<string, unknown>, nowMs: number): NewKey {
+function keyIn(given: Record<string, unknown>): NewKey {
   assertKnown("field", Object.keys(given), ["name", "right", "buckets", "policies", "for", "key_secret", "secret"]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
   if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
   const grants = [...new Set(placesIn(given))].map((place) => readGrant(place, right));
-  const time = given["for"] === undefined ? "" : textIn(given, "for");
-  const end = time === "" ? {} : { endsMs: Math.floor(nowMs) + 1_000 * secondsIn(time, KEY_MAX_DAYS) };
   const policies = namesIn(given);
-  return { name: textIn(given, "name"), ...rightsFrom(grants), ...end, ...(policies.length > 0 && { policies }) };
+  return { name: textIn(given, "name"), ...rightsFrom(grants), ...(policies.length > 0 && { policies }) };
 }
 
 /** In a list, prefixes may contain spaces and commas. */
@@ -115,6 +214,6 @@ export function textIn(given: Record<string, unknown>, field: string): string {
   throw new CaskError("BAD_REQUEST", `${field}: expected a text`);
 }
 
-export function sendKeysPage(context: OperatorContext, res: Response, body: Html): void {
-  sendPage(context, res, { path: pathTo("keys"), title: "Access keys", body, scripts: ["account.js"] });
+export function sendKeysPage(context: OperatorContext, res: Response, body: Html, title = "Access keys"): void {
+  sendPage(context, res, { path: pathTo("keys"), title, body, scripts: ["account.js"] });
 }

@@ -1,9 +1,12 @@
 import { type Request, type Response, Router } from "express";
 import { reasonOf } from "../../access/caller.ts";
-import { decisionPage } from "../../console/policies-page.ts";
+import { correctable, problemNotice } from "../../console/controls.ts";
+import { keyPath } from "../../console/keys/keys-page.ts";
+import { decisionPage, policyForm, questionForm } from "../../console/keys/policies-page.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
+import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { ACTIONS, groupOf, LISTS } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
@@ -12,7 +15,7 @@ import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
-import { namesIn, sendKeysPage, textIn } from "./keys.ts";
+import { formOf, namesIn, sendKeysPage, textIn } from "./keys.ts";
 import { operation } from "./operation.ts";
 
 type Given = Record<string, unknown>;
@@ -22,13 +25,14 @@ export function policyRoutes(context: OperatorContext): Router {
   const [router, { policies }] = [Router(), context];
   /** `change` returns what it has done. */
   const changing =
-    (fields: readonly string[], change: (name: string, given: Given) => Promise<string>) =>
+    (fields: readonly string[], change: (name: string, given: Given) => Promise<string>, form: Form = rejectionPage) =>
     async (req: Request, res: Response) => {
       const given = await operation(context, req, res);
       assertKnown("field", Object.keys(given), ["name", "secret", ...fields]);
-      const done = await change(textIn(given, "name"), given);
+      const done = await change(textIn(given, "name"), given).catch(showingAgain(context, res, given, form));
+      if (done === undefined) return;
       context.log.warn({}, `an operator ${done}`);
-      if (wantsPage(req)) res.redirect(303, pathTo("keys"));
+      if (wantsPage(req)) res.redirect(303, "change" in given ? keyPath(textIn(given, "name")) : pathTo("keys"));
       else sendJson(res, 200, { name: given["name"], done });
     };
   router.get(expressPath("policies"), async (req, res) => {
@@ -41,7 +45,7 @@ export function policyRoutes(context: OperatorContext): Router {
     return `stored the policy ${name}`;
   };
   const remove = async (name: string) => `${(await policies.remove(name)) ? "removed the" : "found no"} policy ${name}`;
-  router.post(expressPath("policies"), changing(["policy"], put));
+  router.post(expressPath("policies"), changing(["policy"], put, policyForm));
   router.post(expressPath("remove-policy"), changing([], remove));
   router.post(
     expressPath("change-key"),
@@ -49,11 +53,29 @@ export function policyRoutes(context: OperatorContext): Router {
   );
   router.get(expressPath("key-can"), async (req, res) => {
     authorize(context, req, {});
-    const decision = await explain(context, { place: "", ...req.query });
+    const decision = await explain(context, { place: "", ...req.query }).catch(
+      showingAgain(context, res, req.query, questionForm),
+    );
+    if (!decision) return;
     if (wantsPage(req)) sendKeysPage(context, res, decisionPage(decision));
     else sendJson(res, 200, decision);
   });
   return router;
+}
+
+type Form = (fields: URLSearchParams, problem: string) => Html;
+
+/** For forms in which nothing is typed. */
+const rejectionPage: Form = (_fields, problem) =>
+  html`${problemNotice(problem)}<p><a href="${pathTo("keys")}">Show all access keys</a></p>`;
+
+/** Returns a rejection handler that answers a browser with its form and the error. */
+function showingAgain(context: OperatorContext, res: Response, given: Given, form: Form) {
+  return (error: unknown): undefined => {
+    if (!wantsPage(res.req)) throw error;
+    const { status, problem } = correctable(error);
+    sendKeysPage(context, res.status(status), form(formOf(given), problem));
+  };
 }
 
 async function changeKey({ storedKeys, policies }: OperatorContext, name: string, given: Given): Promise<string> {

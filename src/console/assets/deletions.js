@@ -38,7 +38,7 @@ export function remove(entries) {
     deleted = deleted.concat(task.done);
     await refresh(); // before the message, which people see as the end
     if (deleted.length > 0) say(`${problem} Deleted ${shown(deleted)}. `, undo);
-    else say(problem || "The files were deleted already.");
+    else say(problem || "The objects were deleted already.");
   });
 }
 

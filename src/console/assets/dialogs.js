@@ -58,7 +58,7 @@ async function showText(url, element) {
   element.tabIndex = 0; // so that the keyboard can scroll it
   element.textContent = isEmpty ? "" : answer.ok ? await answer.text() : await problemOf(answer);
   const size = Number(answer.headers.get("content-range")?.split("/")[1]);
-  if (answer.ok && size > PREVIEW_BYTES) element.append("\n…\nDownload the file to see the rest.");
+  if (answer.ok && size > PREVIEW_BYTES) element.append("\n…\nDownload the object to see the rest.");
 }
 
 const CONTENT = `<form method="dialog" class="line"><h2></h2><button>Close</button></form>
@@ -92,8 +92,8 @@ export function share({ bucket, name }) {
       }
       status.textContent =
         expires === null
-          ? "Everybody who reaches this node may read the file, so the link does not expire."
-          : `Everybody with the link may read the file until ${localTime(expires, false)}, or until your access key is removed.`;
+          ? "Everybody who reaches this node may read the object, so the link does not expire."
+          : `Everybody with the link may read the object until ${localTime(expires, false)}, as long as your access key may.`;
     } catch (error) {
       if (!signal.aborted) status.textContent = `No link was made: ${messageOf(error)}.`;
     }

@@ -50,7 +50,7 @@ async function ask(time) {
   const confirm = button("Roll back", run);
   const guard = steps.some(({ change }) => change === "added") && (await wasEmpty(time)) ? guardFor(confirm) : "";
   say(
-    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old}`,
+    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary.replaceAll("file", "object")}.${old}`,
     listOf(steps),
     guard,
     cancel,
@@ -69,7 +69,7 @@ async function wasEmpty(time) {
 function guardFor(confirm) {
   const box = Object.assign(document.createElement("input"), { type: "checkbox" });
   const label = Object.assign(document.createElement("label"), { className: "choice bad" });
-  label.append(box, "Delete all files of this folder: it had none at that time");
+  label.append(box, "Delete all objects of this folder: it had none at that time");
   confirm.disabled = true;
   box.onchange = () => confirm.toggleAttribute("disabled", !box.checked);
   return label;
@@ -81,7 +81,7 @@ function listOf(steps) {
     .slice(0, LISTED_MAX_COUNT)
     .map(({ change, name }) => `${VERBS[change]} ${name.slice(prefix.length) || name}`);
   if (steps.length > lines.length) lines.push(`and ${formatNumber(steps.length - lines.length)} more`);
-  const list = Object.assign(document.createElement("ul"), { tabIndex: 0, ariaLabel: "Files", ariaLive: "off" });
+  const list = Object.assign(document.createElement("ul"), { tabIndex: 0, ariaLabel: "Objects", ariaLive: "off" });
   list.append(...lines.map((textContent) => Object.assign(document.createElement("li"), { textContent })));
   return list;
 }

@@ -94,7 +94,7 @@ async function finish() {
   const { existing, stored, failed, stopping, timer } = uploads;
   uploads.existing = [];
   if (stopping.signal.aborted) {
-    for (const chosen of existing) failed.push({ chosen, problem: "another file has this name" });
+    for (const chosen of existing) failed.push({ chosen, problem: "an object has this key" });
   } else if (existing.length > 0 && confirm(`Replace ${namesOf(existing)}?`)) {
     uploads.endedBytes -= bytesOf(existing);
     return add(existing.map((chosen) => ({ ...chosen, isReplacing: true })));

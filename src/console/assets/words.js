@@ -2,7 +2,7 @@ import { formatCount } from "../../core/format.ts";
 
 /** @param {number} count */
 export function formatFiles(count) {
-  return formatCount(count, "file");
+  return formatCount(count, "object");
 }
 
 /** The name of one file, or the number of several. @param {{ name: string }[]} files */

@@ -1,54 +1,68 @@
+import type { Reach } from "../../access/effective-access.ts";
 import { typeOf } from "../../core/content-type.ts";
 import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { type Html, html } from "../../http/html.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
-import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { type Acl, etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathOfFile, pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
+import { objectBadge } from "../access-table.ts";
+import { input, problemNotice, type Rejection, select, tagFields, tagInputs } from "../controls.ts";
 import { time } from "../time.ts";
 import { crumbs, replicaTable } from "./files-page.ts";
-import { detailsPath, type FileHistory, historySection, lockText } from "./history-page.ts";
+import {
+  detailsPath,
+  type FileHistory,
+  historySection,
+  lockText,
+  VERSION_ACTIONS,
+  versionForm,
+} from "./history-page.ts";
+import { RETENTION_LABELS } from "./history-settings.ts";
 
-export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore", "tags"] as const;
+export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore", "tags", ...VERSION_ACTIONS] as const;
 export type FileAction = (typeof FILE_ACTIONS)[number];
 
 const DONE: Readonly<Record<FileAction, string>> = {
-  public: "Made the file public.",
-  private: "Made the file private.",
+  public: "Set the ACL to public-read.",
+  private: "Set the ACL to private.",
+  hold: "Placed a legal hold.",
+  release: "Removed the legal hold.",
+  retention: "Saved the retention.",
+  "delete-version": "Deleted the version.",
   copy: "This is the new copy.",
   tags: "Saved the tags.",
-  move: "Moved the file here.",
-  restore: "Restored that version. The file that it replaced is in the history.",
+  move: "Moved the object here.",
+  restore: "Restored that version. The object that it replaced is in the history.",
 };
 
 export interface DetailsPage {
   readonly file: ObjectVersion;
   readonly history: FileHistory;
-  readonly isPublic: boolean;
-  /** The access keys let everybody read the bucket. */
-  readonly isOpen: boolean;
-  readonly mayWrite: boolean;
+  /** Whether anonymous clients may read the object if it has this ACL. */
+  readonly publicRead: (acl: Acl | undefined) => Reach;
+  readonly hasObjectLock: boolean;
+  readonly offers: (form: FileAction) => boolean;
   /** Buckets in which the request may add files. */
   readonly targets: readonly string[];
   /** Of the first parts; a text says why they are unknown. Null if the request may not see nodes. */
   readonly replicas: ReadonlyArray<FoundReplicas | string> | null;
   readonly done?: FileAction | undefined;
-  /** A form that failed, with what was entered. */
-  readonly refused?: { readonly fields: URLSearchParams; readonly problem: string };
+  readonly refused?: Rejection;
 }
 
 /** For a name that shows no file any more. */
 export function deletedPage(
   place: Pick<ObjectVersion, "bucket" | "name">,
-  { history, mayWrite, refused }: Pick<DetailsPage, "history" | "mayWrite"> & Partial<Pick<DetailsPage, "refused">>,
+  { history, offers, refused }: Pick<DetailsPage, "history" | "offers"> & Partial<Pick<DetailsPage, "refused">>,
 ): Html {
   const folder = place.name.slice(0, place.name.lastIndexOf("/") + 1);
   return html`
-<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(place.bucket, folder)} / ${place.name.slice(folder.length)}</h1></div>
-<p class="notice" data-level="warn">The file was deleted, or has expired.</p>
-${refused && html`<p class="notice" data-level="bad" role="alert">That failed: ${refused.problem}.</p>`}
-${historySection(place, history, { mayWrite, currentId: undefined })}`;
+<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(place.bucket, folder)} / ${place.name.slice(folder.length)}</h1></div>
+<p class="notice" data-level="warn">The object was deleted, or has expired.</p>
+${problemNotice(refused?.problem)}
+${historySection(place, history, { offers, currentId: undefined })}`;
 }
 
 export function detailsPage(page: DetailsPage): Html {
@@ -57,16 +71,17 @@ export function detailsPage(page: DetailsPage): Html {
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   const own = name.slice(folder.length);
   return html`
-<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder)} / <a href="${detailsPath(file)}">${own || "(this folder)"}</a></h1>
+<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)} / <a href="${detailsPath(file)}">${own || "(this folder)"}</a></h1>
 <p><button id="share" class="script">Share</button> <a class="button" href="${pathTo("bucket", bucket)}${encodeURIComponent(name)}" download="${own}">Download</a></p></div>
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
-${refused && html`<p class="notice" data-level="bad" role="alert">That failed: ${refused.problem}.</p>`}
+${problemNotice(refused?.problem)}
 <section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${file.details.type ?? typeOf(name)}"><h2>Preview</h2></section>
 <section><table class="facts-table">${facts(file).map(([title, value]) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
-${page.mayWrite && tagSection(page)}
+${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
+${page.offers("tags") && tagSection(page)}
 ${page.targets.length > 0 && copySection(page)}
-${historySection(file, page.history, { mayWrite: page.mayWrite, currentId: file.id })}
+${historySection(file, page.history, { offers: page.offers, currentId: file.id })}
 ${replicaSection(page)}`;
 }
 
@@ -87,7 +102,7 @@ function facts(file: ObjectVersion): [title: string, value: Html | string][] {
     );
   return [
     ["Size", formatBytes(sizeBytes) + (sizeBytes < 1_024 ? "" : ` (${formatNumber(sizeBytes)} bytes)`)],
-    ["Type", details.type ?? typeOf(name) ?? "application/octet-stream"],
+    ["Content type", details.type ?? typeOf(name) ?? "application/octet-stream"],
     ["Modified", time(details.modifiedMs)],
     ["Expires", expiresMs === null ? "never" : time(expiresMs)],
     ...(lock ? [["Lock", lock] satisfies [string, Html]] : []),
@@ -95,7 +110,9 @@ function facts(file: ObjectVersion): [title: string, value: Html | string][] {
       ? [
           [
             "Encrypted",
-            hasCustomerKey(file) ? "with the key of a client" : `with the key ${details.encryption.key}`,
+            hasCustomerKey(file)
+              ? "with a customer-provided key (SSE-C)"
+              : `with the master key ${details.encryption.key}`,
           ] satisfies [string, string],
         ]
       : []),
@@ -106,46 +123,61 @@ function facts(file: ObjectVersion): [title: string, value: Html | string][] {
   ];
 }
 
-function accessSection({ file, isPublic, isOpen, mayWrite }: DetailsPage): Html {
-  const why = file.details.acl === undefined ? " That follows from the settings of the bucket." : "";
-  const state = isPublic
-    ? `The file is public: everybody may read it by its name.${why}`
-    : "The file is private: reading needs an access key or a shared link.";
-  const open = html`Everybody who reaches a node may read the file. Public or private has no effect until <code>CASK_ACCESS_KEYS</code> closes the bucket.`;
-  const address = html`<p>Public address: <a id="address" href="${pathOfFile(file)}">${pathOfFile(file)}</a></p>`;
-  const next = isPublic ? "private" : "public";
-  const form = html`<form method="post" action="${detailsPath(file)}"><button name="action" value="${next}">Make ${next}</button></form>`;
-  return html`<section class="topic"><div><h2>Access ${isPublic && html`<span class="tag warn">public</span>`}</h2><p>${isOpen ? open : state}</p>${(isOpen || isPublic) && address}</div>${mayWrite && form}</section>`;
+const PUBLIC_READ: Readonly<Record<Reach, string>> = {
+  yes: "The object is public: reading it needs no access key.",
+  no: "The object is private: reading it needs an access key or a presigned URL.",
+  depends: "Requests without an access key can read the object if they meet the conditions of the bucket policy.",
+  unknown: "This node can't tell who may read the object: the bucket policy is damaged, or not fetched yet.",
+};
+
+function accessSection({ file, publicRead, offers }: DetailsPage): Html {
+  const reach = publicRead(file.details.acl);
+  const changes = (["public", "private"] as const).filter(
+    (each) => publicRead(each === "public" ? "public-read" : each) !== reach,
+  );
+  const address = html`<p>Public URL: <a id="address" href="${pathOfFile(file)}">${pathOfFile(file)}</a></p>`;
+  const buttons = changes
+    .filter(offers)
+    .map((each) => html`<button name="action" value="${each}">Make ${each}</button> `);
+  const fixed =
+    reach === "no"
+      ? "The bucket's settings keep an ACL from changing that."
+      : "No ACL changes that, because CASK_ACCESS_KEYS leaves the bucket open.";
+  return html`<section class="topic"><div><h2>Access${objectBadge(reach)}</h2><p>${PUBLIC_READ[reach]} ${changes.length === 0 && reach !== "unknown" && fixed} ${hasCustomerKey(file) && "Readers need its customer-provided key."}</p>${(reach === "yes" || reach === "depends") && address}</div>
+${buttons.length > 0 && html`<form method="post" action="${detailsPath(file)}"><p>${buttons}</p></form>`}</section>`;
 }
 
-/** Returns the rows of the form that have a key. */
-export function tagFields(fields: URLSearchParams): [key: string, value: string][] {
-  const values = fields.getAll("value");
-  return fields.getAll("tag").flatMap((key, i) => (key === "" ? [] : [[key, values[i] ?? ""]]));
+function lockSection({ file, offers, refused }: DetailsPage): Html {
+  const { retention, legalHold } = file.details;
+  // Rounded up, so that saving the form does not shorten the retention.
+  const stored = retention && {
+    mode: retention.mode,
+    until: new Date(retention.untilMs + 999).toISOString().slice(0, 19),
+  };
+  const fields = refused?.fields.has("until") ? refused.fields : new URLSearchParams(stored);
+  const hold = html`<button name="action" value="${legalHold ? "release" : "hold"}">${legalHold ? "Remove" : "Place"} legal hold</button>`;
+  const retain = html`${select("Retention mode", "mode", fields, RETENTION_LABELS)}${input("Retain until (UTC)", "until", fields, html`type="datetime-local" step="1"`)}
+<button name="action" value="retention">Save retention…</button>`;
+  return html`<section class="topic"><div><h2>Object lock</h2><p>A version can't be deleted during a legal hold or its retention period. These forms change the current version.</p>${offers("hold") && versionForm(file, hold)}</div>
+${offers("retention") && versionForm(file, retain)}</section>`;
 }
 
 function tagSection({ file, refused }: DetailsPage): Html {
   const tags = refused?.fields.has("tag") ? tagFields(refused.fields) : Object.entries(file.details.tags ?? {});
-  const rows = [...tags, ["", ""]].slice(0, OBJECT_TAGS_MAX_COUNT).map(
-    (
-      [key, value],
-      i,
-    ) => html`<div class="pair"><input name="tag" value="${key}" placeholder="Key" aria-label="Key of tag ${i + 1}">
-<input name="value" value="${value}" placeholder="Value" aria-label="Value of tag ${i + 1}"></div>`,
-  );
-  return html`<section class="topic"><div><h2>Tags</h2><p>A file can have ${OBJECT_TAGS_MAX_COUNT} tags. To remove one, clear its key.</p></div>
+  const rows = tagInputs(tags, OBJECT_TAGS_MAX_COUNT);
+  return html`<section class="topic"><div><h2>Tags</h2><p>An object can have ${OBJECT_TAGS_MAX_COUNT} tags. To remove one, clear its key.</p></div>
 <form method="post" action="${detailsPath(file)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button></form></section>`;
 }
 
-function copySection({ file, targets, mayWrite, refused }: DetailsPage): Html {
+function copySection({ file, targets, offers, refused }: DetailsPage): Html {
   const [bucket, name] = [refused?.fields.get("bucket") ?? file.bucket, refused?.fields.get("name") ?? file.name];
   const options = targets.map((each) => html`<option ${each === bucket && "selected"}>${each}</option>`);
-  return html`<section class="topic"><div><h2>${mayWrite ? "Rename, move or copy" : "Copy"}</h2>
-<p>No file is replaced. The new file gets the current time, and a large one takes a while.</p></div>
+  return html`<section class="topic"><div><h2>${offers("move") ? "Rename, move or copy" : "Copy"}</h2>
+<p>No object is replaced. The new object gets the current time, and a large one takes a while.</p></div>
 <form method="post" action="${detailsPath(file)}">
 <label>Bucket <select name="bucket">${options}</select></label>
-<label>New name, with its folders <input name="name" value="${name}" required autocomplete="off"></label>
-<p>${mayWrite && html`<button class="primary" name="action" value="move">Rename or move</button> `}<button name="action" value="copy">Copy</button></p>
+<label>New object key <input name="name" value="${name}" required autocomplete="off"></label>
+<p>${offers("move") && html`<button class="primary" name="action" value="move">Rename or move</button> `}<button name="action" value="copy">Copy</button></p>
 </form></section>`;
 }
 

@@ -1,9 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
+import type { Reach } from "../../access/effective-access.ts";
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { ObjectDetails, ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { objectBadge } from "../access-table.ts";
 import { time } from "../time.ts";
 
 /** Browsers lay out only the groups that are visible. style.css has their height. */
@@ -29,7 +31,7 @@ export interface FileTable {
   readonly mayWrite: boolean;
   /** Whether the request may see the details of files, and deleted ones. */
   readonly mayInspect?: boolean;
-  readonly isPublic?: (entry: Entry) => boolean;
+  readonly publicRead?: ((entry: Entry) => Reach) | undefined;
   /** Names are shown without it. */
   readonly folder?: string;
   /** True for files that were deleted and can be restored. */
@@ -62,7 +64,7 @@ function column(title: string, first: Order, { sorting }: FileTable): Html {
 }
 
 function row({ name, file }: Entry, table: FileTable): Html {
-  const { bucket, folder = "", mayWrite, mayInspect, isPublic, isDeleted, canSelect } = table;
+  const { bucket, folder = "", mayWrite, mayInspect, publicRead, isDeleted, canSelect } = table;
   // HTML changes line ends, and browsers change a path if a part of it is "." or "..".
   const encoded = encodeURIComponent(name);
   const shown = name.slice(folder.length) || "(this folder)";
@@ -74,7 +76,7 @@ function row({ name, file }: Entry, table: FileTable): Html {
     return html`<tr class="folder" data-name="${encoded}">${box}<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th><td><button name="size" aria-label="Show size of ${shown}">Show size</button></td><td></td><td><a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>${change}</td></tr>`;
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
-  const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${isPublic?.({ name, file }) && html` <span class="tag warn">public</span>`}`;
+  const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${objectBadge(publicRead?.({ name, file }))}`;
   const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
   const reading = html`${mayInspect && details}${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
   return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td>${time(file.modifiedMs, "minutes")}</td><td>${!isDeleted && reading}${change}</td></tr>`;

@@ -3,15 +3,14 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
-
-export const HISTORY_TOPICS = ["versioning", "lifecycle"] as const;
-export type HistoryTopic = (typeof HISTORY_TOPICS)[number];
+import { RETENTION_MODES } from "../../metadata/object-version.ts";
+import { retentionPeriod } from "../../serving/rules/object-lock.ts";
 
 /** The fields of a new rule, with their labels. */
 export const RULE_PERIODS = {
-  days: "Days until files expire",
-  old_days: "Days until old versions are deleted",
-  upload_days: "Days until unfinished uploads end",
+  days: "Days until objects expire",
+  old_days: "Days until noncurrent versions are deleted",
+  upload_days: "Days until incomplete multipart uploads are aborted",
 };
 
 export function versioningIn(fields: URLSearchParams): Partial<BucketSettings> {
@@ -50,10 +49,19 @@ function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): Lif
   const prefix = fields.get("prefix") ?? "";
   if ((days ?? oldDays ?? uploadDays) === undefined) throw invalid("enter at least one number of days");
   if (Buffer.byteLength(prefix) > OBJECT_KEY_MAX_BYTES)
-    throw invalid(`a name has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
+    throw invalid(`a prefix has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
   if (others.length >= RULES_MAX_COUNT) throw invalid(`a bucket has at most ${RULES_MAX_COUNT} rules`);
   const taken = new Set(others.map(({ id }) => id));
   let number = 1;
   while (taken.has(`rule-${number}`)) number++;
   return { id: `rule-${number}`, isEnabled: true, form: "filter", prefix, days, oldDays, uploadDays };
+}
+
+export function objectLockIn(fields: URLSearchParams): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["mode", "period", "period_unit"]);
+  if (!fields.get("mode") && !fields.get("period")) return { objectLock: {} };
+  const [mode, unit] = [RETENTION_MODES.find((each) => each === fields.get("mode")), fields.get("period_unit")];
+  if (!mode) throw new CaskError("BAD_REQUEST", "choose a retention mode, or clear the period");
+  if (unit !== "days" && unit !== "years") throw new CaskError("BAD_REQUEST", "period_unit: expected days or years");
+  return { objectLock: { byDefault: retentionPeriod(mode, Number(fields.get("period")), unit) } };
 }

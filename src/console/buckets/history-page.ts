@@ -8,6 +8,9 @@ import { time, utcText } from "../time.ts";
 
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
+export const VERSION_ACTIONS = ["hold", "release", "retention", "delete-version"] as const;
+export type VersionAction = (typeof VERSION_ACTIONS)[number];
+
 export interface FileHistory {
   /** The latest first. */
   readonly versions: readonly ListedVersion[];
@@ -28,27 +31,45 @@ export function lockText({ retention, legalHold }: Lock): Html | null {
 export function historySection(
   place: Place,
   { versions, hasMore }: FileHistory,
-  { mayWrite, currentId }: { readonly mayWrite: boolean; readonly currentId: string | undefined },
-): Html {
+  {
+    offers,
+    currentId,
+  }: { readonly offers: (form: VersionAction | "restore") => boolean; readonly currentId: string | undefined },
+): Html | null {
+  if (versions.length === 0) return null;
   const rows = versions.map((version) => {
     const { id, state, sizeBytes, details } = version;
     const sinceMs = timesOf(version)[0] as number;
     const [since, isFile, lock] = [utcText(sinceMs), !isDeleteMarker(version), lockText(details)];
-    const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "old version";
-    const restore = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
+    const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
+    const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore"><button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button></form>`;
+    const change = (action: VersionAction, text: string, label: string) =>
+      state === "live" &&
+      offers(action) &&
+      versionForm(
+        version,
+        html`<button class="small" name="action" value="${action}" aria-label="${label} the version of ${since}">${text}</button>`,
+      );
+    const changes = [
+      details.legalHold && id !== currentId && change("release", "Remove legal hold", "Remove legal hold from"),
+      change("delete-version", "Delete…", "Delete"),
+    ];
     return html`<tr><th scope="row">${time(sinceMs)}</th>
-<td class="wide">${isFile ? what : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`}</td>
+<td class="wide">${isFile ? what : details.isVersioned && state === "live" ? "delete marker" : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`}</td>
 <td class="number" data-label="Size">${isFile && formatBytes(sizeBytes)}</td>
-<td class="actions">${isFile && download(version, `the version of ${since}`)} ${isFile && mayWrite && id !== currentId && restore}</td></tr>`;
+<td class="actions wide">${isFile && download(version, `the version of ${since}`)} ${isFile && offers("restore") && id !== currentId && restore}${changes}</td></tr>`;
   });
   return html`<section id="history"><h2>History</h2>
-<form class="whole" method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore">
 <table class="cards"><thead><tr><th>Since</th><th>Version</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>
-<tbody>${rows}</tbody></table></form>
+<tbody>${rows}</tbody></table>
 ${hasMore && html`<p>These are the latest ${versions.length}. <code>cask versions</code> lists all.</p>`}</section>`;
 }
 
 export function download({ bucket, name, id }: ObjectVersion, what: string): Html {
   const path = `${pathTo("bucket", bucket)}${encodeURIComponent(name)}?version_id=${id}`;
   return html`<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${what}">Download</a>`;
+}
+
+export function versionForm(version: ObjectVersion, controls: Html): Html {
+  return html`<form method="post" action="${detailsPath(version)}"><input type="hidden" name="version" value="${versionIdOf(version)}">${controls}</form>`;
 }

@@ -55,7 +55,7 @@ export function pastPage(page: PastPage): Html {
   const table = html`<table class="cards"><thead><tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr></thead>
 <tbody>${entries.map((entry) => row(entry, folder, chosen))}</tbody></table>`;
   return html`
-<div class="heading"><h1><a href="${pathTo("buckets")}">Files</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
+<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
 ${bucketTabs(bucket, folder, "History", hasSettings)}
 ${page.moments.length > 0 && momentSection(page)}
 <section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
@@ -63,9 +63,9 @@ ${page.moments.length > 0 && momentSection(page)}
 <label><span>This folder as it was at (<span id="zone">UTC</span>)</span> <input type="datetime-local" name="as_of" step="1" value="${at.slice(0, 19)}" required autocomplete="off"></label>
 <button class="primary">Show</button>${mayWrite && !isPresent && html`<button type="button" class="script" id="roll-back">Roll back…</button>`}
 </form>
-${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: files may be missing, or older.`)}
+${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`)}
 ${problem && warning(problem)}
-<div id="files">${after === undefined && entries.every(({ change }) => change === "added") && html`<p class="empty">There were no files here at that time.</p>`}
+<div id="files">${after === undefined && entries.every(({ change }) => change === "added") && html`<p class="empty">There were no objects here at that time.</p>`}
 ${entries.length > 0 && table}
 ${after !== undefined && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>
 </section>
@@ -77,7 +77,7 @@ function momentSection({ moments, folder, isPresent, atMs: shownMs }: PastPage):
     const [first = ""] = names;
     const to = query({ prefix: folder, as_of: new Date(atMs - 1).toISOString() });
     return html`<li><a href="${to}" ${shownMs === atMs - 1 && html`aria-current="true"`}>Before ${time(atMs)}</a>
-<small>${shown(first, folder)}${names.size > 1 && ` and ${formatCount(names.size - 1, "other file")}`}</small></li>`;
+<small>${shown(first, folder)}${names.size > 1 && ` and ${formatCount(names.size - 1, "other object")}`}</small></li>`;
   });
   return html`<section id="moments"><details ${isPresent && "open"}><summary>The latest changes</summary><ul>${items}</ul></details></section>`;
 }

@@ -1,12 +1,17 @@
 import type { BucketSettings, CorsRule } from "../../buckets/settings.ts";
+import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
+import { BUCKET_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
+import { shownPolicy } from "../../serving/rules/bucket-access.ts";
+import { ALGORITHM, KMS } from "../../serving/rules/encryption.ts";
+import { tagsOf } from "../../serving/rules/tags.ts";
+import { indented, tagFields } from "../controls.ts";
 
 /** Each has a form of its own, so that saving one leaves the others as they are. */
-export const TOPICS = ["access", "expiry", "quota", "cache", "cors"] as const;
-export type Topic = (typeof TOPICS)[number];
+export type Topic = "access" | "block" | "ownership" | "tags" | "expiry" | "quota" | "cache" | "cors";
 
 /** The first is offered for an empty field. */
 export type Units = ReadonlyMap<string, number>;
@@ -17,18 +22,18 @@ export const BYTE_UNITS: Units = new Map(Object.entries({ GiB: 2 ** 30, MiB: 2 *
 const RULE_FIELDS = ["id", "origins", "headers", "exposed", "max_age"];
 
 /** Returns what the forms show for these settings. */
-export function fieldsOf({
-  acl,
-  publicPrefixes,
-  ttlSeconds,
-  quotaBytes,
-  maxBytes,
-  cors,
-}: BucketSettings): URLSearchParams {
-  const isPublic = acl === "public-read" || publicPrefixes.includes("");
+export function fieldsOf(settings: BucketSettings): URLSearchParams {
+  const { ttlSeconds, quotaBytes, maxBytes, cors, policy, ownership, isEncrypted, kmsKeyId } = settings;
+  const retention = settings.objectLock?.byDefault;
   const fields = new URLSearchParams({
-    public: isPublic ? "all" : publicPrefixes.length > 0 ? "some" : "none",
-    prefixes: publicPrefixes.join("\n"),
+    ...(policy && { policy: indented(shownPolicy(policy)) }),
+    ...(ownership && { ownership }),
+    ...(isEncrypted && { algorithm: kmsKeyId === undefined ? ALGORITHM : KMS, key_id: kmsKeyId ?? "" }),
+    ...(retention && {
+      mode: retention.mode,
+      period: `${retention.years ?? retention.days}`,
+      period_unit: retention.years ? "years" : "days",
+    }),
     ...amountFields("ttl", ttlSeconds, TIME_UNITS),
     ...amountFields("quota", quotaBytes, BYTE_UNITS),
     ...amountFields("max", maxBytes, BYTE_UNITS),
@@ -37,6 +42,11 @@ export function fieldsOf({
     const values = [id, origins.join(" "), headers.join(" "), exposed.join(" "), `${maxAgeSeconds ?? ""}`];
     for (const [at, name] of RULE_FIELDS.entries()) fields.append(name, values[at] ?? "");
     for (const method of methods) fields.append(`methods${i}`, method);
+  }
+  for (const name of BLOCKS) if (settings.publicAccessBlock?.[name]) fields.append("block", name);
+  for (const [key, value] of Object.entries(settings.tags ?? {})) {
+    fields.append("tag", key);
+    fields.append("value", value);
   }
   return fields;
 }
@@ -48,13 +58,37 @@ function amountFields(name: string, value: number | null, units: Units): Record<
   return { [name]: `${value / size}`, [`${name}_unit`]: unit };
 }
 
-/** Returns the settings that a form asks for. Throws BAD_REQUEST. */
+/** Returns the settings that a form asks for. Throws BAD_REQUEST, or an S3Error. */
 export function changesIn(topic: Topic, fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
   if (topic === "access") return accessIn(fields, bucket);
+  if (topic === "block") return blockIn(fields);
+  if (topic === "ownership") return ownershipIn(fields);
+  if (topic === "tags") return tagsIn(fields);
   if (topic === "cors") return { cors: rulesIn(fields) };
   if (topic === "expiry") return { ttlSeconds: amountIn(fields, "ttl", TIME_UNITS) };
   if (topic === "quota") return { quotaBytes: amountIn(fields, "quota", BYTE_UNITS) };
   return { maxBytes: amountIn(fields, "max", BYTE_UNITS) };
+}
+
+function blockIn(fields: URLSearchParams): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["block"]);
+  if (fields.getAll("block").some((name) => !BLOCKS.some((each) => each === name)))
+    throw invalid(`block: expected ${BLOCKS.join(", ")}`);
+  const flags = Object.fromEntries(BLOCKS.map((name) => [name, fields.has("block", name)])) as PublicAccessBlock;
+  return { publicAccessBlock: fields.has("block") ? flags : undefined };
+}
+
+function ownershipIn(fields: URLSearchParams): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["ownership"]);
+  const ownership = OWNERSHIPS.find((each) => fields.has("ownership", each));
+  if (ownership || fields.has("ownership", "")) return { ownership };
+  throw invalid(`ownership: expected one of ${OWNERSHIPS.join(", ")}`);
+}
+
+function tagsIn(fields: URLSearchParams): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), ["tag", "value"]);
+  const pairs = tagFields(fields);
+  return { tags: pairs.length > 0 ? tagsOf(pairs, BUCKET_TAGS_MAX_COUNT) : null };
 }
 
 function amountIn(fields: URLSearchParams, name: string, units: Units): number | null {
@@ -71,10 +105,10 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   const choice = fields.get("public");
   if (choice === "none") return { acl: "private", publicPrefixes: [], policy: null };
   if (choice === "all") return { acl: "public-read", publicPrefixes: [], policy: null };
-  if (choice !== "some") throw invalid("public: expected none, all or some");
+  if (choice !== "some") throw invalid("choose which objects are public: none, all or some");
   const publicPrefixes = (fields.get("prefixes") ?? "").split(/\r?\n/).filter((line) => line.trim() !== "");
   if (publicPrefixes.length === 0 || publicPrefixes.some((prefix) => /[*?]/.test(prefix))) {
-    throw invalid("enter how the names of public files begin, without * and ?");
+    throw invalid("enter the public prefixes, without * and ?");
   }
   // Clients of S3 see the same setting as a policy.
   const Resource = publicPrefixes.map(
@@ -82,7 +116,7 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   );
   const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource }];
   const policy = JSON.stringify({ Version: "2012-10-17", Statement });
-  if (Buffer.byteLength(policy) > POLICY_MAX_BYTES) throw invalid("there are too many beginnings of names");
+  if (Buffer.byteLength(policy) > POLICY_MAX_BYTES) throw invalid("there are too many prefixes");
   return { acl: "private", publicPrefixes, policy };
 }
 
@@ -111,7 +145,8 @@ function rulesIn(fields: URLSearchParams): CorsRule[] {
     if (!/^\d{0,9}$/.test(maxAge)) throw invalid(`${maxAge} is not a number of seconds`);
     // Browsers send nothing else, so such a rule would never apply.
     const site = words(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
-    if (site !== undefined) throw invalid(`${site} is not a site: write it like https://example.com, without a path`);
+    if (site !== undefined)
+      throw invalid(`${site} is not an origin: write it like https://example.com, without a path`);
     const lists = { origins: words(origins), methods, headers: words(headers), exposed: words(exposed) };
     return { id: id || undefined, ...lists, maxAgeSeconds: maxAge === "" ? undefined : Number(maxAge) };
   });

@@ -7,7 +7,7 @@ import { statusJson } from "../../serving/status/status.ts";
 import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
 import { operations } from "./operations.ts";
-import { overviewOf, type Snapshot, takeSnapshot } from "./overview.ts";
+import { isOnlyNode, overviewOf, type Snapshot, takeSnapshot } from "./overview.ts";
 import { storageSection } from "./storage-section.ts";
 import { trafficSection } from "./traffic-section.ts";
 import { Viewers } from "./viewers.ts";
@@ -17,12 +17,18 @@ const UPDATE_EVERY_MS = 2_000;
 /** Each section has the id under which it is here. */
 const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
   health: healthSection,
-  nodes: nodesSection,
-  storage: storageSection,
+  nodes: ofCluster("nodes", nodesSection),
+  storage: (snapshot) => storageSection(snapshot, isOnlyNode(snapshot.status)),
   traffic: trafficSection,
-  work: workSection,
+  work: ofCluster("work", workSection),
   operations: ({ status }) => operations(status),
 };
+
+/** The element stays, so that a live update can fill it when another node joins. */
+function ofCluster(id: string, section: (snapshot: Snapshot) => Html) {
+  return (snapshot: Snapshot) =>
+    isOnlyNode(snapshot.status) ? html`<section id="${id}" hidden></section>` : section(snapshot);
+}
 
 /**
  * The page about the cluster, and its live updates. All viewers share one snapshot. A section is

@@ -9,6 +9,7 @@ import type { Status } from "../../serving/status/status.ts";
 import { time } from "../time.ts";
 import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
 import type { ShownNode, Snapshot } from "./overview.ts";
+import { isOnlyNode } from "./overview.ts";
 
 const SILENT = "This node does not report its state. It is very busy, or has an older version.";
 
@@ -26,11 +27,14 @@ export function healthSection(snapshot: Snapshot): Html {
   const { members, replication } = snapshot.status;
   const alive = 1 + members.filter(({ state }) => state === "alive").length;
   const count = 1 + members.filter(({ state }) => state !== "left").length;
+  const lead = `${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.`;
+  const isQuiet =
+    isOnlyNode(snapshot.status) && notices[0]?.text === allIsWell(snapshot.status, recoveryOfAll(snapshot)).text;
   return html`
 <section id="health" data-level="${level}">
 <h1 aria-live="polite">${HEADLINES[level]}</h1>
-<p class="lead">${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.</p>
-<ul class="notices">${notices.map(noticeItem)}</ul>${outlookOf(snapshot.survey).map((line) => html`<p>${line}</p>`)}
+<p class="lead">${isOnlyNode(snapshot.status) ? "This server stores one copy of each object." : lead}</p>
+<ul class="notices">${!isQuiet && notices.map(noticeItem)}</ul>${outlookOf(snapshot.survey).map((line) => html`<p>${line}</p>`)}
 ${facts(snapshot)}
 </section>`;
 }
@@ -118,13 +122,14 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
   const fullest = disks.sort((a, b) => b.used - a.used)[0];
   const fact = (name: string, value: string, more: Html | string) =>
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
-  const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all names are here") : fact;
+  const isAlone = isOnlyNode(status);
+  const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all metadata is here") : fact;
   return html`
 <dl class="facts">
-${named("Files", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
-${named("Size of files", formatBytes(sum(buckets.map(({ bytes }) => bytes))), "without replicas")}
-${fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
-${fullest && fact("Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free on ${fullest.name}`)}
+${named("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
+${named("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
+${!isAlone && fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
+${fullest && fact(isAlone ? "Disk usage" : "Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free${isAlone ? "" : ` on ${fullest.name}`}`)}
 ${named("Last backup", ...lastBackup(status))}
 </dl>`;
 }

@@ -2,7 +2,7 @@ import type { Forgotten } from "../../cluster/forget.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { MemberStatus, Status } from "../../serving/status/status.ts";
-import { nameOf } from "./overview.ts";
+import { isOnlyNode, nameOf } from "./overview.ts";
 import { repairSection } from "./repair-section.ts";
 
 const WORK: Readonly<Record<string, string>> = {
@@ -17,11 +17,11 @@ const WORK: Readonly<Record<string, string>> = {
   scrub: "reads and verifies every replica",
   trim: "deletes surplus replicas",
   compaction: "reclaims the space of deleted blobs",
-  names: "fetches the names of files from the other nodes",
-  "lost names": "looks for files whose names were lost",
-  sidecars: "stores delete markers as blobs, for a rebuild of lost names",
+  names: "fetches object metadata from the other nodes",
+  "lost names": "looks for objects whose metadata was lost",
+  sidecars: "stores delete markers as blobs, for a rebuild of lost metadata",
   index: "writes changes to the SQL index",
-  removal: "removes the bytes of deleted files",
+  removal: "removes the bytes of deleted objects",
   purge: "erases what a purge leaves in segments, quarantine and the metadata database",
   drain: "moves the blobs off this node before it is shut down",
 };
@@ -37,15 +37,15 @@ export function operations(status: Status): Html {
 <h2>Maintenance</h2>
 <form method="post">
 ${gone.map(forgetButton)}
-${drainButton(repair.drain.state)}
+${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state)}
 <details><summary>Pause background work on this node</summary>
 <table class="cards">
 <thead><tr><th>Name</th><th>State</th><th>Action</th><th>What it does</th><th>Last error</th></tr></thead>
 <tbody>${workers.map(workerRow)}</tbody>
 </table></details>
 </form>
-<details><summary>Replication on this node</summary>${repairSection(status)}</details>
-<p><a href="${pathTo("join")}">Join another node</a> · <a href="${pathTo("placement")}">Show which node has which part of the blobs</a></p>
+<details><summary>${isOnlyNode(status) ? "Integrity checks" : "Replication on this node"}</summary>${repairSection(status, isOnlyNode(status))}</details>
+${status.gossip !== null && html`<p><a href="${pathTo("join")}">Join another node</a>${members.length > 0 && html` · <a href="${pathTo("placement")}">Show blob placement</a>`}</p>`}
 </section>`;
 }
 

@@ -83,3 +83,8 @@ function shown({ uuid, base_url, zone }: Pick<Status["node"], "uuid" | "base_url
 export function nameOf(uuid: string): string {
   return hasName(uuid) ? uuid : `node-${uuid.slice(0, 8)}`;
 }
+
+/** Replication, repair and draining don't apply to such a node. */
+export function isOnlyNode({ members, replication }: Status): boolean {
+  return members.length === 0 && replication.wanted === 1;
+}

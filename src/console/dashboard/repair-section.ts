@@ -4,17 +4,23 @@ import type { Status } from "../../serving/status/status.ts";
 
 type Repair = Status["repair"];
 
-export function repairSection({ repair }: Status): Html {
+export function repairSection({ repair }: Status, isAlone = false): Html {
   return html`
 <table class="facts-table">
 <tr><th>On this node</th><td>${onThisNode(repair)}</td></tr>
-<tr><th>Under-replicated</th><td>${missing(repair)}</td></tr>
-<tr><th>Compared with other nodes</th><td>${compared(repair)}</td></tr>
+${
+  !isAlone &&
+  html`<tr><th>Under-replicated</th><td>${missing(repair)}</td></tr>
+<tr><th>Compared with other nodes</th><td>${compared(repair)}</td></tr>`
+}
 <tr><th>Scrub</th><td>${scrubbed(repair)}</td></tr>
 <tr><th>Unreadable</th><td>${unverified(repair)}</td></tr>
 <tr><th>Quarantine</th><td>${quarantined(repair)}</td></tr>
-<tr><th>Surplus</th><td>${surplus(repair)}</td></tr>
-<tr><th>Drain</th><td>${draining(repair)}</td></tr>
+${
+  !isAlone &&
+  html`<tr><th>Surplus</th><td>${surplus(repair)}</td></tr>
+<tr><th>Drain</th><td>${draining(repair)}</td></tr>`
+}
 </table>`;
 }
 

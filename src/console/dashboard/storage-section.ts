@@ -15,36 +15,37 @@ interface Share {
 }
 
 /** Which buckets and nodes fill the disks, the largest first. */
-export function storageSection(snapshot: Snapshot): Html {
+export function storageSection(snapshot: Snapshot, isAlone = false): Html {
   return html`
 <section id="storage">
 <h2>What fills the disks</h2>
 <div class="charts">
-<figure><figcaption><b>Buckets</b> size of their files, without replicas</figcaption>${bucketShares(snapshot)}</figure>
-<figure><figcaption><b>Nodes</b> with blobs and deleted files, estimated from a sample</figcaption>${nodeShares(snapshot)}</figure>
-</div>${historySpace(snapshot)}
+<figure><figcaption><b>Buckets</b> size of their objects${!isAlone && ", without replicas"}</figcaption>${bucketShares(snapshot)}</figure>
+${!isAlone && html`<figure><figcaption><b>Nodes</b> with blobs and deleted objects, estimated from a sample</figcaption>${nodeShares(snapshot)}</figure>`}
+</div>${historySpace(snapshot, isAlone)}
 </section>`;
 }
 
-function historySpace({ status, buckets, ended }: Snapshot): Html | null {
+function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): Html | null {
+  const basis = !isAlone && ", without replicas";
   const [files, bytes] = [
     sum(buckets.map(({ old }) => old?.files ?? 0)),
     sum(buckets.map(({ old }) => old?.bytes ?? 0)),
   ];
   if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
-  const old = html`<p><b>Old versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}, without replicas. A lifecycle rule for old versions deletes those that are not locked. <a href="${pathTo("buckets")}">Files</a> shows their buckets.</p>`;
+  const old = html`<p><b>Noncurrent versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}${basis}. A lifecycle rule for noncurrent versions deletes those that are not locked. <a href="${pathTo("buckets")}">Buckets</a> shows where they are.</p>`;
   if (!ended?.files) return old;
-  return html`${files > 0 && old}<p><b>Replaced and deleted files</b> take ${ended.hasMore ? "more than " : !ended.isExact && "about "}${formatBytes(ended.bytes)} in ${ended.hasMore && "more than "}${formatCount(ended.files, "file")}, without replicas. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
+  return html`${files > 0 && old}<p><b>Overwritten and deleted objects</b> take ${ended.hasMore ? "more than " : !ended.isExact && "about "}${formatBytes(ended.bytes)} in ${ended.hasMore && "more than "}${formatCount(ended.files, "object")}${basis}. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
 }
 
 function bucketShares({ status, buckets }: Snapshot): Html {
-  if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all names.</p>`;
-  if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">files</a> yet.</p>`;
+  if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all metadata.</p>`;
+  if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">objects</a> yet.</p>`;
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
   const others = sorted.splice(BUCKETS_MAX_COUNT);
   const share = (name: Html, some: typeof buckets) => {
     const [files, bytes] = [sum(some.map((each) => each.files)), sum(some.map((each) => each.bytes))];
-    return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "file")}` };
+    return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "object")}` };
   };
   const shown = sorted.map((each) =>
     share(html`<a href="${pathTo("bucket", each.bucket)}">${each.bucket}</a>`, [each]),

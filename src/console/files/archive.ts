@@ -79,11 +79,14 @@ async function namesIn(
   const add = ({ name, details }: ObjectVersion) => {
     if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.add(name);
     if (names.has(name) && hasCustomerKey({ details })) {
-      throw new CaskError("BAD_REQUEST", `${bucket}/${name} is encrypted with the key of a client: select other files`);
+      throw new CaskError(
+        "BAD_REQUEST",
+        `${bucket}/${name} is encrypted with a customer-provided key (SSE-C): select other objects`,
+      );
     }
     if (++count <= FILES_MAX_COUNT) return;
     const limit = formatNumber(FILES_MAX_COUNT);
-    throw new CaskError("TOO_LARGE", `an archive has at most ${limit} files: select fewer, or use a client of S3`);
+    throw new CaskError("TOO_LARGE", `an archive has at most ${limit} objects: select fewer, or use an S3 client`);
   };
   for (const name of chosen.files) {
     access.admit(req, caller, { action: "s3:GetObject", bucket, scope: prefix + name });
@@ -100,7 +103,7 @@ async function namesIn(
     for await (const step of steps) step.files.forEach(add);
     signal.throwIfAborted();
   }
-  if (names.size === 0) throw new CaskError("NOT_FOUND", "there are no files for the archive");
+  if (names.size === 0) throw new CaskError("NOT_FOUND", "there are no objects for the archive");
   return names;
 }
 

@@ -1,43 +1,29 @@
 import { withConditions } from "../../access/caller.ts";
+import { EffectiveAccess } from "../../access/effective-access.ts";
+import { SETTINGS_ACTIONS, type SettingsTopic, topicNamed } from "../../access/settings-actions.ts";
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
-import { assertKnown, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
-import type { Action } from "../../iam/policy/actions.ts";
+import { assertKnown, STATUS_OF_CODE, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
 import { pathTo } from "../../protocol/routes.ts";
-import type { FileExchange } from "../../serving/context.ts";
-import { HISTORY_TOPICS, type HistoryTopic, lifecycleIn, versioningIn } from "../buckets/history-fields.ts";
-import { changesIn, TOPICS, type Topic } from "../buckets/settings-fields.ts";
-import { lossPage, type SettingsPage, settingsPage } from "../buckets/settings-page.ts";
+import type { FileExchange, FilesContext } from "../../serving/context.ts";
+import { checkOwnership, policyChange } from "../../serving/rules/bucket-access.ts";
+import { bucketForm } from "../buckets/buckets-page.ts";
+import { defaultEncryptionIn } from "../buckets/encryption-settings.ts";
+import { lifecycleIn, objectLockIn, versioningIn } from "../buckets/history-fields.ts";
+import { notificationsIn } from "../buckets/notification-settings.ts";
+import { changesIn } from "../buckets/settings-fields.ts";
+import { settingsPage } from "../buckets/settings-page.ts";
+import type { SettingsPage } from "../buckets/settings-section.ts";
+import { confirmationPage, correctable } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
-import { lossBy, lossByRule } from "./losses.ts";
+import { confirmationOf, DELETING_POLICY } from "./confirmations.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
-
-/** What each form needs. */
-const CHANGING: Readonly<Record<Topic | HistoryTopic, readonly Action[]>> = {
-  access: ["s3:PutBucketPolicy", "s3:DeleteBucketPolicy", "s3:PutBucketAcl"],
-  expiry: ["s3:PutLifecycleConfiguration"],
-  cache: ["s3:PutLifecycleConfiguration"],
-  lifecycle: ["s3:PutLifecycleConfiguration"],
-  quota: ["cask:Administer"],
-  cors: ["s3:PutBucketCORS"],
-  versioning: ["s3:PutBucketVersioning"],
-};
-
-/** What the page of settings shows. */
-const SHOWN: readonly Action[] = [
-  "s3:GetBucketPolicy",
-  "s3:GetBucketAcl",
-  "s3:GetLifecycleConfiguration",
-  "s3:GetBucketCORS",
-  "s3:GetBucketVersioning",
-  "s3:GetBucketObjectLockConfiguration",
-];
 
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
@@ -45,7 +31,14 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
-  checkBucket(bucket);
+  try {
+    checkBucket(bucket);
+  } catch (error) {
+    if (!wantsPage(req)) throw error;
+    res.statusCode = STATUS_OF_CODE.BAD_REQUEST;
+    const body = bucketForm({ fields, problem: messageOf(error) });
+    return sendPage(context, res, { path: pathTo("buckets"), title: "Create bucket", body });
+  }
   context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   await context.objects.bucketRequests.create(bucket, PRIVATE);
   redirect(res, pathTo("bucket", bucket));
@@ -64,7 +57,7 @@ export async function deleteBucket({ context, req, res }: FileExchange, bucket: 
   context.access.check(req, { action: "s3:DeleteBucket", bucket });
   const { files } = await context.objects.history.list(bucket, { limit: 1 });
   if (files.length > 0)
-    throw new CaskError("PRECONDITION_FAILED", `${bucket} has files or versions: delete them first`);
+    throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
   await context.multipart.abortAll(bucket);
   await context.objects.bucketRequests.remove(bucket, context.access.history.readersOf(bucket));
   redirect(res, pathTo("buckets"));
@@ -77,18 +70,25 @@ export async function showSettings(
   outcome: Pick<SettingsPage, "saved" | "refused">,
 ): Promise<void> {
   const { access, objects } = context;
-  const may = (action: Action) => access.may(access.callerOf(req), { action, bucket });
-  const mayConfigure = Object.values(CHANGING).some((actions) => actions.every(may));
-  for (const action of SHOWN) access.check(req, { action, bucket, without: mayConfigure ? "bucket" : "everybody" });
-  const described = await objects.bucketRequests.describe(bucket);
-  const isOpen = access.isOpenBucket(bucket);
-  const maySetQuota = may("cask:Administer");
+  const caller = access.callerOf(req);
+  const mayConfigure = Object.values(SETTINGS_ACTIONS).some((all) =>
+    all.every((action) => access.may(caller, { action, bucket })),
+  );
+  const without = mayConfigure ? "bucket" : "everybody";
+  access.check(req, { action: "s3:GetBucketPolicy", bucket, without });
+  const isForAnonymous = access.anonymousKey && (access.anonymousKey.buckets?.includes(bucket) ?? true);
   const body = settingsPage({
-    ...described,
+    ...(await objects.bucketRequests.describe(bucket)),
+    isIntact: objects.buckets.hasIntactSettings(bucket),
     keepMs: objects.history.keepMs(bucket),
-    mayConfigure,
-    maySetQuota,
-    isOpen,
+    may: (action) => access.may(caller, { action, bucket, without, isWhole: true }),
+    anonymous: new EffectiveAccess(access, bucket).ofBucket(),
+    openedBy: access.isOpen ? "no keys" : isForAnonymous ? "anonymous key" : null,
+    s3Origins: context.s3Origins,
+    webhooks: context.targets.names,
+    hasMasterKey: !objects.keyring.isEmpty,
+    encryptsAll: objects.keySelector.isForAll,
+    hasEncryptedDisks: context.hasEncryptedDisks,
     ...outcome,
   });
   sendPage(context, res, { path: pathTo("buckets"), title: `Settings of ${bucket}`, body, hasHeading: true });
@@ -98,48 +98,75 @@ export async function showSettings(
 export async function saveSettings(exchange: FileExchange, bucket: string, named: string | null): Promise<void> {
   const { context, req, res } = exchange;
   const { access, objects, clock } = context;
-  const topics = [...TOPICS, ...HISTORY_TOPICS];
-  const topic = topics.find((each) => each === named);
-  for (const action of CHANGING[topic ?? "access"]) access.check(req, { action, bucket });
-  if (!topic) throw new CaskError("BAD_REQUEST", `settings: expected one of ${topics.join(", ")}`);
+  const topic = topicNamed(named);
+  for (const action of SETTINGS_ACTIONS[topic ?? "access"]) access.check(req, { action, bucket });
+  if (!topic)
+    throw new CaskError("BAD_REQUEST", `settings: expected one of ${Object.keys(SETTINGS_ACTIONS).join(", ")}`);
+  const [path, section] = [`${pathTo("bucket", bucket)}?settings`, topic === "delete-policy" ? "policy" : topic];
   const fields = new URLSearchParams(await readBody(req, context));
   const isConfirmed = fields.has("confirmed", "yes");
   fields.delete("confirmed");
   try {
     const former = await objects.bucketRequests.settings(bucket);
-    objects.buckets.assertIntact(bucket); // forms build on the former value
-    const changes = changesBy(topic, fields, bucket, former);
-    checkUnblocked(changes, former);
+    if (section !== "policy") objects.buckets.assertIntact(bucket); // other forms build on the former value
+    const changes = await changesBy(context, { topic, fields }, bucket, former);
     if (changes.acl)
       access.admit(req, withConditions(access.callerOf(req), { acl: changes.acl }), {
         action: "s3:PutBucketAcl",
         bucket,
       });
-    const rule = changes.lifecycle?.rules.find((each) => each.isEnabled && !former.lifecycle?.rules.includes(each));
-    const loss = !isConfirmed && (await (rule ? lossByRule(context, bucket, rule) : lossBy(context, bucket, changes)));
-    if (loss) {
+    const question =
+      !isConfirmed &&
+      (topic === "delete-policy" ? DELETING_POLICY : await confirmationOf(context, bucket, former, changes));
+    if (question) {
       res.statusCode = 409;
-      const body = lossPage(bucket, topic, fields, loss);
-      return sendPage(context, res, { path: pathTo("buckets"), title: "Delete files?", body });
+      return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));
     }
     const created = (await objects.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
-    await objects.bucketRequests.set(bucket, { ...created, ...changes, ...keptDenials(changes, former, bucket) });
-    redirect(res, `${pathTo("bucket", bucket)}?settings&saved=${topic}#${topic}`);
+    await objects.bucketRequests.set(bucket, { ...created, ...changes });
+    redirect(res, `${path}&saved=${section}#${section}`);
   } catch (error) {
-    if (!(error instanceof CaskError) || !["BAD_REQUEST", "PRECONDITION_FAILED"].includes(error.code)) throw error;
-    res.statusCode = STATUS_OF_CODE[error.code];
-    await showSettings(exchange, bucket, { refused: { topic, fields, problem: error.message } });
+    const { status, problem } = correctable(error);
+    res.statusCode = status;
+    await showSettings(exchange, bucket, { refused: { topic, fields, problem } });
   }
 }
 
-function changesBy(topic: Topic | HistoryTopic, fields: URLSearchParams, bucket: string, former: BucketSettings) {
-  if (topic === "versioning") return versioningIn(fields);
-  return topic === "lifecycle" ? lifecycleIn(fields, former) : changesIn(topic, fields, bucket);
+async function changesBy(
+  context: FilesContext,
+  { topic, fields }: { readonly topic: SettingsTopic; readonly fields: URLSearchParams },
+  bucket: string,
+  former: BucketSettings,
+): Promise<Partial<BucketSettings>> {
+  switch (topic) {
+    case "policy":
+      assertKnown("field", fields.keys(), ["policy"]);
+      return policyChange(context, bucket, former, fields.get("policy") ?? "");
+    case "delete-policy":
+      assertKnown("field", fields.keys(), []);
+      return { policy: null, publicPrefixes: [] };
+    case "versioning":
+      return versioningIn(fields);
+    case "lock":
+      return objectLockIn(fields);
+    case "lifecycle":
+      return lifecycleIn(fields, former);
+    case "encryption":
+      return defaultEncryptionIn(context, bucket, fields);
+    case "notifications":
+      return notificationsIn(context, bucket, fields, former);
+    default: {
+      const changes = changesIn(topic, fields, bucket);
+      checkUnblocked(changes, former);
+      checkOwnership(changes.ownership, former.acl);
+      return { ...changes, ...keptDenials(changes, former, bucket) };
+    }
+  }
 }
 
 function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
   const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
-  if (why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
+  if (why) throw new CaskError("BAD_REQUEST", why);
 }
 
 /** The form says only what is public. It must not remove a Deny, which it does not show. */

@@ -1,6 +1,7 @@
 import { copyAs } from "../../access/add-only.ts";
 import { type Caller, withConditions } from "../../access/caller.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
+import { EffectiveAccess } from "../../access/effective-access.ts";
 import { PAST } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
@@ -9,8 +10,9 @@ import { ANY_PREFIX } from "../../core/grants.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { OBJECT_TAGS_MAX_COUNT, problemOfTags } from "../../http/transfer/tag-rules.ts";
+import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import type { Action } from "../../iam/policy/actions.ts";
+import type { Question } from "../../iam/policy/evaluate.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -19,9 +21,12 @@ import { checkExpiring } from "../../serving/authorize.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
-import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS, tagFields } from "../buckets/details-page.ts";
-import { detailsPath, type FileHistory } from "../buckets/history-page.ts";
+import { tagsOf } from "../../serving/rules/tags.ts";
+import { type DetailsPage, deletedPage, detailsPage, FILE_ACTIONS, type FileAction } from "../buckets/details-page.ts";
+import { detailsPath, type FileHistory, VERSION_ACTIONS, type VersionAction } from "../buckets/history-page.ts";
+import { confirmationPage, correctable, tagFields } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
+import { changeVersion } from "./version-forms.ts";
 
 /** Each part needs a request to all nodes. */
 const PARTS_MAX_COUNT = 5;
@@ -36,6 +41,10 @@ const NEEDED: Readonly<Record<(typeof FILE_ACTIONS)[number], Action>> = {
   tags: "s3:PutObjectTagging",
   public: "s3:PutObjectAcl",
   private: "s3:PutObjectAcl",
+  hold: "s3:PutObjectLegalHold",
+  release: "s3:PutObjectLegalHold",
+  retention: "s3:PutObjectRetention",
+  "delete-version": "s3:DeleteObjectVersion",
 };
 
 type Place = Pick<ObjectVersion, "bucket" | "name">;
@@ -50,29 +59,55 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   if (req.method !== "POST")
     return show(exchange, place, { done: FILE_ACTIONS.find((each) => each === query.get("done")) });
   const fields = new URLSearchParams(await readBody(req, context));
-  assertKnown("field", fields.keys(), ["action", "bucket", "name", "version", "tag", "value"]);
+  assertKnown("field", fields.keys(), [
+    "action",
+    "bucket",
+    "name",
+    "version",
+    "tag",
+    "value",
+    "mode",
+    "until",
+    "bypass",
+    "confirmed",
+  ]);
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
-  const acl = action === "public" ? "public-read" : action === "private" ? action : undefined;
-  const [caller, asked] = [
-    withConditions(context.access.callerOf(req), { acl }),
-    { action: NEEDED[action], bucket, scope: place.name },
-  ];
+  const [caller, asked] = questionOfForm(context.access.callerOf(req), place, action);
+  if (isVersionAction(action)) noteForAudit(req, { version: fields.get("version") ?? undefined });
   noteForAudit(req, { operation: action, verdict: { ...asked, ...context.access.decide(caller, asked), caller } });
   context.access.admit(req, caller, asked);
   const isCopy = action === "copy" || action === "move";
   const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : place;
   try {
-    if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
+    if (isVersionAction(action)) {
+      const question = await changeVersion(exchange, place, action, fields);
+      if (question) {
+        res.statusCode = 409;
+        return sendPage(context, res, confirmationPage(question, fields, detailsPath(place), detailsPath(place)));
+      }
+    } else if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
     else if (action === "tags") await setTags(exchange, place, tagFields(fields));
     else
       await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
     redirect(res, `${detailsPath(to)}&done=${action}`);
   } catch (error) {
-    if (!(error instanceof CaskError) || STATUS_OF_CODE[error.code] >= 500) throw error;
-    res.statusCode = STATUS_OF_CODE[error.code];
-    await show(exchange, place, { refused: { fields, problem: error.message } });
+    const { status, problem } = correctable(error);
+    res.statusCode = status;
+    await show(exchange, place, { refused: { fields, problem } });
   }
+}
+
+function isVersionAction(action: FileAction): action is VersionAction {
+  return VERSION_ACTIONS.some((each) => each === action);
+}
+
+function questionOfForm(caller: Caller, { bucket, name }: Place, form: FileAction): [Caller, Question] {
+  const acl = form === "public" ? "public-read" : form === "private" ? form : undefined;
+  return [
+    withConditions(caller, { acl }),
+    { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && PAST) },
+  ];
 }
 
 async function show(
@@ -87,15 +122,17 @@ async function show(
   const history = may("s3:ListBucketVersions")
     ? await historyOf(context, caller, { bucket, name })
     : { versions: [], hasMore: false };
-  const mayWrite = access.may(caller, { action: "s3:PutObject", bucket, scope: name });
+  const offers = (form: FileAction) =>
+    (!isVersionAction(form) || objects.buckets.hasVersioning(bucket)) &&
+    access.may(...questionOfForm(caller, { bucket, name }, form));
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
   const file = await objects.findLatest(bucket, name).catch((error: unknown) => {
-    if (hasCode(error, "NOT_FOUND") && history.versions.length > 0) return null;
+    if (hasCode(error, "NOT_FOUND") && (history.versions.length > 0 || outcome.done)) return null;
     throw error;
   });
   if (!file) {
     if (!outcome.refused) res.statusCode = STATUS_OF_CODE.NOT_FOUND;
-    return sendPage(context, res, { ...page, body: deletedPage({ bucket, name }, { history, mayWrite, ...outcome }) });
+    return sendPage(context, res, { ...page, body: deletedPage({ bucket, name }, { history, offers, ...outcome }) });
   }
   const parts = access.may(caller, { action: "cask:Inspect", bucket: null })
     ? file.details.parts.slice(0, PARTS_MAX_COUNT)
@@ -103,10 +140,10 @@ async function show(
   const replicas = parts?.map((part) => findReplicas(context, part.key, signal).catch(messageOf));
   const body = detailsPage({
     file: may("s3:GetObjectTagging") ? file : { ...file, details: { ...file.details, tags: undefined } },
-    isPublic: objects.buckets.isPublic({ bucket, name, acl: file.details.acl }),
-    isOpen: access.isOpenBucket(bucket),
+    publicRead: (acl) => new EffectiveAccess(access, bucket).ofObject(name, acl),
+    hasObjectLock: objects.buckets.history(bucket).objectLock !== undefined,
     history,
-    mayWrite,
+    offers,
     targets: objects.buckets
       .list()
       .filter((each) =>
@@ -137,16 +174,13 @@ async function historyOf(
 async function setAccess({ context: { objects } }: FileExchange, { bucket, name }: Place, isPublic: boolean) {
   const settings = await objects.bucketRequests.settings(bucket);
   const why = blocksPublicAcls(settings) ?? (ignoresPublicAcls(settings) && "the bucket ignores public ACLs");
-  if (isPublic && why) throw new CaskError("BAD_REQUEST", `${why}; a client of S3 can change that`);
+  if (isPublic && why) throw new CaskError("BAD_REQUEST", why);
   await objects.setAttributes(() => objects.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
 }
 
 async function setTags({ context: { objects } }: FileExchange, { bucket, name }: Place, pairs: [string, string][]) {
-  const isTooMany = pairs.length > OBJECT_TAGS_MAX_COUNT;
-  const problem = isTooMany ? `at most ${OBJECT_TAGS_MAX_COUNT} tags are possible` : problemOfTags(pairs);
-  if (problem) throw new CaskError("BAD_REQUEST", problem);
   await objects.setAttributes(() => objects.find(bucket, name), {
-    tags: pairs.length > 0 ? Object.fromEntries(pairs) : undefined,
+    tags: pairs.length > 0 ? tagsOf(pairs, OBJECT_TAGS_MAX_COUNT) : undefined,
   });
 }
 

@@ -1,7 +1,9 @@
 import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
 import { type Caller, withConditions } from "../../access/caller.ts";
+import { EffectiveAccess } from "../../access/effective-access.ts";
 import { PAST } from "../../access/route-questions.ts";
+import { administersAll } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
@@ -11,8 +13,10 @@ import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { FileExchange, FilesContext } from "../../serving/context.ts";
+import type { BucketSummary } from "../buckets/badges.ts";
+import { bucketsPage } from "../buckets/buckets-page.ts";
 import { type Entry, entryOf, type FileTable, ORDERS } from "../buckets/file-table.ts";
-import { blobPage, bucketsPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";
+import { blobPage, filesPage, type Search, searchPage } from "../buckets/files-page.ts";
 import { addressOf, redirect, s3AddressOf, sendPage } from "../routes.ts";
 import { type List, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } from "./long-lists.ts";
 
@@ -39,24 +43,28 @@ export async function showBuckets(
   const buckets = [];
   // the bucket of a key may have no files yet
   const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
-  for (const bucket of [...new Set([...names, ...own])].sort()) {
-    const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
-      ? objects.buckets.settings(bucket)
+  // Administrators must find a bucket whose policy denies them everything.
+  const shownNames = caller.key && administersAll(caller.key) ? objects.buckets.list() : names;
+  for (const bucket of [...new Set([...shownNames, ...own])].sort()) {
+    const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
+      ? summaryOf(context, bucket)
       : null;
     const visible = access.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
-    buckets.push({ bucket, files: 0, bytes: 0, ...shown, settings });
+    buckets.push({ bucket, files: 0, bytes: 0, ...shown, summary });
     await turn();
   }
   const address = addressOf(context, req);
   const isPortMapped = Number(new URL(address).port || 80) !== req.socket.localPort;
   const page = {
     buckets,
+    address,
+    isOpen: access.isOpen,
     isPortMapped,
     mayCreate: access.may(caller, { action: "s3:CreateBucket", bucket: null }),
     s3Address: s3AddressOf(context, address),
   };
-  sendFilesPage(context, res, "Files", bucketsPage(page));
+  sendFilesPage(context, res, "Buckets", bucketsPage(page));
 }
 
 /** `sort` chooses the order. In other orders than `name`, `after` and `rank` say where the page begins. */
@@ -90,11 +98,9 @@ export async function showFiles(
     ...rightsIn(context, caller, bucket, folder),
     mayAdd: access.may(caller, { action: "s3:PutObject", bucket, scope: folder, isNew: true }),
   };
-  const settings = access.may(caller, { action: "s3:GetBucketPolicy", bucket })
-    ? context.objects.buckets.settings(bucket)
-    : null;
+  const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket }) ? summaryOf(context, bucket) : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
-  const body = await filesPage({ ...page, settings });
+  const body = await filesPage({ ...page, summary });
   await turn(); // joining 3 MB and sending them take about 10 ms each
   sendFilesPage(context, res, `${bucket}/${prefix}`, body);
 }
@@ -145,12 +151,23 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
   sendFilesPage(context, res, "Search", await searchPage({ ...asked, isComplete }, found));
 }
 
+function summaryOf({ access, objects: { buckets, keySelector } }: FilesContext, bucket: string): BucketSummary {
+  return {
+    settings: buckets.settings(bucket),
+    isIntact: buckets.hasIntactSettings(bucket),
+    anonymous: new EffectiveAccess(access, bucket).ofBucket(),
+    isEncrypted: keySelector.isRequired(bucket),
+  };
+}
+
 /** What a table of files shows and offers. */
-function rightsIn({ access, objects }: FilesContext, caller: Caller, bucket: string, folder: string) {
+function rightsIn({ access }: FilesContext, caller: Caller, bucket: string, folder: string) {
+  const anonymous = new EffectiveAccess(access, bucket);
   return {
     mayWrite: access.may(caller, { action: "s3:DeleteObject", bucket, scope: folder }),
     mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...PAST }),
-    isPublic: ({ name, file }: Entry) => objects.buckets.isPublic({ bucket, name, acl: file?.acl }),
+    // Without access keys, the badge of the bucket says it for all objects.
+    publicRead: access.isOpen ? undefined : ({ name, file }: Entry) => anonymous.ofObject(name, file?.acl),
   };
 }
 

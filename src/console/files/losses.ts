@@ -1,7 +1,6 @@
 import { expiryByRules, type LifecycleRule } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import type { FilesContext } from "../../serving/context.ts";
-import type { Loss } from "../buckets/settings-page.ts";
 import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";
 
 /** Returns the files that new settings would delete at once, or null if there certainly are none. */
@@ -59,4 +58,14 @@ export async function lossByRule(
     }
   }
   return loss.files === 0 && loss.isComplete && !hasOld ? null : loss;
+}
+
+/** The files that a setting would delete at once. */
+export interface Loss {
+  readonly files: number;
+  readonly bytes: number;
+  /** False if the bucket has too many files to look at all. */
+  readonly isComplete: boolean;
+  /** A rule may also delete old versions, which are not counted. */
+  readonly hasOld?: boolean;
 }

@@ -28,7 +28,9 @@ test("shows the largest buckets and nodes first, and sums up the other buckets",
     { name: "large", overview: { storedBytes: 2_048, replicas: 1 } },
   ] as ShownNode[];
   const text = words(storageSection({ status, nodes, survey: surveyOf(), buckets }));
-  expect(text).toMatch(/replicas h 17 bytes in 1 file g .* c 12 bytes in 1 file 2 other buckets 21 bytes in 2 files/);
+  expect(text).toMatch(
+    /replicas h 17 bytes in 1 object g .* c 12 bytes in 1 object 2 other buckets 21 bytes in 2 objects/,
+  );
   expect(text).toContain("large about 2 KiB in 1 replica small about 1 KiB in 9 replicas silent unknown");
 });
 
@@ -43,14 +45,14 @@ test("says how much the history takes, and when that is an estimate", () => {
       ended: { files: 9_000, bytes: 1_024, isExact: false },
     }),
   );
-  expect(text).toMatch(/Old versions take 2 KiB in 2 versions.* take about 1 KiB in 9,000 files.* cask purge/);
+  expect(text).toMatch(/Noncurrent versions take 2 KiB in 2 versions.* take about 1 KiB in 9,000 objects.* cask purge/);
 });
 
 test("shows buckets and backups as unknown while the node fetches names", () => {
   const fetching = { ...status, names: { complete: false }, members: [{ state: "left" }] } as Status;
   const snapshot = { status: fetching, nodes: [], survey: surveyOf(), buckets: [] };
   expect(words(storageSection(snapshot))).toContain("Unknown until");
-  expect(words(healthSection(snapshot))).toMatch(/Files unknown .* Last backup unknown/);
+  expect(words(healthSection(snapshot))).toMatch(/Objects unknown .* Last backup unknown/);
   expect(words(healthSection({ ...snapshot, status }))).toContain("Last backup none known");
 });
 

@@ -204,7 +204,7 @@ describe("an archive", () => {
     expect(await status(ask("HEAD", "many/?archive"))).toBe(200);
     pretendFiles(65_001);
     const response = await ask("GET", "many/?archive");
-    expect([response.status, await response.text()]).toEqual([413, expect.stringContaining("at most 65,000 files")]);
+    expect([response.status, await response.text()]).toEqual([413, expect.stringContaining("at most 65,000 objects")]);
   });
 
   it("is refused while eight others are running", async () => {
@@ -299,14 +299,14 @@ describe("the forms of a bucket", () => {
     await post("", "bucket=forms");
     expect(await status(post("forms/?delete", ""))).toBe(412);
     expect(await json(ask("GET", "forms/"))).toMatchObject({ ttl: 129_600, max_bytes: 2_048, quota_bytes: null });
-    expect(await page("forms/?settings")).toContain("Files are deleted 36 hours after");
+    expect(await page("forms/?settings")).toContain("Objects are deleted 36 hours after");
   });
 
   it.each([
     ["expiry", "ttl=0&ttl_unit=days", /above 0.*value="0"/s],
     ["expiry", "quota=1", /the field quota is not supported/],
     ["access", "public=some&prefixes=a*", /without \* and.*>a\*</s],
-    ["cors", "origins=example.com&methods0=GET", /is not a site.*value="example.com"/s],
+    ["cors", "origins=example.com&methods0=GET", /is not an origin.*value="example.com"/s],
     ["cors", "origins=*", /needs a site and a method/],
   ])("explain what is wrong with %s: %s, and keep what was entered", async (topic, body, expected) => {
     const response = await post(`forms/?settings=${topic}`, body);
@@ -348,8 +348,8 @@ it.each([
 
 it("the forms create and delete an empty bucket, and lead to the next page", async () => {
   const post = async (path: string, body = "") => (await ask("POST", path, { body })).headers.get("location");
-  const exists = async () => (await page("")).match(/>fresh<.*?"Files">(\d+).*?"Size">([^<]*)/s)?.slice(1);
-  expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 files");
+  const exists = async () => (await page("")).match(/>fresh<.*?"Objects">(\d+).*?"Size">([^<]*)/s)?.slice(1);
+  expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 objects");
   expect([await post("", "bucket=fresh&other=1"), await exists()]).toEqual([null, undefined]);
   expect([await post("", "bucket=fresh"), await exists()]).toEqual(["/files/fresh/", ["0", "0 bytes"]]);
   expect([await post("fresh/?delete"), await exists()]).toEqual(["/files/", undefined]);
@@ -358,5 +358,5 @@ it("the forms create and delete an empty bucket, and lead to the next page", asy
     ["0", "0 bytes"],
   ]);
   await store("fresh", { a: "12" });
-  expect(await page("fresh/?settings")).toContain("has 2 bytes in 1 file.");
+  expect(await page("fresh/?settings")).toContain("has 2 bytes in 1 object.");
 });

@@ -117,8 +117,8 @@ test("a search finds any part of a name below a folder, in any case, and says if
 });
 
 test.each([
-  ["expiry", "ttl=1&ttl_unit=minutes", "1 file with 3 bytes", "ttl=1&ttl_unit=days"],
-  ["cache", "max=6&max_unit=bytes", "2 files with 7 bytes", "max=12&max_unit=bytes"],
+  ["expiry", "ttl=1&ttl_unit=minutes", "1 object with 3 bytes", "ttl=1&ttl_unit=days"],
+  ["cache", "max=6&max_unit=bytes", "2 objects with 7 bytes", "max=12&max_unit=bytes"],
 ])("a setting of the %s asks before it deletes files", async (topic, fields, loss, harmless) => {
   const earlier = jest.spyOn(clock, "wallMs");
   await put("old", "123");

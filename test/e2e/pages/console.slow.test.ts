@@ -100,7 +100,7 @@ async function hold(url: RegExp) {
       const chooser = page.waitForEvent("filechooser");
       await press(isMouse ? page.getByText("Upload a folder") : field("Upload a folder"));
       await (await chooser).setFiles(trip);
-      await see("Uploaded 2 files.");
+      await see("Uploaded 2 objects.");
       expect(await storedNames()).toEqual(["trip/day 1/ü#?.txt", "trip/map"]);
       await press(button("Show size of trip/"));
       await see("17 bytes");
@@ -122,21 +122,21 @@ async function hold(url: RegExp) {
       expect(await archive(link("Download f/"))).toEqual(["f.zip", "f/1", "f/g/2"]);
       expect(await archive(button("Download selected"))).toEqual([`${bucket}.zip`, "a\r", "b", "f/1", "f/g/2"]);
       await press(button("Delete selected"));
-      await see("Deleted 4 files.");
+      await see("Deleted 4 objects.");
       expect([await storedNames(), await field("Select f2").isChecked()]).toEqual([["f2"], false]);
       await press(button("Undo"));
-      await see("Restored 4 files.");
+      await see("Restored 4 objects.");
       expect(await storedNames()).toEqual(names);
     });
 
     test("deletes a folder, and restores its files later", async () => {
       await openWith(["f/", "f/1"]);
       await press(button("Delete f/"));
-      await see("Deleted 2 files.");
-      await follow(link("Deleted files"));
+      await see("Deleted 2 objects.");
+      await follow(link("Deleted objects"));
       await press(field("Select all"), "Space");
       await press(button("Restore selected"));
-      await see("Restored 2 files.");
+      await see("Restored 2 objects.");
       expect(await storedNames()).toEqual(["f/", "f/1"]);
     });
 
@@ -187,9 +187,9 @@ async function hold(url: RegExp) {
       await reached;
       await press(button("Stop"));
       release();
-      await see("Stopped. Deleted 4 files.");
+      await see("Stopped. Deleted 4 objects.");
       await press(button("Undo"));
-      await see("Restored 4 files.");
+      await see("Restored 4 objects.");
       expect(await storedNames()).toHaveLength(6);
     });
 
@@ -201,9 +201,9 @@ async function hold(url: RegExp) {
       await follow(link("Details of f/my-Cat"));
       await follow(button("Make public"));
       await expectAccessible();
-      await type(page.getByLabel("New name"), "s");
+      await type(page.getByLabel("New object key"), "s");
       await follow(button("Rename or move"));
-      await type(page.getByLabel("New name"), "2");
+      await type(page.getByLabel("New object key"), "2");
       await follow(button("Copy"));
       expect(await storedNames()).toEqual(["dog", "f/my-Cats", "f/my-Cats2"]);
       await follow(link("f"));
@@ -218,11 +218,11 @@ async function hold(url: RegExp) {
       const maxBytes = async () => ((await (await ask("")).json()) as { max_bytes: number | null }).max_bytes;
       for (const [answer, saved] of [
         [link("Cancel"), null],
-        [button("Save and delete files"), 3],
+        [button("Save and delete objects"), 3],
       ] as const) {
-        await type(field("Delete old files above"), "0.000000003");
+        await type(field("Delete old objects above"), "0.000000003");
         await follow(button("Save Size as a cache"));
-        await see("deletes 1 file with 3 bytes");
+        await see("deletes 1 object with 3 bytes");
         await follow(answer);
         expect(await maxBytes()).toBe(saved);
       }
@@ -231,8 +231,9 @@ async function hold(url: RegExp) {
     test("copies the secret of a new key, logs in with it, and logs out", async () => {
       await page.goto(`${node.url}/keys/`);
       await type(field("Name"), bucket);
-      await type(page.getByLabel("Buckets or folders"), `${bucket}/f/:add`);
-      await follow(button("Add key"));
+      await type(page.getByLabel("Other buckets"), `${bucket}/f/:add`);
+      await follow(button("Review access…"));
+      await follow(button("Create access key"));
       await press(button("Copy the secret"));
       const secret = await page.evaluate<string>("navigator.clipboard.readText()");
       await page.context().close();
@@ -254,23 +255,23 @@ async function hold(url: RegExp) {
     test("creates a bucket, changes all its settings, and deletes it", async () => {
       await page.goto(`${node.url}/files/`);
       await type(page.getByLabel("New bucket"), bucket);
-      await follow(button("Create"));
+      await follow(button("Create bucket"));
       await openWith(["open/a", "b"]);
       await follow(link("Settings"));
       const anonymous = () =>
         Promise.all(["open/a", "b"].map(async (name) => (await ask(name, { headers: {} })).status));
-      await press(field(isMouse ? "All files" : "No files"), "ArrowDown");
+      await press(field(isMouse ? "Public read" : "Private"), "ArrowDown");
       await follow(button("Save Public access"));
       expect(await anonymous()).toEqual([200, 200]);
-      await press(field(isMouse ? "Some files" : "All files"), "ArrowDown");
-      await type(page.getByLabel("Their names begin"), "open/");
+      await press(field(isMouse ? "Public read for some prefixes" : "Public read"), "ArrowDown");
+      await type(page.getByLabel("Prefixes, one"), "open/");
       await follow(button("Save Public access"));
       expect(await anonymous()).toEqual([200, 401]);
 
       const amounts = {
-        Expiry: "Delete files after",
+        Expiry: "Delete objects after",
         Quota: "Refuse uploads above",
-        "Size as a cache": "Delete old files above",
+        "Size as a cache": "Delete old objects above",
       };
       for (const [i, [topic, label]] of Object.entries(amounts).entries()) {
         await type(field(label), `${i + 2}`);
@@ -286,17 +287,18 @@ async function hold(url: RegExp) {
       const preflight = async () =>
         (await fetch(`${node.s3Url}/${bucket}/b`, { method: "OPTIONS", headers: asked })).status;
       await press(page.getByText("Add a rule"));
-      await type(page.getByLabel("Sites, separated"), asked.origin);
+      await type(page.getByLabel("Allowed origins, separated"), asked.origin);
       await press(field("PUT"), "Space");
-      await follow(button("Save Other web sites (CORS)"));
+      await follow(button("Save CORS"));
       expect(await preflight()).toBe(200);
       await expectAccessible();
       await press(field("Remove this rule"), "Space");
-      await follow(button("Save Other web sites (CORS)"));
+      await follow(button("Save CORS"));
       expect(await preflight()).toBe(403);
 
       for (const name of await storedNames()) await ask(name, { method: "DELETE" });
       await page.reload();
+      await press(page.getByText("Delete…"));
       await follow(button(`Delete ${bucket}`));
       expect([page.url(), await link(bucket).count()]).toEqual([`${node.url}/files/`, 0]);
     });
@@ -309,7 +311,7 @@ async function hold(url: RegExp) {
     for (const type of ["dragEnter", "dragOver", "drop"] as const) {
       await devtools.send("Input.dispatchDragEvent", { type, x: 400, y: 300, data });
     }
-    await see("Uploaded 2 files.");
+    await see("Uploaded 2 objects.");
     expect(await storedNames()).toEqual(["trip/day 1/ü#?.txt", "trip/map"]);
   });
 
@@ -329,7 +331,7 @@ async function hold(url: RegExp) {
 
   test.each([
     ["mine", "Uploaded note."],
-    ["else", "Uploaded 0 files."],
+    ["else", "Uploaded 0 objects."],
   ])("compares the bytes if a repeated upload finds a file that contains %s", async (body, result) => {
     await openWith([]);
     await page.route(

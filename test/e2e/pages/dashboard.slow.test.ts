@@ -55,7 +55,7 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     await page.getByRole("button", { name: "Delete notes & plans.txt" }).click();
     await page.getByText("Deleted notes & plans.txt.").waitFor();
     expect(await text(page, "#files")).not.toContain("notes & plans.txt");
-    await page.getByRole("link", { name: "Deleted files" }).click();
+    await page.getByRole("link", { name: "Deleted objects" }).click();
     await page.waitForLoadState(); // the button needs the script
     await page.getByRole("button", { name: "Restore notes & plans.txt" }).click();
     await page.getByText("Restored notes & plans.txt.").waitFor();

@@ -68,11 +68,11 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await page.getByText("Deleted a.").waitFor();
     await page.keyboard.press("Enter");
     await page.getByRole("button", { name: "Delete b" }).dblclick();
-    await page.getByText("Deleted 2 files.").waitFor();
+    await page.getByText("Deleted 2 objects.").waitFor();
     expect(await namesIn("letters")).toEqual(["c", "d"]);
     await page.keyboard.press("Tab");
     await page.keyboard.press("Enter");
-    await page.getByText("Restored 2 files.").waitFor();
+    await page.getByText("Restored 2 objects.").waitFor();
     expect(await namesIn("letters")).toEqual(["a", "b", "c", "d"]);
   });
 
@@ -84,7 +84,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     });
     page.on("requestfinished", () => active--);
     await dropFiles(page, MANY, "new");
-    await page.getByText(`Uploaded ${MANY.toLocaleString("en")} files.`).waitFor({ timeout: 100_000 });
+    await page.getByText(`Uploaded ${MANY.toLocaleString("en")} objects.`).waitFor({ timeout: 100_000 });
     expect(most).toBeLessThanOrEqual(6);
     expect(await page.locator("#files tbody tr").count()).toBe(MANY);
     await page.goto(`${node.url}/files/many/?limit=1000`);
@@ -107,16 +107,16 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await page.getByText("Uploaded 1.txt.").waitFor();
     expect([await read("0.txt"), await read("1.txt")]).toEqual(["old", "new"]);
     await dropFiles(page, 3, "newer");
-    await page.getByText("Uploaded 3 files.").waitFor();
+    await page.getByText("Uploaded 3 objects.").waitFor();
     expect([await read("0.txt"), await read("1.txt")]).toEqual(["newer", "newer"]);
-    expect(questions).toEqual(["Replace 2 files?", "Replace 3 files?"]);
+    expect(questions).toEqual(["Replace 2 objects?", "Replace 3 objects?"]);
   });
 
   test("lists files that were not uploaded, and tries them again", async () => {
     const page = await openBucket("retries");
     await page.route("**/1.txt", (route) => route.abort());
     await dropFiles(page, 3, "new");
-    await page.getByText("Uploaded 2 files. Not uploaded: 1.txt.").waitFor();
+    await page.getByText("Uploaded 2 objects. Not uploaded: 1.txt.").waitFor();
     await page.getByText("1.txt: the connection was lost").waitFor();
     await page.unroute("**/1.txt");
     await page.getByRole("button", { name: "Try again" }).click();
@@ -141,17 +141,14 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
         const mayUpload = (await page.getByLabel("Upload files").count()) === 1;
         return { menu, buckets, buttons, mayUpload };
       };
-      const [all, one] = [
-        ["Cluster", "Files", "Node", "Log"],
-        ["Files", "Log in"],
-      ];
+      const [all, one] = [["Buckets", "Status", "Node", "Log"], ["Buckets"]];
       const every = ["letters", "paintings", "public"];
       const [read, write] = [
         ["Search", "Download selected", "Share"],
         ["Search", "New folder", "Download selected", "Delete selected", "Share", "Delete"],
       ];
       expect([await shown("boss"), await shown("reader"), await shown("painter"), await shown("visitor")]).toEqual([
-        { menu: [...all, "Keys"], buckets: every, buttons: write, mayUpload: true },
+        { menu: all.toSpliced(1, 0, "Access keys"), buckets: every, buttons: write, mayUpload: true },
         { menu: all, buckets: every, buttons: read, mayUpload: false },
         { menu: one, buckets: ["paintings", "public"], buttons: write, mayUpload: true },
         { menu: one, buckets: ["paintings", "public"], buttons: read, mayUpload: false },
@@ -159,7 +156,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
       const { page } = await openPage(browser);
       await page.goto(`${closed.url}/files/public/`);
       expect(await page.locator("main button").allTextContents()).toEqual(read);
-      expect(await page.getByText("Deleted files").count()).toBe(0);
+      expect(await page.getByText("Deleted objects").count()).toBe(0);
     } finally {
       await closed.stop();
     }

@@ -70,7 +70,7 @@ async function open(path: string): Promise<void> {
     await see("No folder was made");
     await page.getByLabel("Name", { exact: true }).fill("<b>#?");
     await follow("Create");
-    expect(await page.textContent("h1")).toBe("Files / docs / <b>#?");
+    expect(await page.textContent("h1")).toBe("Buckets / docs / <b>#?");
     const local = new Date(Date.parse(`${await page.getAttribute("time", "datetime")}`) + 5.5 * 3_600_000);
     expect(await page.textContent("time")).toBe(`${local.toISOString().slice(0, 16).replace("T", " ")} UTC+5:30`);
     await page.goto(`${url}/files/docs/?as_of=`);
@@ -93,7 +93,7 @@ async function open(path: string): Promise<void> {
     await follow("Save tags");
     await see("kind: page");
     await follow("Make public");
-    await see(`Public address: ${url}/files/docs/a.html`);
+    await see(`Public URL: ${url}/files/docs/a.html`);
     await expectUsable();
   });
 });

@@ -57,10 +57,10 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
         .last()
         .click(),
     ]);
-    await see("There were no files here at that time.");
+    await see("There were no objects here at that time.");
     await button("Roll back…").click();
     expect(await button("Roll back").isDisabled()).toBe(true);
-    await page.getByLabel("Delete all files").check();
+    await page.getByLabel("Delete all objects").check();
     expect(await button("Roll back").isDisabled()).toBe(false);
     await page.goto(`${node.url}/files/docs/?prefix=f/&as_of=${at}`);
     expect(await page.locator("tbody th").allTextContents()).toEqual([
@@ -70,7 +70,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
       "same",
     ]);
     await button("Roll back…").press("Enter");
-    await see("bring back 1 file, replace 1 file and delete 1 file");
+    await see("bring back 1 object, replace 1 object and delete 1 object");
     expect(await page.locator("#message li").allTextContents()).toEqual([
       "delete added",
       "replace sub/re#placed",
@@ -79,12 +79,12 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await expectAccessible();
     expect(await textsIn("docs")).toEqual(after);
     await button("Roll back").press("Enter");
-    await see("Rolled back 3 files.");
+    await see("Rolled back 3 objects.");
     expect(await textsIn("docs")).toEqual({ ...before, outside: "junk" });
     expect(await page.locator("tbody th").allTextContents()).toEqual(["sub/", "deleted", "same"]);
     await button("Undo").press("Enter");
     await button("Roll back").press("Enter");
-    await see("Rolled back 3 files.");
+    await see("Rolled back 3 objects.");
     expect(await textsIn("docs")).toEqual(after);
   }, 60_000);
 
@@ -104,7 +104,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await cask.bucket(Bucket).put(Key, "second");
     await cask.bucket(Bucket).delete(Key);
     await page.goto(`${node.url}/files/locked/?details=a.txt`);
-    await see("The file was deleted");
+    await see("The object was deleted");
     await button(/^Restore the version/)
       .last()
       .press("Enter");
@@ -118,14 +118,14 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
       .getAttribute("href");
     expect(await (await page.request.get(node.url + path)).text()).toBe("second");
     await page.goto(`${node.url}/files/locked/?settings`);
-    await see("(names that begin with tmp/): Old versions are deleted after 9 days.");
+    await see("(prefix tmp/): Noncurrent versions are deleted after 9 days.");
     await see("On, without a default retention.");
     await expectAccessible();
     await cask.bucket("site").put("a", "1234");
     await cask.bucket("site").delete("a");
     await page.goto(node.url);
     await see("take 11 bytes in 2 versions");
-    await see(/Replaced and deleted files take \d+ bytes/);
+    await see(/Overwritten and deleted objects take \d+ bytes/);
     await expectAccessible();
   }, 60_000);
 

@@ -1,0 +1,184 @@
+/**
+ * Summarises what the evaluator decides for whole sets of requests. A statement that applies to only some of a set, by a
+ * condition or a wildcard, is counted once for the caller and once against. If the decisions agree, they hold for all.
+ */
+
+import type { AccessKey } from "../core/access-key.ts";
+import { ACTIONS, type Action, groupOf } from "../iam/policy/actions.ts";
+import { evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
+import { Pattern } from "../iam/policy/pattern.ts";
+import type { Acl } from "../metadata/object-version.ts";
+import type { Access } from "./access.ts";
+
+/** Statements about further prefixes count as applying to some objects. */
+const AREAS_MAX_COUNT = 50;
+
+const EVERYTHING = [Pattern.prefix("")];
+const CONFIGURING = ACTIONS.filter((action) => groupOf(action).right === "configure");
+
+/** `depends`: on the request or the object key. `unknown`: a policy is corrupt or not fetched yet. */
+export type Reach = "yes" | "no" | "depends" | "unknown";
+
+/** The object keys with a prefix, except those of narrower areas, or else one key. */
+interface Area {
+  readonly prefix: string;
+  readonly isExact: boolean;
+}
+
+export const OPERATIONS = ["read", "list", "create", "overwrite", "delete"] as const;
+
+/** For objects without an ACL of their own. */
+export type AreaAccess = Area & Readonly<Record<(typeof OPERATIONS)[number], Reach>>;
+
+export interface BucketAccess {
+  /** The first has the empty prefix. Each other one differs from the area around it. */
+  readonly areas: readonly AreaAccess[];
+  /** Whether the caller may change the bucket's settings. `depends` includes only some of them. */
+  readonly configure: Reach;
+  /** The object ACLs that change whether the caller may read. */
+  readonly objectAcls: readonly Acl[];
+  /** The labels of the statements behind each `depends`. */
+  readonly reasons: readonly string[];
+}
+
+/** The effective access of one access key, or of anonymous clients, to one bucket. */
+export class EffectiveAccess {
+  private readonly access: Access;
+  private readonly bucket: string | null;
+  private readonly key: AccessKey | null;
+  private readonly reasons = new Set<string>();
+  private areas: readonly Area[] = [];
+
+  /** `bucket` null: any bucket without settings that `bucketsNamedBy` does not return. */
+  constructor(access: Access, bucket: string | null, key = access.anonymousKey) {
+    this.access = access;
+    this.bucket = bucket;
+    this.key = key;
+  }
+
+  ofObject(name: string, acl: Acl | undefined): Reach {
+    return this.reach({ prefix: name, isExact: true }, "s3:GetObject", { file: { acl } });
+  }
+
+  ofBucket(): BucketAccess {
+    this.areas = this.findAreas();
+    const all = this.areas.map((area) => ({
+      ...area,
+      read: this.reach(area, "s3:GetObject", { file: {} }),
+      list: this.reach(area, "s3:ListBucket"),
+      create: this.reach(area, "s3:PutObject", { isNew: true }),
+      overwrite: this.reach(area, "s3:PutObject"),
+      delete: this.reach(area, "s3:DeleteObject"),
+    }));
+    const areas = all.filter((area, i) => {
+      const around = all.slice(0, i).findLast(({ prefix, isExact }) => !isExact && area.prefix.startsWith(prefix));
+      return OPERATIONS.some((operation) => area[operation] !== around?.[operation]);
+    });
+    const configure = combined(CONFIGURING.map((action) => this.reach({ prefix: "", isExact: false }, action)));
+    const reasons = [...this.reasons];
+    const objectAcls = (["public-read", "private"] as const).filter((acl) =>
+      all.some((area) => area.read !== this.reach(area, "s3:GetObject", { file: { acl } })),
+    );
+    return { areas, configure, objectAcls, reasons };
+  }
+
+  /** Sorted, so that each area follows those around it. */
+  private findAreas(): Area[] {
+    const root = `${this.bucket ?? ""}/`;
+    const found = statementsOf(this.access, this.key, this.bucket).flatMap(({ resources, prefix }) =>
+      resources.flatMap(({ head, isExact }) =>
+        head.startsWith(root)
+          ? { prefix: prefix || head.slice(root.length), isExact }
+          : prefix && head === this.bucket
+            ? { prefix, isExact: false }
+            : [],
+      ),
+    );
+    const named = found.filter(({ prefix }) => prefix !== "");
+    const unique = [...new Map(named.map((area) => [JSON.stringify(area), area])).values()];
+    unique.sort((a, b) =>
+      a.prefix === b.prefix ? Number(a.isExact) - Number(b.isExact) : a.prefix < b.prefix ? -1 : 1,
+    );
+    return [{ prefix: "", isExact: false }, ...unique.slice(0, AREAS_MAX_COUNT)];
+  }
+
+  private reach(area: Area, action: Action, more: Partial<Question> = {}): Reach {
+    const { access, bucket, key } = this;
+    if (access.isOpen) return "yes";
+    const question = { action, bucket, ...more };
+    const sources = access.sourcesOf({ key }, question);
+    const decide = (isBestCase: boolean) => {
+      const narrow = (statements: readonly Statement[]) =>
+        statements.flatMap((each) => {
+          const share = this.shareOf(each, area, action);
+          const counts = share === "all" || (share === "some" && isBestCase !== Boolean(each.denies));
+          return counts ? { ...each, resources: EVERYTHING, prefix: undefined, conditions: [] } : [];
+        });
+      const { key: own, session, anonymous, bucket: ofBucket } = sources;
+      return evaluate(
+        {
+          key: narrow(own),
+          session: session && narrow(session),
+          anonymous: narrow(anonymous),
+          bucket: narrow(ofBucket),
+        },
+        question,
+        {},
+      );
+    };
+    const best = decide(true);
+    if (best.statement?.isUnknown || !access.knowsBuckets) return "unknown";
+    if (!best.isAllowed) return "no";
+    const worst = decide(false);
+    if (worst.isAllowed) return "yes";
+    for (const each of flattened(sources))
+      if (this.shareOf(each, area, action) === "some") this.reasons.add(each.label);
+    return "depends";
+  }
+
+  /** To how many of an area's requests a statement applies. */
+  private shareOf({ actions, resources, prefix, conditions = [] }: Statement, area: Area, action: Action): Share {
+    if (!actions.has(action)) return "none";
+    const matches = resources.map((each) => this.matchOf(each, groupOf(action).on === "file" ? area : null));
+    const below = prefix ? this.matchOf(Pattern.prefix(`${this.bucket}/${prefix}`), area) : "all";
+    if (below === "none" || matches.every((each) => each === "none")) return "none";
+    return below === "all" && matches.includes("all") && conditions.length === 0 ? "all" : "some";
+  }
+
+  /** `area` null: the bucket itself. */
+  private matchOf(pattern: Pattern, area: Area | null): Share {
+    if (this.bucket === null) return pattern.matchesAllAfter("") ? "all" : bucketOf(pattern) ? "none" : "some";
+    const root = `${this.bucket}/`;
+    const path = area ? root + area.prefix : this.bucket;
+    if (!area || area.isExact) return pattern.matches(path) ? "all" : "none";
+    if (pattern.matchesAllAfter(path)) return "all";
+    if (!pattern.matchesSomeAfter(path)) return "none";
+    const own = this.areas.find(({ prefix, isExact }) => isExact === pattern.isExact && root + prefix === pattern.head);
+    return own && (own.isExact || own.prefix.length > area.prefix.length) ? "none" : "some";
+  }
+}
+
+type Share = "all" | "some" | "none";
+
+/** The buckets that an access key's permissions and policies name literally. They need not exist. */
+export function bucketsNamedBy(access: Access, key: AccessKey): string[] {
+  return statementsOf(access, key, null).flatMap(({ resources }) => resources.flatMap((each) => bucketOf(each) ?? []));
+}
+
+/** The reach for the union of several sets of requests. */
+export function combined(all: readonly Reach[]): Reach {
+  if (all.includes("unknown")) return "unknown";
+  return new Set(all).size > 1 ? "depends" : (all[0] ?? "no");
+}
+
+function bucketOf({ head, isExact }: Pattern): string | undefined {
+  return isExact || head.includes("/") ? head.split("/")[0] : undefined;
+}
+
+function statementsOf(access: Access, key: AccessKey | null, bucket: string | null): Statement[] {
+  return flattened(access.sourcesOf({ key }, { action: "s3:GetObject", bucket }));
+}
+
+function flattened({ key, session = [], anonymous, bucket }: Sources): Statement[] {
+  return [...key, ...session, ...anonymous, ...bucket];
+}

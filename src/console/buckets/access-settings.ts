@@ -1,0 +1,147 @@
+import { type BucketAccess, OPERATIONS } from "../../access/effective-access.ts";
+import { BLOCKS, OWNERSHIPS } from "../../buckets/settings.ts";
+import { type Html, html } from "../../http/html.ts";
+import { CORS_METHODS, corsInEffect } from "../../http/transfer/cors-rules.ts";
+import { isMarked } from "../../iam/policy/minio.ts";
+import { shownPolicy } from "../../serving/rules/bucket-access.ts";
+import { accessTable } from "../access-table.ts";
+import { choice, indented, policyEditor, select } from "../controls.ts";
+import { ruleFields } from "./settings-fields.ts";
+import { mayChange, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
+
+const OPENED_BY = {
+  "no keys": html`This server has no access keys, so these settings have no effect until you set <code>CASK_ACCESS_KEYS</code>.`,
+  "anonymous key": html`That includes the permissions of <code>anonymous</code> in <code>CASK_ACCESS_KEYS</code>, which only a Deny can limit.`,
+};
+
+const BLOCK_LABELS = {
+  BlockPublicAcls: "Refuse new public ACLs",
+  IgnorePublicAcls: "Ignore existing public ACLs",
+  BlockPublicPolicy: "Refuse new public bucket policies",
+  RestrictPublicBuckets: "Ignore what the bucket policy allows",
+};
+
+export const ACCESS_SECTIONS: readonly SettingsSection[] = [
+  {
+    topic: "access",
+    title: "Public access",
+    shownBy: "s3:GetBucketAcl",
+    state: ({ openedBy }) => html`What anyone can do without an access key. ${openedBy && OPENED_BY[openedBy]}`,
+    details: ({ bucket, anonymous }) => accessTable(new Map([[bucket, anonymous]])),
+    editor: (_page, fields, save) => save(accessForm(fields)),
+  },
+  {
+    topic: "policy",
+    title: "Bucket policy",
+    shownBy: "s3:GetBucketPolicy",
+    state: policyState,
+    details: policyDetails,
+    editor: ({ refused }, fields, save) =>
+      save(
+        policyEditor("Policy JSON", fields.get("policy"), refused?.topic === "policy" ? refused.problem : undefined),
+      ),
+  },
+  {
+    topic: "block",
+    title: "Block public access",
+    shownBy: "s3:GetBucketPublicAccessBlock",
+    state: ({ settings, openedBy }) =>
+      `${BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off"}.${openedBy ? " It does not limit what CASK_ACCESS_KEYS leaves open." : ""}`,
+    editor: (_page, fields, save) =>
+      save(
+        html`<div class="stack">${BLOCKS.map((name) => choice("checkbox", fields, ["block", name], html`${BLOCK_LABELS[name]} <small>${name}</small>`))}</div>`,
+      ),
+  },
+  {
+    topic: "ownership",
+    title: "Object ownership",
+    shownBy: "s3:GetBucketOwnershipControls",
+    state: ({ settings: { ownership = "Not set" } }) =>
+      `${ownership}. With BucketOwnerEnforced, no ACL makes anything public.`,
+    editor: (_page, fields, save) =>
+      save(
+        select("Ownership", "ownership", fields, {
+          "": "Not set",
+          ...Object.fromEntries(OWNERSHIPS.map((each) => [each, each])),
+        }),
+      ),
+  },
+  {
+    topic: "cors",
+    title: "CORS",
+    shownBy: "s3:GetBucketCORS",
+    state: corsState,
+    editor: (_page, fields, save) => save(corsForm(fields)),
+  },
+];
+
+/** The choice of the public access form that describes the effective access exactly, if one does. */
+export function presetOf({ areas }: BucketAccess): Record<string, string> {
+  const [whole, ...parts] = areas;
+  if (areas.some((area) => OPERATIONS.some((each) => each !== "read" && area[each] !== "no"))) return {};
+  if (whole?.read === "yes" && parts.length === 0) return { public: "all" };
+  if (whole?.read !== "no" || parts.some(({ read, isExact }) => read !== "yes" || isExact)) return {};
+  return { public: parts.length > 0 ? "some" : "none", prefixes: parts.map(({ prefix }) => prefix).join("\n") };
+}
+
+function accessForm(fields: URLSearchParams): Html {
+  const presets = Object.entries({ none: "Private", all: "Public read", some: "Public read for some prefixes" });
+  return html`<fieldset><legend>Set the bucket to</legend>
+${presets.map(([value, label]) => choice("radio", fields, ["public", value], label))}
+<label class="prefixes">Prefixes, one per line <textarea name="prefixes" rows="2" placeholder="public/">${fields.get("prefixes")}</textarea></label>
+</fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
+}
+
+function policyState({ settings: { policy }, isIntact, openedBy }: SettingsPage): string {
+  if (policy === null)
+    return isIntact
+      ? 'None. Statements need the Principal "*". For one user, attach a policy to their access key.'
+      : "None that can be read.";
+  if (openedBy === "no keys") return "It has no effect, because this server has no access keys.";
+  return isMarked(policy)
+    ? "It comes from MinIO, so its Deny statements limit only public access. If you add or change one, all apply to access keys too."
+    : "A Deny applies to access keys too. Administrators can always change the policy.";
+}
+
+function policyDetails(page: SettingsPage): Html | false {
+  const { policy } = page.settings;
+  const remove = settingsForm(page, "delete-policy", html`<button class="small danger">Delete policy…</button>`);
+  return (
+    policy !== null &&
+    html`${!mayChange(page, "policy") && html`<pre tabindex="0">${indented(shownPolicy(policy))}</pre>`}${remove}`
+  );
+}
+
+function corsState({ settings: { cors }, s3Origins }: SettingsPage): Html {
+  const rules = corsInEffect(cors, s3Origins).flatMap(({ origins, methods }) =>
+    origins.length === 0
+      ? []
+      : `${origins.includes("*") ? "Any origin" : origins.join(", ")} may send ${methods.join(", ")} to the S3 API. `,
+  );
+  if (rules.length === 0) return html`The S3 API allows no cross-origin requests for this bucket.`;
+  return html`${rules}${cors.length === 0 && html`That is the server's default (<code>CASK_S3_API_ORIGINS</code>), which a rule replaces. `}Requests still need permission.`;
+}
+
+function corsForm(fields: URLSearchParams): Html {
+  const rules = ruleFields(fields);
+  const blank = { id: "", origins: "", methods: [], headers: "*", exposed: "", maxAge: "" };
+  const shown = rules.map(
+    (rule, i) => html`<fieldset class="rule"><legend>Rule ${rule.id || i + 1}</legend>${ruleInputs(rule, i)}
+<label class="choice"><input type="checkbox" name="remove" value="${i}"> Remove this rule</label></fieldset>`,
+  );
+  return html`${shown}<details><summary>Add a rule</summary><fieldset class="rule"><legend>New rule</legend>${ruleInputs(blank, rules.length)}</fieldset></details>`;
+}
+
+function ruleInputs(rule: ReturnType<typeof ruleFields>[number], i: number): Html {
+  const methods = CORS_METHODS.map(
+    (method) =>
+      html`<label class="choice"><input type="checkbox" name="methods${i}" value="${method}" ${rule.methods.includes(method) && "checked"}> ${method}</label>`,
+  );
+  return html`<input type="hidden" name="id" value="${rule.id}">
+<label>Allowed origins, separated by spaces <input name="origins" value="${rule.origins}" placeholder="https://app.example.com"></label>
+<fieldset class="methods"><legend>Allowed methods</legend>${methods}</fieldset>
+<details><summary>Headers</summary>
+<label>Allowed headers <input name="headers" value="${rule.headers}"></label>
+<label>Exposed headers, besides ETag <input name="exposed" value="${rule.exposed}"></label>
+<label>Max age in seconds <input type="number" min="0" name="max_age" value="${rule.maxAge}"></label></details>`;
+}

@@ -1,0 +1,39 @@
+import type { BucketSettings } from "../../buckets/settings.ts";
+import { html } from "../../http/html.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+import type { FilesContext } from "../../serving/context.ts";
+import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
+import { input, select } from "../controls.ts";
+import type { SettingsSection } from "./settings-section.ts";
+
+export const ENCRYPTION_SECTION: SettingsSection = {
+  topic: "encryption",
+  title: "Default encryption",
+  shownBy: "s3:GetEncryptionConfiguration",
+  state({ settings: { isEncrypted, kmsKeyId }, encryptsAll, hasEncryptedDisks }) {
+    if (isEncrypted)
+      return `New objects are encrypted with ${kmsKeyId ? `the master key ${kmsKeyId}` : "the newest master key"} (${kmsKeyId === undefined ? "SSE-S3" : "SSE-KMS"}).`;
+    if (encryptsAll) return "This server encrypts the new objects of every bucket.";
+    return hasEncryptedDisks ? "Off. CASK_ENCRYPTED_DISKS declares that the disks are encrypted." : "Off.";
+  },
+  editor({ hasMasterKey, settings }, fields, save) {
+    if (!hasMasterKey && !settings.isEncrypted)
+      return html`<p>To encrypt objects, set a master key in <code>CASK_ENCRYPTION_KEYS</code>.</p>`;
+    return save(html`${select("Encryption type", "algorithm", fields, { "": "None", [ALGORITHM]: "SSE-S3", [KMS]: "SSE-KMS" })}
+${input("Master key name, for SSE-KMS", "key_id", fields, html`placeholder="the newest key"`)}
+<small>Existing objects don't change. Without the master key, encrypted objects are lost.</small>`);
+  },
+};
+
+export async function defaultEncryptionIn(
+  context: FilesContext,
+  bucket: string,
+  fields: URLSearchParams,
+): Promise<Partial<BucketSettings>> {
+  assertKnown("field", fields.keys(), ["algorithm", "key_id"]);
+  const algorithm = fields.get("algorithm");
+  if (algorithm === "") return { isEncrypted: undefined, kmsKeyId: undefined };
+  return checkEncryption(algorithm, context)
+    ? encryptionChange(context, bucket, algorithm, fields.get("key_id") ?? "")
+    : {};
+}

@@ -1,0 +1,85 @@
+import { formatBytes, formatCount } from "../../core/format.ts";
+import { type Html, html } from "../../http/html.ts";
+import { bar } from "../dashboard/nodes-section.ts";
+import { BYTE_UNITS, fieldsOf, TIME_UNITS, type Units } from "./settings-fields.ts";
+import { DELETES, type SettingsPage, type SettingsSection } from "./settings-section.ts";
+
+export const LIMIT_SECTIONS: readonly SettingsSection[] = [
+  {
+    topic: "expiry",
+    title: "Expiry",
+    shownBy: "s3:GetLifecycleConfiguration",
+    effect: DELETES,
+    state: expiryState,
+    editor: (_page, fields, save) => save(expiryForm(fields)),
+  },
+  {
+    topic: "quota",
+    title: "Quota",
+    shownBy: "s3:GetLifecycleConfiguration",
+    effect: html`<span class="tag">refuses uploads</span>`,
+    state: quotaState,
+    editor: (_page, fields, save) => save(quotaForm(fields)),
+  },
+  {
+    topic: "cache",
+    title: "Size as a cache",
+    shownBy: "s3:GetLifecycleConfiguration",
+    effect: DELETES,
+    state: cacheState,
+    editor: (_page, fields, save) => save(cacheForm(fields)),
+  },
+];
+
+function expiryState({ settings }: SettingsPage): string {
+  if (settings.ttlSeconds === null && settings.lifecycle)
+    return "Objects expire only by a lifecycle rule, or at a time that their upload set.";
+  if (settings.ttlSeconds === null) return "Objects are kept until they are deleted, unless their upload set a time.";
+  const fields = fieldsOf(settings);
+  const time = formatCount(Number(fields.get("ttl")), fields.get("ttl_unit")?.slice(0, -1) ?? "");
+  return `Objects are deleted ${time} after their upload, unless it set another time.`;
+}
+
+function expiryForm(fields: URLSearchParams): Html {
+  const hint = "If objects are older already, cask says how many, and asks first.";
+  return amount(fields, { name: "ttl", label: "Delete objects after", empty: "never", hint }, TIME_UNITS);
+}
+
+function quotaState({ settings: { quotaBytes }, files, bytes, old, may }: SettingsPage): Html {
+  if (!may("s3:ListBucket")) return html`${quotaBytes === null ? "None" : formatBytes(quotaBytes)}.`;
+  const limit =
+    quotaBytes === null
+      ? "It has no quota."
+      : [`Uploads are refused above ${formatBytes(quotaBytes)}.`, bar((bytes + (old?.bytes ?? 0)) / quotaBytes)];
+  return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "object")}${old && `, and ${formatBytes(old.bytes)} in noncurrent versions`}. ${limit}`;
+}
+
+function quotaForm(fields: URLSearchParams): Html {
+  return amount(
+    fields,
+    { name: "quota", label: "Refuse uploads above", empty: "no limit", hint: "No object is deleted." },
+    BYTE_UNITS,
+  );
+}
+
+function cacheState({ settings: { maxBytes } }: SettingsPage): string {
+  if (maxBytes === null) return "No size is set above which old objects are deleted.";
+  return `Above ${formatBytes(maxBytes)}, the least recently used objects are deleted.`;
+}
+
+function cacheForm(fields: URLSearchParams): Html {
+  const hint = "If the bucket is larger already, cask says how many objects go, and asks first.";
+  return amount(fields, { name: "max", label: "Delete old objects above", empty: "no limit", hint }, BYTE_UNITS);
+}
+
+function amount(
+  fields: URLSearchParams,
+  { name, label, empty, hint }: Record<"name" | "label" | "empty" | "hint", string>,
+  units: Units,
+): Html {
+  const options = [...units.keys()].map(
+    (unit) => html`<option ${fields.has(`${name}_unit`, unit) && "selected"}>${unit}</option>`,
+  );
+  return html`<div class="amount"><label>${label} <input type="number" min="0" step="any" name="${name}" value="${fields.get(name)}" placeholder="${empty}" aria-describedby="${name}-hint"></label>
+<select name="${name}_unit" aria-label="${label}: unit">${options}</select><small id="${name}-hint">${hint}</small></div>`;
+}

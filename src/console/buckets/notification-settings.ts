@@ -1,0 +1,60 @@
+import { hash } from "node:crypto";
+import type { BucketSettings } from "../../buckets/settings.ts";
+import { formatCount } from "../../core/format.ts";
+import { type Html, html } from "../../http/html.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts";
+import type { FilesContext } from "../../serving/context.ts";
+import { checkAddedRules, checkEventRules } from "../../serving/rules/notifications.ts";
+import { choice, input, select } from "../controls.ts";
+import { type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
+
+const EVENTS = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"];
+
+export const NOTIFICATION_SECTION: SettingsSection = {
+  topic: "notifications",
+  title: "Bucket notifications",
+  shownBy: "s3:GetBucketNotification",
+  state: ({ settings: { eventRules } }) => `${eventRules ? formatCount(eventRules.length, "rule") : "None"}.`,
+  details: (page) => html`${page.settings.eventRules?.map((rule, i) => ruleItem(page, rule, i + 1))}`,
+  editor(page, fields) {
+    if (page.webhooks.length === 0)
+      return html`<p>To send notifications, name a webhook in <code>CASK_WEBHOOKS</code>.</p>`;
+    const controls = html`${select("Webhook", "target", fields, page.webhooks)}
+<fieldset><legend>Events</legend>${EVENTS.map((event) => choice("checkbox", fields, ["event", event], event))}</fieldset>
+<div class="pair">${input("Key prefix", "prefix", fields)}${input("Key suffix", "suffix", fields)}</div>
+<button class="primary">Add notification</button>`;
+    return html`<details ${page.refused?.topic === "notifications" && "open"}><summary>New notification</summary>${settingsForm(page, "notifications", controls)}</details>`;
+  },
+};
+
+function ruleItem(page: SettingsPage, rule: EventRule, number: number): Html {
+  const { target, events, prefix, suffix } = rule;
+  const remove = html`<button class="small" name="remove" value="${fieldOf(rule)}" aria-label="Remove notification ${number}">Remove</button>`;
+  return html`<div><p><b>${target}</b> ${!page.webhooks.includes(target) && html`<span class="tag bad">not in CASK_WEBHOOKS</span>`} gets ${events.join(", ")} for <code>${prefix}*${suffix}</code></p>${settingsForm(page, "notifications", remove)}</div>`;
+}
+
+/** Rules need not have an id. */
+function fieldOf(rule: EventRule): string {
+  return hash("sha1", textOfRule(rule));
+}
+
+/** A form adds or removes one rule, and leaves the others as they are. */
+export function notificationsIn(
+  context: FilesContext,
+  bucket: string,
+  fields: URLSearchParams,
+  { eventRules: former = [] }: BucketSettings,
+): Partial<BucketSettings> {
+  assertKnown("field", fields.keys(), fields.has("remove") ? ["remove"] : ["target", "event", "prefix", "suffix"]);
+  if (fields.has("remove")) {
+    const kept = former.filter((rule) => !fields.has("remove", fieldOf(rule)));
+    return { eventRules: kept.length > 0 ? kept : undefined };
+  }
+  const [target, prefix, suffix] = [fields.get("target") ?? "", fields.get("prefix") ?? "", fields.get("suffix") ?? ""];
+  const events = [...new Set(fields.getAll("event"))];
+  const eventRules = [...former, { id: "", arn: `arn:minio:sqs::${target}:webhook`, target, events, prefix, suffix }];
+  checkEventRules(eventRules);
+  checkAddedRules(context, bucket, eventRules);
+  return { eventRules };
+}

@@ -1,0 +1,65 @@
+import type { BucketAccess } from "../../access/effective-access.ts";
+import { SETTINGS_ACTIONS, type SettingsTopic } from "../../access/settings-actions.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
+import { type Html, html } from "../../http/html.ts";
+import type { Action } from "../../iam/policy/actions.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
+import { problemNotice, type Rejection } from "../controls.ts";
+
+export interface SettingsPage extends BucketTotals {
+  readonly settings: BucketSettings;
+  /** False if safe substitutes stand in for corrupt settings. */
+  readonly isIntact: boolean;
+  /** How long overwritten and deleted objects are kept. */
+  readonly keepMs: number;
+  /** Whether the viewer has an action on the bucket. */
+  readonly may: (action: Action) => boolean;
+  readonly anonymous: BucketAccess;
+  /** What gives anonymous clients access, apart from the bucket's settings. */
+  readonly openedBy: "no keys" | "anonymous key" | null;
+  /** CASK_S3_API_ORIGINS */
+  readonly s3Origins: readonly string[];
+  readonly webhooks: readonly string[];
+  readonly hasMasterKey: boolean;
+  readonly encryptsAll: boolean;
+  readonly hasEncryptedDisks: boolean;
+  /** The topic that was just saved. */
+  readonly saved?: string | null;
+  readonly refused?: Rejection & { readonly topic: SettingsTopic };
+}
+
+export interface SettingsSection {
+  readonly topic: SettingsTopic;
+  readonly title: string;
+  /** What the viewer needs to see the section. */
+  readonly shownBy: Action;
+  /** What happens at the limit. */
+  readonly effect?: Html;
+  /** What holds now. */
+  readonly state: (page: SettingsPage) => Html | string;
+  /** Tables and lists that follow the state. */
+  readonly details?: (page: SettingsPage) => Html | false;
+  /** `save` wraps controls in a form with a button. */
+  readonly editor: (page: SettingsPage, fields: URLSearchParams, save: (controls: Html) => Html) => Html | false;
+}
+
+export const DELETES = html`<span class="tag bad">deletes objects</span>`;
+
+export function mayChange({ may }: Pick<SettingsPage, "may">, topic: SettingsTopic): boolean {
+  return SETTINGS_ACTIONS[topic].every(may);
+}
+
+/** Returns nothing for a viewer who may not send it. */
+export function settingsForm(page: SettingsPage, topic: SettingsTopic, content: Html): Html | false {
+  return mayChange(page, topic) && html`<form method="post" action="?settings=${topic}#${topic}">${content}</form>`;
+}
+
+/** `stored`: what the forms show unless they were rejected. */
+export function settingsSection(section: SettingsSection, page: SettingsPage, stored: URLSearchParams): Html {
+  const { topic, title, effect, state, details, editor } = section;
+  const refused = page.refused?.topic === topic ? page.refused : undefined;
+  const save = (controls: Html) =>
+    html`${settingsForm(page, topic, html`${controls}<button class="primary" aria-label="Save ${title}">Save</button>`)}`;
+  return html`<section id="${topic}" class="topic"><div><h2>${title} ${effect}</h2><p>${state(page)}</p>${details?.(page)}</div>
+<div class="stack">${problemNotice(refused?.problem)}${mayChange(page, topic) && editor(page, refused?.fields ?? stored, save)}${page.saved === topic && html`<p class="good" role="status">Saved.</p>`}</div></section>`;
+}

@@ -1,0 +1,62 @@
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import { choice, hiddenFields, INVALID, input, policyEditor, problemNotice, select } from "../controls.ts";
+
+const PERMISSIONS = {
+  read: "read: download and list objects",
+  add: "add: also create objects",
+  write: "write: also change and delete",
+  admin: "admin: also administer",
+};
+
+/** What the form for a new access key offers. */
+export interface KeyChoices {
+  readonly buckets: readonly string[];
+  readonly policies: readonly string[];
+}
+
+/** Each checkbox has a field of its own, `bucket:NAME` or `policy:NAME`. */
+export function keyForm(
+  { buckets, policies }: KeyChoices,
+  fields = new URLSearchParams({ right: "write" }),
+  problem?: string,
+): Html {
+  const boxes = (kind: string, names: readonly string[]) =>
+    html`<div class="choices">${names.map((name) => choice("checkbox", fields, [`${kind}:${name}`, "on"], name === "*" ? "All buckets" : name))}</div>`;
+  return creationForm(
+    fields,
+    problem,
+    html`<fieldset><legend>Buckets</legend>${boxes("bucket", ["*", ...buckets])}</fieldset>
+${input("Other buckets or prefixes", "buckets", fields, html`placeholder="videos, photos/uploads/, logs:read" ${problem?.includes("bucket") && INVALID}`)}
+${select("Permissions in these buckets", "right", fields, PERMISSIONS)}
+<fieldset><legend>Policies</legend>${boxes("policy", policies)}<small>A policy is not limited to the buckets above. The built-in ones apply to every bucket.</small></fieldset>`,
+  );
+}
+
+/** `fields` has the `parent`. */
+export function accountForm(fields: URLSearchParams, problem?: string): Html {
+  return creationForm(
+    fields,
+    problem,
+    html`<input type="hidden" name="parent" value="${fields.get("parent")}">
+${policyEditor("Policy JSON (optional)", fields.get("policy"), problem?.includes("policy") ? problem : undefined)}
+<small>A service account has the permissions of ${fields.get("parent")}. Its own policy can only limit them.</small>`,
+  );
+}
+
+function creationForm(fields: URLSearchParams, problem: string | undefined, permissions: Html): Html {
+  const about = (topic: RegExp) => topic.test(problem ?? "") && INVALID;
+  return html`<form action="${pathTo("keys")}" method="post">${problemNotice(problem)}<div class="topic"><div class="stack">
+${input("Name", "name", fields, html`maxlength="64" required ${about(/^name:|another name/)}`)}
+<label>Secret key <input type="password" name="key_secret" value="${fields.get("key_secret")}" placeholder="leave empty to generate one" autocomplete="new-password" ${about(/secret/)}></label>
+${input("Expires after", "for", fields, html`placeholder="never, or a time such as 90d" pattern="[0-9]+[smhd]" ${about(/^for:/)}`)}
+</div><div class="stack">${permissions}</div></div>
+<button class="primary" name="step" value="review">Review access…</button></form>`;
+}
+
+/** Shows what a new access key will be able to do, and sends its form again. */
+export function reviewPage(fields: URLSearchParams, access: Html): Html {
+  return html`<section><h2>What ${fields.get("name")} will be able to do</h2>${access}
+<form action="${pathTo("keys")}" method="post">${hiddenFields(fields)}
+<p><button class="primary">Create access key</button> <button name="step" value="edit">Edit</button></p></form></section>`;
+}

@@ -1,0 +1,51 @@
+import { administersAll } from "../../core/access-key.ts";
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import { shownPolicy } from "../../serving/rules/bucket-access.ts";
+import { hiddenFields, indented, select } from "../controls.ts";
+import { accountForm } from "./key-forms.ts";
+import { keyTable, type ShownKey } from "./keys-page.ts";
+
+export interface KeyPage {
+  readonly key: ShownKey;
+  readonly access: Html;
+  /** The names of all policies. */
+  readonly policies: readonly string[];
+  /** Null if the access key can't have service accounts. */
+  readonly accounts: readonly ShownKey[] | null;
+}
+
+export function keyPage({ key, access, policies, accounts }: KeyPage): Html {
+  const { name, account, created } = key;
+  return html`<section>${keyTable([key])}</section>
+<section><h2>Effective access</h2>${access}</section>
+${account?.policy && html`<section><h2>Policy</h2><pre tabindex="0">${indented(shownPolicy(account.policy))}</pre></section>`}
+${created && !account && !administersAll(key) && policySection(key, policies)}
+${
+  accounts &&
+  html`<section><h2>Service accounts</h2>${accounts.length > 0 && keyTable(accounts)}
+<details><summary>New service account</summary>${accountForm(new URLSearchParams({ parent: name }))}</details></section>`
+}
+${created && statusSection(key)}`;
+}
+
+function changeForm(fields: Record<string, string>, controls: Html): Html {
+  return html`<form action="${pathTo("change-key")}" method="post">${hiddenFields(Object.entries(fields))}${controls}</form>`;
+}
+
+function policySection({ name, policies: attached = [] }: ShownKey, all: readonly string[]): Html {
+  const others = all.filter((each) => !attached.includes(each));
+  const detach = attached.map(
+    (each) =>
+      html`<p>${each} <button class="small" name="policies" value="${each}" aria-label="Detach ${each}">Detach</button></p>`,
+  );
+  return html`<section class="topic"><div><h2>Policies</h2>${detach.length > 0 ? changeForm({ name, change: "detach" }, html`${detach}`) : html`<p>None attached.</p>`}</div>
+${others.length > 0 && changeForm({ name, change: "attach" }, html`${select("Policy to attach", "policies", new URLSearchParams(), others)}<button>Attach</button>`)}</section>`;
+}
+
+function statusSection({ name, isDisabled, account }: ShownKey): Html {
+  return html`<section class="topic"><div><h2>Disable or delete</h2><p>Either also stops its presigned URLs${!account && " and service accounts"}.</p></div>
+<div class="stack">${changeForm({ name }, html`<button name="change" value="${isDisabled ? "enable" : "disable"}">${isDisabled ? "Enable" : "Disable"} ${name}</button>`)}
+<details><summary>Delete…</summary><form action="${pathTo("remove-key")}" method="post"><p>This can't be undone.</p>
+<button class="danger" name="name" value="${name}">Delete ${name}</button></form></details></div></section>`;
+}

@@ -1,0 +1,48 @@
+import { type Html, html } from "../../http/html.ts";
+import { ACTIONS } from "../../iam/policy/actions.ts";
+import { BUILT_IN } from "../../iam/stored-policies.ts";
+import type { KeyDecision } from "../../protocol/keys.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import { INVALID, indented, input, policyEditor, problemNotice, select } from "../controls.ts";
+
+/** The lower part of the page of access keys. `policies`: their texts by name. */
+export function policySections(policies: ReadonlyMap<string, string>): Html {
+  const remove = (name: string) =>
+    html`<details><summary>Delete…</summary><form action="${pathTo("remove-policy")}" method="post"><p>This can't be undone.</p><button class="danger" name="name" value="${name}">Delete the policy ${name}</button></form></details>`;
+  const items = [...policies].map(([name, text]) => {
+    const isBuiltIn = BUILT_IN.get(name) === text;
+    return html`<details><summary>${name}${isBuiltIn && html` <span class="tag">built in</span>`}</summary>${policyForm(new URLSearchParams({ name, policy: indented(text) }))}${!isBuiltIn && remove(name)}</details>`;
+  });
+  return html`
+<section>
+<h2>Policies</h2>
+${items}
+<details><summary>New policy</summary>${policyForm(new URLSearchParams())}</details>
+</section>
+${questionForm(new URLSearchParams({ action: "s3:GetObject" }))}`;
+}
+
+export function policyForm(fields: URLSearchParams, problem?: string): Html {
+  const isOfName = problem?.startsWith("name:");
+  return html`<form action="${pathTo("policies")}" method="post">${problemNotice(problem)}
+${input("Policy name", "name", fields, html`maxlength="128" required ${isOfName && INVALID}`)}
+${policyEditor("Policy JSON", fields.get("policy"), isOfName ? undefined : problem)}
+<button>Save policy</button></form>`;
+}
+
+export function questionForm(fields: URLSearchParams, problem?: string): Html {
+  return html`<section class="topic"><div><h2>Check a request</h2><p>Shows which statement allows or denies it. Conditions on the client's address and headers count in its favor, and HTTPS is assumed.</p></div>
+<form action="${pathTo("key-can")}">${problemNotice(problem)}
+${input("Access key", "name", fields, html`required`)}
+${select("Action", "action", fields, ACTIONS.toSorted())}
+${input("Resource", "place", fields, html`placeholder="photos/2026/cat.jpg"`)}
+<button>Check</button></form>
+</section>`;
+}
+
+export function decisionPage({ allowed, reason, ...asked }: KeyDecision): Html {
+  return html`
+<p class="notice" data-level="${allowed ? "good" : "warn"}">${allowed ? "Yes" : "No"}: ${reason}.</p>
+${questionForm(new URLSearchParams(asked))}
+<p><a href="${pathTo("keys")}">Show all access keys</a></p>`;
+}
