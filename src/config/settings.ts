@@ -26,12 +26,12 @@ export const SETTINGS = {
   CASK_ALLOWED_HOSTS: v.hostNames({
     default: "",
     example: "files.example.com",
-    desc: "Other host names under which browsers may open this node, separated by commas; `*`: all",
+    desc: "Further host names for browsers, CORS and virtual-hosted style, separated by commas; `*`: all",
   }),
   CASK_CONSOLE_URL: v.urlOrOff({
     shown: "the same host, at CASK_PORT",
     example: "https://cask.example.com",
-    desc: "Where a browser is sent that opens the S3 port without a key; `off`: nowhere",
+    desc: "Where the S3 port redirects anonymous browsers; `off`: nowhere",
   }),
   CASK_TLS_PROXY: v.flag({
     default: "false",
@@ -50,12 +50,12 @@ export const SETTINGS = {
   )({
     default: "main",
     example: "none",
-    desc: "Ports that show the metrics without a key: `main`, `none`, or `all`, which includes that of S3",
+    desc: "Ports that show the metrics without a key: `main`, `none`, or `all`, which adds the S3 port",
   }),
   CASK_UUID: v.nodeId({
     shown: "generated",
     example: "node0",
-    desc: "Name of the node for its whole life, unique in the cluster",
+    desc: "Permanent name of the node, unique in the cluster",
   }),
   CASK_WRITEABLE: v.flag({ default: "true", example: "false", desc: "`false`: serve blobs, but accept no uploads" }),
   CASK_BACKEND: v.choice(
@@ -75,7 +75,7 @@ export const SETTINGS = {
   CASK_STATE_DIR: v.text({
     shown: "the data folder",
     example: "/var/lib/cask-state",
-    desc: "State of the node: its UUID, the other members, the names of files, and with S3 some checksums",
+    desc: "Folder for the node's UUID, member list and metadata database, and with S3 some checksums",
   }),
   CASK_NEIGHBORS: v.neighbors({
     default: "",
@@ -98,7 +98,7 @@ export const SETTINGS = {
   )({
     default: "write-quorum",
     example: "majority",
-    desc: "`majority`: a named file also needs most of up to five voting nodes, and replicas in two zones",
+    desc: "`majority`: writing an object also needs most of up to five voters, and replicas in two zones",
   }),
   CASK_MAX_REPLICATION: v.replicas({
     shown: "replication + 1",
@@ -119,7 +119,7 @@ export const SETTINGS = {
   CASK_HEARTBEAT_INTERVAL: v.seconds(0.1)({
     default: "5s",
     example: "10s",
-    desc: "How often this node checks whether its metadata changed and must be broadcast",
+    desc: "How often this node checks whether its state has changed and must be gossiped",
   }),
   CASK_AAE_INTERVAL: v.seconds(0)({ default: "0s", example: "50ms", desc: "Pause between two blobs of the scrub" }),
   CASK_GOSSIP_PORT: v.portOrOff({
@@ -149,7 +149,7 @@ export const SETTINGS = {
     desc: "Certificate chain (PEM), also CASK_SSL_CERTIFICATE; required with CASK_SSL_KEY",
     requiredWhen: (values) => values["CASK_SSL_KEY"] !== undefined,
   }),
-  CASK_SSL_CERTIFICATE: v.text({ example: "/etc/cask/cert.pem", desc: "Other name of CASK_SSL_CERT" }),
+  CASK_SSL_CERTIFICATE: v.text({ example: "/etc/cask/cert.pem", desc: "Alias of CASK_SSL_CERT" }),
   CASK_SSL_KEY: v.text({
     example: "/etc/cask/key.pem",
     desc: "Private key (PEM) of the certificate; required with CASK_SSL_CERT",
@@ -157,7 +157,7 @@ export const SETTINGS = {
   }),
   CASK_SSL_CA: v.certificates({
     example: "/etc/cask/ca.pem",
-    desc: "Authorities (PEM file or folder) to trust for nodes and webhooks, besides the usual ones",
+    desc: "CA certificates (PEM file or folder) to trust for nodes and webhooks, besides the usual ones",
   }),
   CASK_VNODES: v.whole(
     1,
@@ -218,7 +218,7 @@ export const SETTINGS = {
   CASK_S3_FORCE_PATH_STYLE: v.flag({
     default: "false",
     example: "true",
-    desc: "Put the bucket into the path, not into the host name",
+    desc: "Address the backend bucket in path style, not virtual-hosted style",
   }),
   CASK_GOSSIP_ENCRYPTION: v.choice(
     "true",
@@ -281,7 +281,7 @@ export const SETTINGS = {
   CASK_S3_API_PORT: v.port(0)({
     shown: "off",
     example: "9000",
-    desc: "Port for the API of Amazon S3; 0 takes any free port",
+    desc: "Port for the S3 API; 0 takes any free port",
   }),
   CASK_S3_API_HOST: v.text({ shown: "CASK_HOST", example: "10.0.0.1", desc: "Address on which the S3 API listens" }),
   CASK_S3_API_REGION: v.region({
@@ -292,12 +292,12 @@ export const SETTINGS = {
   CASK_S3_API_ORIGINS: v.origins({
     default: "",
     example: "https://*.example.com",
-    desc: "Web pages that may use buckets without CORS rules through S3, separated by commas; `*`: all",
+    desc: "Origins that the S3 API allows for buckets without CORS rules, separated by commas; `*`: all",
   }),
   CASK_S3_API_PATH: v.path({
     default: "/",
     example: "/storage",
-    desc: "Path below which a proxy shows the S3 API (see docs/tls.md)",
+    desc: "Path prefix under which a proxy serves the S3 API (see docs/tls.md)",
   }),
   CASK_ENCRYPTION_KEYS: v.encryptionKeys({
     default: "",
@@ -308,7 +308,7 @@ export const SETTINGS = {
   CASK_ENCRYPT_ALL: v.flag({
     default: "false",
     example: "true",
-    desc: "Encrypt all new files of the cluster, and refuse blobs by their hash",
+    desc: "Server-side encryption for all new objects; refuses uploads of blobs by hash",
   }),
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
@@ -323,7 +323,7 @@ export const SETTINGS = {
   CASK_ENCRYPTED_DISKS: v.flag({
     default: "false",
     example: "true",
-    desc: "`true` if all disks of this node are encrypted: clients of S3 may then ask for encryption (AES256)",
+    desc: "`true` if all disks of this node are encrypted: SSE-S3 requests then need no master key",
   }),
   CASK_ACCESS_KEYS: v.accessKeys({
     default: "",
@@ -333,7 +333,7 @@ export const SETTINGS = {
   }),
   CASK_ADMIN_KEY: v.adminKey({
     example: "ops@example.com:ANY-PASSWORD",
-    desc: "One more access key, with the right `admin`: `NAME:SECRET`. Its secret may have any characters",
+    desc: "An additional `admin` access key: `NAME:SECRET`. Its secret may have any characters",
     secret: true,
   }),
   CASK_BUCKETS: v.buckets({
@@ -349,7 +349,7 @@ export const SETTINGS = {
   CASK_PUBLIC_FOLDERS: v.publicFolders({
     default: "",
     example: "site,uploads/avatars",
-    desc: "Buckets or folders that each start makes readable for everybody, separated by commas",
+    desc: "Buckets or prefixes that each start makes public, separated by commas",
   }),
   CASK_INITIAL_PUBLIC_FOLDERS: v.publicFolders({
     default: "",
@@ -358,7 +358,7 @@ export const SETTINGS = {
   }),
   CASK_OPENID_URL: v.documentUrl({
     example: "https://login.example.com/.well-known/openid-configuration",
-    desc: "Discovery document of the issuer whose tokens can be traded for temporary credentials",
+    desc: "Discovery document of the OIDC issuer whose tokens STS exchanges for temporary credentials",
   }),
   CASK_OPENID_AUDIENCE: v.text({
     example: "cask",
@@ -387,23 +387,23 @@ export const SETTINGS = {
   CASK_FILES_KEEP: v.period({
     default: "7d",
     example: "24h",
-    desc: "The bytes of deleted and replaced files are kept for this time",
+    desc: "How long deleted and overwritten objects are kept for point-in-time rollback",
   }),
   CASK_HISTORY_GIVES_WAY: v.flag({
     default: "false",
     example: "true",
-    desc: "On a nearly full disk, deleted and replaced files lose their bytes, oldest first, down to one day",
+    desc: "On a nearly full disk, purge the oldest deleted and overwritten objects, keeping one day",
   }),
   CASK_WEBHOOKS: v.webhooks({
     default: "",
     example: "thumbnails=http://127.0.0.1:3000/",
-    desc: "Targets for the events of buckets, as `NAME=URL` (see docs/events.md)",
+    desc: "Targets for bucket notifications, as `NAME=URL` (see docs/events.md)",
     secret: true,
   }),
   CASK_EVENTS_KEEP: v.period({
     default: "30d",
     example: "7d",
-    desc: "Events are given up if their webhook still fails after this time",
+    desc: "Notifications are dropped if their webhook still fails after this time",
   }),
   CASK_AUDIT_LOG: v.text({ example: "audit.log", desc: "File that gets a line for each request (see docs/events.md)" }),
   CASK_STALE_READS: v.choice(
@@ -413,9 +413,9 @@ export const SETTINGS = {
   )({
     default: "auto",
     example: "never",
-    desc: "Whether a node that is cut off serves files that may be out of date (see docs/consistency.md)",
+    desc: "Whether a partitioned node serves objects that may be stale (see docs/consistency.md)",
   }),
-  CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for clients of Cockatiel (see docs/moving.md)" }),
+  CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for Cockatiel's API (see docs/moving.md)" }),
   CASK_CACHE_BYTES: v.bytes(0)({
     default: "64MiB",
     example: "1GiB",
@@ -427,7 +427,7 @@ export const SETTINGS = {
   )({
     default: "256KiB",
     example: "64KiB",
-    desc: "Blobs up to this size are stored together in large files; 0 turns this off",
+    desc: "Blobs up to this size are packed into segment files; 0 turns this off",
   }),
 };
 

@@ -3,34 +3,33 @@ export const SPACE_ADVICE = "delete files and run `cask purge`, which frees thei
 
 /** Their meaning never changes. `retry`: the same request may succeed later. */
 export const ERROR_CODES = {
-  BAD_KEY: { retry: false, meaning: "The key is not `sha1:` and 40 lowercase hexadecimal digits." },
+  BAD_KEY: { retry: false, meaning: "The blob hash is not `sha1:` and 40 lowercase hexadecimal digits." },
   BAD_REQUEST: { retry: false, meaning: "The request is malformed. The message names the problem." },
   BAD_TYPE: {
     retry: false,
-    meaning: "The upload has a content type with which clients alter files. Nothing was stored.",
+    meaning: "The upload has a content type with which clients alter the body. Nothing was stored.",
   },
   BAD_METHOD: { retry: false, meaning: "The endpoint exists, but does not support this method." },
   BAD_RANGE: { retry: false, meaning: "The requested range is outside the blob." },
-  KEY_MISMATCH: { retry: false, meaning: "The bytes do not match the given key. Nothing was stored." },
+  KEY_MISMATCH: { retry: false, meaning: "The content does not match the given hash. Nothing was stored." },
   KEY_COLLISION: {
     retry: false,
     meaning: "Different bytes with the same SHA-1 are already stored. They were kept, and the upload was rejected.",
   },
-  TOO_LARGE: { retry: false, meaning: "The file is larger than `CASK_MAX_UPLOAD_SIZE`." },
-  QUOTA_EXCEEDED: { retry: false, meaning: "The files of the bucket would exceed its quota. Nothing was stored." },
+  TOO_LARGE: { retry: false, meaning: "The upload is larger than `CASK_MAX_UPLOAD_SIZE`." },
+  QUOTA_EXCEEDED: { retry: false, meaning: "The bucket would exceed its quota. Nothing was stored." },
   NO_SPACE: {
     retry: true,
-    meaning: "The disk of this node has too little free space for the file. `cask purge` frees that of deleted files.",
+    meaning: "This node's disk is too full for the upload. `cask purge` frees the space of deleted objects.",
   },
   READ_ONLY: { retry: true, meaning: "The node currently accepts no uploads. `/status/` names the reason." },
   TOO_FEW_COPIES: {
     retry: true,
-    meaning:
-      "Fewer nodes stored the bytes or the change of a name than `CASK_WRITE_QUORUM` demands. What they stored is kept.",
+    meaning: "The data or its metadata did not reach the write quorum. What was stored is kept.",
   },
-  NOT_FOUND: { retry: false, meaning: "There is no such blob, file, upload or route." },
-  DELETED: { retry: false, meaning: "The blob or file was deleted." },
-  NAME_DELETED: { retry: false, meaning: "A file of Cockatiel's clients was deleted. Its name can't be used again." },
+  NOT_FOUND: { retry: false, meaning: "There is no such blob, object, upload or route." },
+  DELETED: { retry: false, meaning: "The blob or object was deleted." },
+  NAME_DELETED: { retry: false, meaning: "A Cockatiel object was deleted, and its key can't be reused." },
   CURSOR_EXPIRED: {
     retry: false,
     meaning: "Events after the cursor may be forgotten. Take a new cursor, then list the bucket.",
@@ -41,12 +40,12 @@ export const ERROR_CODES = {
   },
   PRECONDITION_FAILED: {
     retry: false,
-    meaning: "The file does not fulfil the condition of the request. Nothing was changed.",
+    meaning: "The object does not meet the request's condition. Nothing was changed.",
   },
   DONT_KNOW: {
     retry: true,
     meaning:
-      "The answer depends on nodes that did not respond, or on names that this node still lacks. The message says which.",
+      "The answer depends on nodes that did not respond, or on metadata that this node still lacks. The message says which.",
   },
   CORRUPT: { retry: true, meaning: "The replica failed its checksum. It was moved to quarantine." },
   STORAGE_FAILED: { retry: true, meaning: "The disk or object store returned an error, or did not answer in time." },
@@ -54,14 +53,14 @@ export const ERROR_CODES = {
   PEER_SLOW: { retry: true, meaning: "Another node made no progress within the time allowed." },
   WRONG_NODE: { retry: false, meaning: "The request is for a node with another UUID." },
   UNAUTHORIZED: { retry: false, meaning: "The request has no valid access key (`CASK_ACCESS_KEYS`)." },
-  FORBIDDEN: { retry: false, meaning: "The cluster secret is missing or wrong, or the access key lacks the right." },
+  FORBIDDEN: { retry: false, meaning: "The cluster secret is missing or wrong, or the access key lacks permission." },
   CLOSED: {
     retry: true,
     meaning: "This node has no access keys, but other nodes have some. It serves no clients until that is corrected.",
   },
   CROSS_ORIGIN: {
     retry: false,
-    meaning: "A browser sent the request for a page of another site, or used an unknown host name.",
+    meaning: "A browser sent a cross-origin request that is not allowed, or used an unknown host name.",
   },
   OTHER_CLUSTER: { retry: false, meaning: "The node belongs to another cluster that has the same secret." },
   UUID_IN_USE: { retry: false, meaning: "Another live node has the same UUID." },

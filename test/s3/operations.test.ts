@@ -83,11 +83,23 @@ test("refuses exactly the names that the SDK has, and that no operation of cask 
   expect(UNSUPPORTED_HEADERS.filter((pattern) => !headers.some((name) => namesOf([pattern]).test(name)))).toEqual([]);
 });
 
-test("docs/s3.md lists the operations and hints", () => {
-  const text = readFileSync("docs/s3.md", "utf8");
-  const [, supported = ""] = /^## Supported operations\n(.*?)\n## /ms.exec(text) ?? [];
-  const names = [...supported.matchAll(/\b(?:[A-Z][a-z]+){2,}(?:V2)?\b/g)].map(([name]) => name);
-  expect(names.filter((name) => name !== "NotImplemented").sort()).toEqual([...SERVED].sort());
-  const hints = [...supported.matchAll(/`(x-amz-[\w*-]+)`/g)].map(([, name]) => name);
-  expect(hints).toEqual(HINTS);
+describe("docs/s3.md", () => {
+  const [, section = ""] = /^## Supported operations\n(.*?)\n## /ms.exec(readFileSync("docs/s3.md", "utf8")) ?? [];
+  const rows = section.split("\n").map((line) => line.split("|").map((cell) => cell.trim()));
+  const markedAs = (level: string) =>
+    rows.flatMap(([, , support, names = ""]) => (support === level ? names.split(", ") : []));
+
+  test("marks exactly the served operations as supported or partly supported", () => {
+    expect([...markedAs("supported"), ...markedAs("partly")].sort()).toEqual([...SERVED].sort());
+  });
+
+  test("marks as unsupported only S3 operations that are not served", () => {
+    const unserved = OPERATIONS_OF_SDK.map(({ name }) => name).filter((name) => !SERVED.has(name));
+    expect(markedAs("no")).not.toEqual([]);
+    expect(unserved).toEqual(expect.arrayContaining(markedAs("no")));
+  });
+
+  test("lists the ignored headers", () => {
+    expect([...section.matchAll(/`(x-amz-[\w*-]+)`/g)].map(([, name]) => name)).toEqual(HINTS);
+  });
 });
