@@ -103,13 +103,13 @@ export function checkUploader(uploader: Omit<Uploader, "signal">, upload: Object
 }
 
 function refusal(why: string): CaskError {
-  return new CaskError("FORBIDDEN", `this request may only add files, and ${why}`);
+  return new CaskError("FORBIDDEN", `this request may only add objects, and ${why}`);
 }
 
 /** Rejects with FORBIDDEN if adding this object would make the bucket delete other objects or versions. */
 async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise<void> {
   const { maxBytes, versioning } = await objects.bucketRequests.settings(bucket);
-  if (maxBytes !== null) throw refusal(`${bucket} deletes old files to make room for new ones (max_bytes)`);
+  if (maxBytes !== null) throw refusal(`${bucket} deletes old objects to make room for new ones (max_bytes)`);
   const replaced = versioning === "Suspended" && (await objects.history.find({ bucket, name, id: "null" }));
   if (!replaced || isDeleteMarker(replaced) || objects.current(bucket, name)) return;
   throw refusal("while versioning is suspended, it would replace the old version with the id null");
@@ -148,17 +148,17 @@ async function add(
     if (!hasCode(error, "PRECONDITION_FAILED") || expected !== undefined) throw error;
   }
   const existing = await objects.findLatest(bucket, name).catch((error: unknown) => {
-    throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the file changed meanwhile: try again") : error;
+    throw hasCode(error, "NOT_FOUND") ? new CaskError("DONT_KNOW", "the object changed meanwhile: try again") : error;
   });
   if (
     hasCustomerKey(existing)
       ? typeof requested !== "object"
       : typeof requested === "object" || (requested && !existing.details.encryption)
   )
-    throw refusal("this name has a file with another encryption already");
+    throw refusal("this key has an object with another encryption already");
   if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
-  if (!hasLock(existing.details, asked)) throw refusal("this name has a file without that lock already");
-  if (!lasts(objects, existing, asked)) throw refusal("this name has a file that expires earlier already");
+  if (!hasLock(existing.details, asked)) throw refusal("this key has an object without that lock already");
+  if (!lasts(objects, existing, asked)) throw refusal("this key has an object that expires earlier already");
   return { version: existing, isNew: false };
 }
 

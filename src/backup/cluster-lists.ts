@@ -130,7 +130,7 @@ export async function* requestList<Line extends object>(
   path: string,
   method = "GET",
 ): AsyncGenerator<Line> {
-  const late = () => new CaskError("PEER_SLOW", "the list of names made no progress");
+  const late = () => new CaskError("PEER_SLOW", "the object listing made no progress");
   const idle = new IdleTimeout(requests.clock, STALL_MS, late);
   try {
     const response = await requests.send(path, { method, signal: idle.signal });
@@ -146,7 +146,7 @@ export async function* requestList<Line extends object>(
   } finally {
     idle.stop();
   }
-  throw new CaskError("PEER_FAILED", "the list of names ended early");
+  throw new CaskError("PEER_FAILED", "the object listing ended early");
 }
 
 /** Only the time counts in which the node sends nothing. */

@@ -131,7 +131,7 @@ async function oldSnapshots(
   const at = catalog.findLastIndex(({ name }) => name === (after ?? name));
   const last = catalog[at];
   if (!last) return [];
-  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many files of ${last.previous}`);
+  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many objects of ${last.previous}`);
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
   const own = made.filter(({ cluster }) => cluster === last.cluster);
@@ -148,7 +148,7 @@ async function oldSnapshots(
   const old = own
     .map(({ name }) => name)
     .filter((name) => !kept.has(name) && !held.has(name) && ageMs(name) >= YOUNG_MS);
-  if (last.isEmpty && old.length > 0) throw new CaskError("PRECONDITION_FAILED", `${last.name} has no files`);
+  if (last.isEmpty && old.length > 0) throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
   if (losses.length > 0) {
     onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
   }

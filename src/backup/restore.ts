@@ -367,7 +367,7 @@ export class Restore {
 
   private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
     const [line, hashes] = [{ file: restoredFormOf(saved), expected }, hashesIn(saved)];
-    return this.sendProtected(placeOf(saved), line, hashes, exists ? ", in place of the current file" : "");
+    return this.sendProtected(placeOf(saved), line, hashes, exists ? ", in place of the current object" : "");
   }
 
   private async sendProtected(

@@ -142,10 +142,7 @@ export class Put {
 }
 
 function belongsToFile(): CaskError {
-  return new CaskError(
-    "BAD_REQUEST",
-    "these bytes end like those of a named file, which can't be stored by their hash",
-  );
+  return new CaskError("BAD_REQUEST", "these bytes end like those of an object, which can't be stored by their hash");
 }
 
 /** The error for an upload whose `success` is false. */

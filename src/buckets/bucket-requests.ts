@@ -64,10 +64,11 @@ export class BucketRequests {
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
-      if (changes.versioning || changes.objectLock) replicator.assertAllHave("versioning", "delete old versions");
+      if (changes.versioning || changes.objectLock)
+        replicator.assertAllHave("versioning", "delete noncurrent versions");
       if (changes.policy && !isPlainPolicy({ publicPrefixes: [], ...changes, policy: changes.policy }, bucket))
         replicator.assertAllHave("bucketPolicies", "ignore this policy");
-      if (changes.keep) replicator.assertAllHave("versioning", "keep files for their own period");
+      if (changes.keep) replicator.assertAllHave("versioning", "keep objects for their own period");
       if (changes.eventRules) replicator.assertAllHave("notifications", "make no events");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       await buckets.set(bucket, changes, how);
@@ -104,7 +105,10 @@ export class BucketRequests {
     const store = async () => {
       const { files } = this.options.metastore.table.listVersions(bucket, { limit: 1 });
       if (buckets.hasVersioning(bucket) && files.length > 0) {
-        throw new CaskError("PRECONDITION_FAILED", `${bucket} has old versions or delete markers: delete them first`);
+        throw new CaskError(
+          "PRECONDITION_FAILED",
+          `${bucket} has noncurrent versions or delete markers: delete them first`,
+        );
       }
       await endExpired(this.options, bucket, null);
       await buckets.remove(bucket, readers);
@@ -125,7 +129,7 @@ function checkHistory(bucket: string, former: BucketSettings, changes: Partial<B
   if (versioning && bucket === COCKATIEL_BUCKET) throw conflict(`${bucket} uses each name once, and has no versions`);
   if (versioning && maxBytes !== null && (changes.versioning || changes.maxBytes)) {
     throw conflict(
-      "a bucket can't have both versioning and max_bytes: use a quota, and a lifecycle rule for old versions",
+      "a bucket can't have both versioning and max_bytes: use a quota, and a lifecycle rule for noncurrent versions",
     );
   }
 }

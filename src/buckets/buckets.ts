@@ -181,7 +181,7 @@ export class Buckets {
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
     throw new CaskError(
       "QUOTA_EXCEEDED",
-      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete files, abort unfinished uploads, or raise its quota_bytes`,
+      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete objects, abort unfinished uploads, or raise its quota_bytes`,
     );
   }
 

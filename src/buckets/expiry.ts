@@ -69,7 +69,7 @@ export async function endExpired(
     if (ids.length < ENDED_BATCH_COUNT) return;
     await replicator.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
   } while ((metastore.clock.certainMs() ?? nowMs) < nowMs + ENDING_MAX_MS);
-  throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired files are deleted: try again later`);
+  throw new CaskError("DONT_KNOW", `${bucket} keeps its ttl until its expired objects are deleted: try again later`);
 }
 
 /** Adds the bucket settings and the time that the writer thread needs to evaluate a conditional write. */

@@ -84,7 +84,7 @@ async function saveAndRemove(
     }),
   );
   const { snapshot, files, old, blobs, sent, sentBytes, problems, unverified } = result;
-  const versions = old ? ` (old versions and delete markers: ${formatNumber(old)})` : "";
+  const versions = old ? ` (noncurrent versions and delete markers: ${formatNumber(old)})` : "";
   const what = `${formatCount(files, "file")}${versions} and ${formatCount(blobs, "blob")}`;
   const lines = [`${snapshot}: saved ${what}; sent ${formatCount(sent, "new content")}, ${formatBytes(sentBytes)}`];
   if (problems > 0) lines.push(`NOT saved, because their bytes could not be read: ${problems} (see above)`);
@@ -159,7 +159,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       String(files ?? "-"),
       bytes === null ? "-" : formatBytes(bytes),
       String(blobs ?? "-"),
-      problem ?? (shrunk ? `lacks many files of ${previous}` : partial ? "partial" : ""),
+      problem ?? (shrunk ? `lacks many objects of ${previous}` : partial ? "partial" : ""),
       encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
     ],
   );
@@ -210,13 +210,13 @@ export async function runRestore(
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw new CaskError(
       "NOT_FOUND",
-      `${result.snapshot} has no ${options.exact ? "file" : "files that begin with"} ${place}`,
+      `${result.snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
     );
   const lines = [
     `${result.snapshot}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
   ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
-  if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new files`);
+  if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
@@ -259,7 +259,7 @@ export async function runExport(
 
 function choiceIn(terminal: Terminal, place: string | undefined, options: RestoreCommandOptions) {
   if (options.exact && !/.\/./s.test(place ?? ""))
-    throw new CaskError("BAD_REQUEST", "--exact: name a file, such as docs/a.txt");
+    throw new CaskError("BAD_REQUEST", "--exact: name an object, such as docs/a.txt");
   const onPlanned = options.dryRun
     ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
     : undefined;

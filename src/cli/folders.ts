@@ -116,14 +116,14 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
 
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
-  const items = some(deletedFiles(cask, bucket, prefix), place, "deleted files that can be restored");
+  const items = some(deletedFiles(cask, bucket, prefix), place, "deleted objects that can be restored");
   await forAll(terminal, { done: "restored", place, items }, async ({ name }) => {
     try {
       const restored = await cask.bucket(bucket).undelete(name);
       return restored ?? leaveOut(terminal, `${bucket}/${name}`, "its bytes are gone (CASK_FILES_KEEP)");
     } catch (error) {
       if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
-      return leaveOut(terminal, `${bucket}/${name}`, "the name has a file again");
+      return leaveOut(terminal, `${bucket}/${name}`, "the key has an object again");
     }
   });
 }
@@ -139,8 +139,8 @@ async function* deletedFiles({ requests }: Cask, bucket: string, prefix: string)
 }
 
 /** Rejects with NOT_FOUND if there are no items. */
-async function* some(items: AsyncIterable<Item>, place: string, what = "files"): AsyncGenerator<Item> {
-  if (place.startsWith("/")) throw new CaskError("BAD_REQUEST", `${place} names no bucket: use <bucket>/<folder>/`);
+async function* some(items: AsyncIterable<Item>, place: string, what = "objects"): AsyncGenerator<Item> {
+  if (place.startsWith("/")) throw new CaskError("BAD_REQUEST", `${place} names no bucket: use <bucket>/<prefix>/`);
   let hasAny = false;
   for await (const { name, size, uncertain } of items) {
     hasAny = true;

@@ -15,7 +15,7 @@ export async function pastIn(cask: Cask, terminal: Terminal, place: string, text
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
     terminal.note(
-      `versions that ended before ${localTime(keptSince)} may be forgotten: files may be missing, or older`,
+      `versions that ended before ${localTime(keptSince)} may be forgotten: objects may be missing, or older`,
     );
   }
   return at;
@@ -53,7 +53,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const at = await pastIn(cask, terminal, place, options.to);
   const files = cask.bucket(bucket);
   if ((await files.versions({ prefix }).next()).done) {
-    throw new CaskError("NOT_FOUND", `${place} has no files, and no earlier ones are kept: check the name`);
+    throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the name`);
   }
   const { now } = await files.times(prefix);
   const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());

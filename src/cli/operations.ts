@@ -31,7 +31,7 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
   const keys = (status.names?.encryption_keys ?? []).map(({ id, versions, for_new_files }) => {
-    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no file";
+    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no object";
     return `encryption key ${id}: ${for_new_files ? "for new files, " : ""}${need}`;
   });
   const text = [
@@ -122,7 +122,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
 export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
   const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const nodes = formatCount(result.nodes, "node");
-  await terminal.result(result, `deleted files lose their bytes now on ${nodes}, and on others when they are back`);
+  await terminal.result(result, `deleted objects lose their bytes now on ${nodes}, and on others when they are back`);
 }
 
 export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): Promise<void> {

@@ -30,7 +30,7 @@ interface GlobalOptions {
 /** The command line. Commands reject with a CaskError. */
 export function program(env: Environment = environment()): Command {
   const cask = new Command("cask")
-    .description("Stores files on several machines.")
+    .description("An S3-compatible, content-addressed object store.")
     .version(BUILD)
     .option("-n, --node <url>", "a node, or several separated by commas (CASK_URL)", env["CASK_URL"] ?? USUAL_NODE)
     .option("--token <secret>", "the secret of an access key (CASK_TOKEN)")
@@ -58,7 +58,7 @@ export function program(env: Environment = environment()): Command {
   // Only for the help and the completion: cask.ts starts these two without loading the other commands.
   cask
     .command("server <folder>")
-    .description("start one node with the command line and the variables of MinIO")
+    .description("start a server with MinIO's command line and variables")
     .action(() => cask.error("cask: write `server` before all options"));
   cask
     .command("mc [command...]")
@@ -91,7 +91,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
   cask
     .command("put <files...>")
     .description("store files and folders: cask put a.jpg b.jpg photos/")
-    .option("--by-hash", "store them under their hashes, without names, and print the keys")
+    .option("--by-hash", "store them as blobs, and print their hashes")
     .action((files: string[], { byHash }) => {
       if (byHash) return putBlobs(client(), terminal(), files);
       const to = files.at(-1) as string;
@@ -104,25 +104,25 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
     });
   addReading(cask, { terminal, client, admin });
   cask
-    .command("rm <files...>")
-    .description("delete files; a key is deleted for ever, and needs CASK_CLUSTER_SECRET or the right to administer")
-    .option("-r, --recursive", "delete all files in these folders or buckets, after a question")
+    .command("rm <objects...>")
+    .description("delete objects; a blob hash is deleted for ever, and needs CASK_CLUSTER_SECRET or an admin key")
+    .option("-r, --recursive", "delete all objects under these prefixes or buckets, after a confirmation")
     .option("-y, --yes", "do not ask")
     .action(async (files, { recursive, yes = false }) => {
       if (!recursive) return remove(admin(), terminal(), files);
       for (const folder of files) await removeFolder(client(), terminal(), folder, yes);
     });
   cask
-    .command("undelete <file>")
-    .description("restore a deleted file, or all in <bucket>/<folder>/")
+    .command("undelete <object>")
+    .description("restore a deleted object, or all in <bucket>/<prefix>/")
     .action((file) => (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file));
   cask
     .command("mb <buckets...>")
-    .description("make buckets; clients of S3 need one before their first upload")
+    .description("make buckets; S3 clients need one before their first upload")
     .action((buckets) => makeBuckets(client(), terminal(), buckets));
   cask
-    .command("share <file>")
-    .description("print a link with which everybody can read <bucket>/<name> for some time")
+    .command("share <object>")
+    .description("print a link with which everybody can read <bucket>/<key> for some time")
     .option("--for <time>", "such as 30m, 12h or 7d, and at most 365d", "7d")
     .action((file, options) => share(client(), terminal(), file, options.for));
 }
@@ -131,33 +131,33 @@ function addReading(cask: Command, { terminal, client }: Parts): void {
   const when = "such as '2 hours ago' or 2026-12-24T09:00";
   const timeOf = async (place: string | undefined, text: string | undefined) => {
     if (text === undefined) return undefined;
-    if (place === undefined || isKey(place)) throw new CaskError("BAD_REQUEST", "--at is for the files of a bucket");
+    if (place === undefined || isKey(place)) throw new CaskError("BAD_REQUEST", "--at is for the objects of a bucket");
     return pastIn(client(), terminal(), place, text);
   };
   cask
-    .command("get <file> [to]")
-    .description("fetch <bucket>/<name>, <bucket>/<folder>/ or a key; - writes to the standard output")
+    .command("get <object> [to]")
+    .description("fetch <bucket>/<key>, <bucket>/<prefix>/ or a blob hash; - writes to the standard output")
     .option("--at <time>", `as it was then, ${when}`)
     .option("--version-id <id>", "a version that `cask versions` lists")
     .action(async (file, to, { at, versionId: version }) => {
       const isFolder = file.endsWith("/");
-      if (version && (isFolder || isKey(file))) throw new CaskError("BAD_REQUEST", "--version-id is for one file");
+      if (version && (isFolder || isKey(file))) throw new CaskError("BAD_REQUEST", "--version-id is for one object");
       await (isFolder ? getFolder : get)(client(), terminal(), file, to, { at: await timeOf(file, at), version });
     });
   cask
     .command("ls [place]")
-    .description("list buckets, or the files of <bucket>/<beginning of the name>")
+    .description("list buckets, or the objects of <bucket>/<prefix>")
     .option("--at <time>", `as they were then, ${when}`)
     .action(async (place, { at }) => list(client(), terminal(), place, await timeOf(place, at)));
   cask
-    .command("versions <file>")
-    .description("list what <bucket>/<name> has been, or all files in <bucket>/<folder>/")
+    .command("versions <object>")
+    .description("list the versions of <bucket>/<key>, or of all objects in <bucket>/<prefix>/")
     .action((file) => listVersions(client(), terminal(), file));
   cask
     .command("rollback <place>")
-    .description("make <bucket>/<folder>/ or one file what it was at a time, after a question")
+    .description("roll <bucket>/<prefix>/ or one object back to a point in time, after a confirmation")
     .requiredOption("--to <time>", when)
-    .option("--until <time>", "spare files that have changed after this time, as when a rollback is repeated")
+    .option("--until <time>", "spare objects that have changed after this time, as when a rollback is repeated")
     .option("--dry-run", "only print what would change")
     .option("-y, --yes", "do not ask")
     .action((place, options) => rollBack(client(), terminal(), place, options));
@@ -181,7 +181,7 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     .command("drain")
     .description("move all replicas off the node, so that it can be shut down (CASK_CLUSTER_SECRET)")
     .option("--wait", "wait until it is done")
-    .option("--cancel", "let the node accept files again")
+    .option("--cancel", "let the node accept objects again")
     .action((options) => {
       if (cask.opts<GlobalOptions>().node.includes(","))
         throw new CaskError("BAD_REQUEST", "name one node with --node");
@@ -197,7 +197,7 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     });
   cask
     .command("purge")
-    .description("free the space of deleted files on all nodes now; they can't be restored (CASK_CLUSTER_SECRET)")
+    .description("free the space of deleted objects on all nodes now; they can't be restored (CASK_CLUSTER_SECRET)")
     .action(() => purge(admin(), terminal()));
   cask
     .command("remove <uuid>")
@@ -212,12 +212,12 @@ function addBackup(cask: Command, { terminal, admin }: Parts, env: Environment):
   const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
   const backup = cask
     .command("backup <target>")
-    .description("save all files to a folder or s3://BUCKET/PREFIX; sends only what is new (CASK_CLUSTER_SECRET)")
+    .description("save all objects to a folder or s3://BUCKET/PREFIX; sends only what is new (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
-    .option("--accept-loss", "agree that the cluster lacks many files of an earlier snapshot, so that --keep goes on")
+    .option("--accept-loss", "agree that the cluster lacks many objects of an earlier snapshot, so that --keep goes on")
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
     );
@@ -243,23 +243,23 @@ function addBackup(cask: Command, { terminal, admin }: Parts, env: Environment):
     );
   cask
     .command("encrypt [place]")
-    .description("encrypt all files, or <bucket>/<beginning of the name>, with the newest key (CASK_CLUSTER_SECRET)")
+    .description("encrypt all objects, or <bucket>/<prefix>, with the newest key (CASK_CLUSTER_SECRET)")
     .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
   cask
     .command("lost")
-    .description("list files whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
+    .description("list objects whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
     .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
   cask
     .command("restore <target> [place]")
-    .description("restore all files, or <bucket>/<beginning of the name>, from a backup (CASK_CLUSTER_SECRET)")
+    .description("restore all objects, or <bucket>/<prefix>, from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
     .option("--snapshot <time>", "a snapshot whose name begins with this; by default the newest of this cluster")
     .option("--dry-run", "only print what would be restored")
-    .option("--exact", "restore only the file with exactly this name")
-    .option("--expired", "also restore files that would expire at once, as new files")
+    .option("--exact", "restore only the object with exactly this key")
+    .option("--expired", "also restore objects that would expire at once, as new objects")
     .option("--keys", "also restore access keys, even those that were removed on purpose")
-    .option("--replace", "replace newer files and settings in the cluster")
+    .option("--replace", "replace newer objects and settings in the cluster")
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (target, place, options) =>
       options.to !== undefined

@@ -7,7 +7,7 @@ import type { Terminal } from "./terminal.ts";
 /** Prints a link with which people can read `bucket/name` for some time, without an access key. */
 export async function share(cask: Cask, terminal: Terminal, file: string, time: string): Promise<void> {
   const [, bucket, name] = /^([^/]+)\/(.+)$/s.exec(file) ?? [];
-  if (!bucket || !name) throw new CaskError("BAD_REQUEST", "name a file: cask share <bucket>/<name>");
+  if (!bucket || !name) throw new CaskError("BAD_REQUEST", "name an object: cask share <bucket>/<key>");
   const query = new URLSearchParams({ share: name, for: time });
   const response = await cask.requests.send(`${pathTo("bucket", encodeURIComponent(bucket))}?${query}`);
   if (!response) throw new CaskError("NOT_FOUND", `there is no ${file}`);

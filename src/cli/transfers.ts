@@ -51,7 +51,7 @@ export async function putFiles(cask: Cask, terminal: Terminal, paths: readonly s
   if (isFolder && paths.includes("-")) {
     throw new CaskError(
       "BAD_REQUEST",
-      `the standard input has no name: name the file, such as ${bucket}/${name}backup.tar`,
+      `the standard input has no name: name the object, such as ${bucket}/${name}backup.tar`,
     );
   }
   const sources = await Promise.all(paths.map(sourceOf));
@@ -85,7 +85,7 @@ export async function get(
   earlier: DownloadOptions = {},
 ): Promise<void> {
   const { bucket, name } = placeIn(from);
-  if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name a file: cask get ${bucket}/<name>`);
+  if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name an object: cask get ${bucket}/<key>`);
   const target = to === "-" ? null : await targetOf(to, isKey(from) ? from.slice(5) : basename(name));
   const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name, earlier));
   if (!response?.body) throw notFound((earlier.at ?? earlier.version) ? `such version of ${from}` : from);
@@ -160,7 +160,7 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
       await terminal.result({ deleted: file, nodes }, `deleted ${file} on all nodes, for ever`);
     } else if (await cask.bucket(bucket).delete(name)) {
       await terminal.result({ deleted: file }, `deleted ${file} (cask undelete ${file} restores it)`);
-    } else if (name.endsWith("/")) throw new CaskError("NOT_FOUND", `there is no file ${file}: -r deletes a folder`);
+    } else if (name.endsWith("/")) throw new CaskError("NOT_FOUND", `there is no object ${file}: -r deletes a folder`);
     else throw notFound(file);
   }
 }

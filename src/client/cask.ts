@@ -188,7 +188,7 @@ export class Bucket {
   /** Stores a file, or replaces it. One above `CASK_MAX_UPLOAD_SIZE` goes in parts. */
   async put(file: string, content: Content, options: FileOptions = {}): Promise<StoredFile> {
     const { type, expires, metadata = {}, ifAbsent, ifMatch, inParts } = options;
-    if (inParts && expires) throw new CaskError("BAD_REQUEST", "a file in parts can't expire: leave out one option");
+    if (inParts && expires) throw new CaskError("BAD_REQUEST", "a multipart object can't expire: leave out one option");
     const details = {
       ...(type ? { "content-type": type } : {}),
       ...(expires ? { "x-cask-expires": expires.toUTCString() } : {}),
@@ -210,7 +210,9 @@ export class Bucket {
     } catch (error) {
       if (!hasCode(error, "TOO_LARGE")) throw error;
       if (!expires && !wasRead(content)) return uploadInParts(this.requests, await sourceOf(content), parts);
-      const advice = expires ? "such a file goes in parts, and can't expire" : "store such a stream with inParts: true";
+      const advice = expires
+        ? "such an object needs a multipart upload, and can't expire"
+        : "store such a stream with inParts: true";
       throw new CaskError("TOO_LARGE", `${messageOf(error)}: ${advice}`, error);
     }
   }

@@ -83,13 +83,13 @@ export async function uploadInParts<T>(
   } catch (error) {
     await parts.abort(requests);
     if (!hasCode(error, "NOT_FOUND")) throw error;
-    throw new CaskError("NOT_FOUND", "the upload in parts was ended on the nodes: store the file again", error);
+    throw new CaskError("NOT_FOUND", "the multipart upload was ended on the nodes: store the object again", error);
   }
 }
 
 export function checkPartCount(count: number): void {
   if (count <= PARTS_MAX_COUNT) return;
-  throw new CaskError("TOO_LARGE", "the file needs more than 10,000 parts: raise CASK_MAX_UPLOAD_SIZE");
+  throw new CaskError("TOO_LARGE", "the object needs more than 10,000 parts: raise CASK_MAX_UPLOAD_SIZE");
 }
 
 /** What the nodes have of one upload. After a failure, the same calls send only what is missing. */

@@ -45,7 +45,7 @@ async function* chunksOf(
     } catch (error) {
       if (continuations === CONTINUATIONS || Number.isNaN(sizeBytes)) throw error;
       const rest = await continueAt(offset);
-      if (!rest) throw new CaskError("PEER_FAILED", "the connection broke, and the file has changed since", error);
+      if (!rest) throw new CaskError("PEER_FAILED", "the connection broke, and the object has changed since", error);
       response = rest;
     }
   }

@@ -29,7 +29,8 @@ export function compareKeys(own: readonly string[], members: readonly Member[]):
 
 function lineAbout({ base_url: url, access_keys: keys }: Member["nodeInfo"], hasNone: boolean): string {
   const advice = "set the same CASK_ACCESS_KEYS on all nodes";
-  if (hasNone) return `everybody can use all files through this node, but ${url} has access keys: ${advice}`;
-  if (keys === NO_KEYS) return `${url} has no access keys, so everybody may be able to use all files there: ${advice}`;
+  if (hasNone) return `everybody can use all objects through this node, but ${url} has access keys: ${advice}`;
+  if (keys === NO_KEYS)
+    return `${url} has no access keys, so everybody may be able to use all objects there: ${advice}`;
   return `${url} has other access keys than this node: ${advice}`;
 }

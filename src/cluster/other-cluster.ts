@@ -44,7 +44,7 @@ export class OtherClusters {
       : `Correct CASK_NEIGHBORS, or to join the clusters, name ${own.base_url} and ${other.base_url} in CASK_NEIGHBORS of each other`;
     return this.note(
       other.base_url,
-      `${other.base_url} belongs to another cluster with the same secret, and both clusters have files. ${advice}`,
+      `${other.base_url} belongs to another cluster with the same secret, and both clusters have objects. ${advice}`,
     );
   }
 

@@ -25,7 +25,7 @@ export async function wasRewritten({ replicator, metastore, keyring }: Parts, ob
     if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
   }
   const scope = { bucket, name, hasHistory: () => true };
-  const current = await replicator.read(() => metastore.find(bucket, name), { what: "the file", scope });
+  const current = await replicator.read(() => metastore.find(bucket, name), { what: "the object", scope });
   return current?.details.copyOf === (details.copyOf ?? id);
 }
 
@@ -53,14 +53,14 @@ export async function proposeByPlainEtag(
       const mayBeEncrypted = () => !keyring.isEmpty || metastore.table.keyUses().size > 0;
       if (!hasCode(error, "PRECONDITION_FAILED") || !mayBeEncrypted()) throw error;
       const refused = expected;
-      expected = await replicator.read(inRow, { what: "the file", scope: { bucket, name, hasHistory: () => true } });
+      expected = await replicator.read(inRow, { what: "the object", scope: { bucket, name, hasHistory: () => true } });
       if (expected === refused) {
         throw new CaskError(
           "PRECONDITION_FAILED",
-          `nothing was changed, because the name has no file with the ETag "${asked}"`,
+          `nothing was changed, because the key has no object with the ETag "${asked}"`,
         );
       }
     }
   }
-  throw new CaskError("DONT_KNOW", "nothing was changed, because the file is replaced all the time: try again");
+  throw new CaskError("DONT_KNOW", "nothing was changed, because the object is replaced all the time: try again");
 }

@@ -64,7 +64,10 @@ export class KeySelector {
   /** Throws DONT_KNOW if the bucket requires encryption, for an upload that began without it. */
   assertOptional(bucket: string): void {
     if (!this.isRequired(bucket)) return;
-    throw new CaskError("DONT_KNOW", `${bucket} encrypts new files now, but this upload began earlier: begin it again`);
+    throw new CaskError(
+      "DONT_KNOW",
+      `${bucket} encrypts new objects now, but this upload began earlier: begin it again`,
+    );
   }
 
   /** Returns a new object's encryption key, if any. Rejects with DONT_KNOW if peers may be unable to decrypt. */
@@ -79,7 +82,7 @@ export class KeySelector {
     if (key) return this.assertShared({ key }).then(() => keyring.master(key));
     const [newest] = keyring.ids;
     if (!newest)
-      throw new CaskError("DONT_KNOW", "the file must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");
+      throw new CaskError("DONT_KNOW", "the object must be encrypted, but this node has no key (CASK_ENCRYPTION_KEYS)");
     if (!this.inUse) await this.comparing.run();
     else if (!this.reports && this.changes([]).added.length > 0)
       await this.comparing.run().catch(ignoring("DONT_KNOW", "TOO_FEW_COPIES"));
@@ -183,7 +186,7 @@ export class KeySelector {
   private notShared(id: string): CaskError {
     const lacking = [...(this.reports ?? [])].filter(([, report]) => !hasKey(report, id));
     const why = lacking.map(([url, report]) => `${url} ${report ? "lacks it" : "is down, or must be upgraded"}`);
-    const what = id === CUSTOMER_KEY ? "that they support keys of clients" : `the key ${id}`;
+    const what = id === CUSTOMER_KEY ? "that they support customer-provided keys (SSE-C)" : `the key ${id}`;
     return new CaskError("DONT_KNOW", `all nodes must confirm ${what} once: ${why.join("; ")}`);
   }
 }

@@ -60,7 +60,7 @@ export class Keyring {
     if (missing !== undefined) {
       throw new CaskError(
         "BAD_CONFIG",
-        `files are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these files, add ${LOST}${missing} instead`,
+        `objects are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these objects, add ${LOST}${missing} instead`,
       );
     }
     [this.keys, this.lost, this.names] = [keys, lost, names];
@@ -95,7 +95,7 @@ export class Keyring {
     if (key) return key;
     throw new CaskError(
       "DONT_KNOW",
-      `the file is encrypted with the key ${id}, which this node lacks (CASK_ENCRYPTION_KEYS)`,
+      `the object is encrypted with the key ${id}, which this node lacks (CASK_ENCRYPTION_KEYS)`,
     );
   }
 
@@ -103,17 +103,20 @@ export class Keyring {
   keyOf({ details: { encryption } }: Described, customerKey?: Cipher): ContentKey | undefined {
     if (encryption?.key !== CUSTOMER_KEY) {
       if (customerKey)
-        throw new CaskError("BAD_REQUEST", "the file is not encrypted with the key of a client: send none");
+        throw new CaskError("BAD_REQUEST", "the object is not encrypted with a customer-provided key: send none");
       return encryption && this.master(encryption.key);
     }
     if (!customerKey) {
-      throw new CaskError("BAD_REQUEST", "the file is encrypted with the key of a client: send it through S3 (SSE-C)");
+      throw new CaskError(
+        "BAD_REQUEST",
+        "the object is encrypted with a customer-provided key: send it through S3 (SSE-C)",
+      );
     }
     const { check = "" } = encryption;
     const [stored, made] = [Buffer.from(check), Buffer.from(checkOf(customerKey, check.slice(0, 2 * SALT_BYTES)))];
     if (stored.length === made.length && timingSafeEqual(stored, made))
       return { cipher: customerKey, label: { key: CUSTOMER_KEY, check } };
-    throw new CaskError("BAD_REQUEST", "the file is encrypted with another key than the one in the request");
+    throw new CaskError("BAD_REQUEST", "the object is encrypted with another key than the one in the request");
   }
 
   /** Returns an object with the hashes that clients see. The result must never be stored. */

@@ -58,7 +58,7 @@ export function checkKey(key: NewKey, needsPermissions: boolean): void {
     throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
   }
   if (key.grants?.some(({ right }) => right === "admin")) {
-    throw new CaskError("BAD_REQUEST", "admin is for whole buckets, and for keys without other rights");
+    throw new CaskError("BAD_REQUEST", "admin is for whole buckets, and for keys without other permissions");
   }
   for (const { bucket, prefix } of grants) {
     if (bucket !== null) checkBucket(bucket);

@@ -13,14 +13,14 @@ const CONTROL_CHARACTERS = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]
 /** Throws BAD_REQUEST for an invalid object key. Keys are never used as paths on this node. */
 export function checkObjectKey(name: string): void {
   const problem = problemOf(name);
-  if (problem) throw new CaskError("BAD_REQUEST", `the file name ${problem}`);
+  if (problem) throw new CaskError("BAD_REQUEST", `the object key ${problem}`);
 }
 
 function problemOf(name: string): string | null {
   if (name === "") return "is missing";
   if (Buffer.byteLength(name) > OBJECT_KEY_MAX_BYTES) return `is longer than ${OBJECT_KEY_MAX_BYTES} bytes`;
   if (CONTROL_CHARACTERS.test(name)) return "contains control characters";
-  return isInBucket(name) ? null : "leaves its bucket or names no file in it: check its dots and slashes";
+  return isInBucket(name) ? null : "leaves its bucket or names no object in it: check its dots and slashes";
 }
 
 /** Whether the key, read as a relative path, stays inside the folder that a client syncs the bucket to. */

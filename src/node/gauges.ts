@@ -25,8 +25,8 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
 }
 
 function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void {
-  const unavailable = "Files whose bytes only nodes that do not respond may have";
-  metrics.gauge("cask_files_lost", "Files whose bytes no node has", () => lostFiles.counts?.lost ?? null);
+  const unavailable = "Objects whose bytes only nodes that do not respond may have";
+  metrics.gauge("cask_files_lost", "Objects whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
   metrics.gauge(
     "cask_stale_reads",
@@ -43,7 +43,7 @@ function addBackup(metrics: Metrics, { objects }: StatusContext): void {
     });
   gauge("cask_backup_age_seconds", "Time since the last backup ended", "age_seconds");
   gauge("cask_backup_overdue", "1 if a backup is later than `cask backup --every` has announced, else 0", "overdue");
-  gauge("cask_backup_problems", "Files and blobs that the last backup could not save", "problems");
+  gauge("cask_backup_problems", "Objects and blobs that the last backup could not save", "problems");
 }
 
 function addS3(metrics: Metrics, { s3Figures: s3 }: StatusContext): void {

@@ -86,7 +86,7 @@ export async function stopParts(
   await members.gossip?.gossip.stop();
   await members.close();
   await bounded("the list of members", parts.knownMembers.close());
-  await bounded("the token of the directory", objectLayer.generationToken.stop());
+  await bounded("the generation token", objectLayer.generationToken.stop());
   await bounded("the metadata database", metastore.close());
   await bounded("the storage", replicas.backend.close());
   log.info({}, "stopped");

@@ -49,7 +49,7 @@ export class Lookup {
   async find(bucket: string, name: string, api?: Api): Promise<ObjectVersion> {
     const found = await this.options.replicator.read(() => this.current(bucket, name), {
       scope: this.scope({ bucket, name }),
-      what: "the file",
+      what: "the object",
       viaPeer: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
       stale: api && { api, mark: markStale },
     });
@@ -104,7 +104,7 @@ export class Lookup {
         return answerOf(listing, asker);
       throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");
     }
-    const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the file" });
+    const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the object" });
     // The asker can't verify a record, least of all its absence.
     if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))
       throw corruptRecord(prefix);
@@ -126,5 +126,5 @@ export function answerOf(listing: Listing, { kind }: MetadataQuery): MetadataAns
 }
 
 export function noSuchObject(bucket: string): CaskError {
-  return new CaskError("NOT_FOUND", `${bucket} has no file with this name`);
+  return new CaskError("NOT_FOUND", `${bucket} has no object with this key`);
 }

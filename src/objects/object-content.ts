@@ -95,7 +95,7 @@ function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
 /** The metadata exists, so a missing blob must not become a 404: the object may just have been overwritten. */
 function bytesMissing(error: unknown): never {
   if (!hasCode(error, "NOT_FOUND")) throw error;
-  throw new CaskError("DONT_KNOW", "the file exists, but no node has the bytes of the version known here", error);
+  throw new CaskError("DONT_KNOW", "the object exists, but no node has the bytes of the version known here", error);
 }
 
 /** A range of the data of one part. */

@@ -149,7 +149,10 @@ export class Objects {
     const object = (await this.findLatest(bucket, name).catch(ignoring("NOT_FOUND"))) ?? null;
     if (object && !hasCustomerKey(object)) this.keyring.keyOf(object); // without the key, its ETag is unknown
     if (isMet(object)) return object === null ? "absent" : etagOf(object);
-    throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the file does not fulfil the conditions");
+    throw new CaskError(
+      "PRECONDITION_FAILED",
+      "nothing was changed, because the object does not fulfil the conditions",
+    );
   }
 
   /** Returns a snapshot of all current versions in key order. Rejects with DONT_KNOW if some may be missing. */
@@ -201,12 +204,12 @@ export class Objects {
     const last = await replicator.read(() => metastore.table.find(bucket, name));
     if (last && !this.lookup.current(bucket, name)) await metastore.write("endAll", [last.id]); // it has expired
     const version = metastore.table.deletedVersion(bucket, name);
-    if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted file with this name`);
+    if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted object with this key`);
     if (this.lookup.current(bucket, name)) {
       await replicator.write(NO_CHANGE);
       throw new CaskError(
         "PRECONDITION_FAILED",
-        "there is a newer file with this name: see `cask versions`, or ?versions",
+        "there is a newer object with this key: see `cask versions`, or ?versions",
       );
     }
     return { ...this.keyring.reveal(version), expiresMs: null };
@@ -240,7 +243,7 @@ export class Objects {
       if (await metastore.write("setAttributes", id, attributes)) return;
       throw new CaskError(
         "DONT_KNOW",
-        "the file was replaced or deleted meanwhile, or its entry is damaged: try again",
+        "the object was replaced or deleted meanwhile, or its entry is damaged: try again",
       );
     };
     await replicator.write({ needs: attributes.acl === "private" ? "current" : "order", store });

@@ -116,7 +116,7 @@ function originOf({ bucket }: Restorable, { buckets }: Objects): Pick<ObjectDeta
 function wholeOf({ partBytes, etag, checksums, encryption, ...attributes }: Restorable, body: BodyReader) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
-    throw new CaskError("BAD_REQUEST", "a file with a hash has one part");
+    throw new CaskError("BAD_REQUEST", "an object with a hash has one part");
   const digests = { ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) };
   const upload = uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests));
   return { whole: attributes, upload: { ...upload, encrypted: encryption } };

@@ -44,7 +44,7 @@ export class UniqueObjects {
   ): Promise<StoredObject> {
     const { bucket, objects } = this.options;
     const asked = cleanPath(path);
-    if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the file name is missing");
+    if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the object key is missing");
     checkObjectKey(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
     const object = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
     const name = (actual: string) => {
@@ -57,7 +57,7 @@ export class UniqueObjects {
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
   async find(name: string): Promise<ObjectVersion> {
-    if (this.isDeleted(name)) throw new CaskError("NOT_FOUND", "the file was deleted");
+    if (this.isDeleted(name)) throw new CaskError("NOT_FOUND", "the object was deleted");
     return this.options.objects.find(this.options.bucket, name);
   }
 
@@ -76,7 +76,7 @@ export class UniqueObjects {
   private nameFor(asked: string, sha1: string): string {
     if (hashIn(asked) === sha1) {
       if (!this.isDeleted(asked)) return asked;
-      throw new CaskError("NAME_DELETED", "a file with this name was deleted; upload it under another name");
+      throw new CaskError("NAME_DELETED", "an object with this key was deleted; upload it under another key");
     }
     for (let seconds = this.seconds(); ; seconds++) {
       const name = uniqueName(asked, sha1, seconds);

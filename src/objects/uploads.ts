@@ -99,7 +99,8 @@ export class Uploads {
         await metastore.write("abandon", row.id).catch(() => undefined);
       throw error;
     });
-    if (!version) throw new CaskError("DONT_KNOW", "the file was replaced and forgotten while this node was suspended");
+    if (!version)
+      throw new CaskError("DONT_KNOW", "the object was replaced and forgotten while this node was suspended");
     return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
   }
 
@@ -195,7 +196,7 @@ export class Uploads {
     const published = await metastore.write("publish", id, this.deferred.rowOf(id));
     if (!published) {
       if (!metastore.table.hasDeleteMarker(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
-      throw new CaskError("NAME_DELETED", "a file with this name was deleted meanwhile; upload it under another name");
+      throw new CaskError("NAME_DELETED", "an object with this key was deleted meanwhile; upload it under another key");
     }
     this.deferred.published(id);
     const isNew = !published.replaced || expiry.isOver(published.replaced);

@@ -236,7 +236,7 @@ export function joinVectors(a: Vector, b: Vector): Vector {
   return newer.length === 0 ? a : { ...a, ...Object.fromEntries(newer) };
 }
 
-const malformed = (field: string) => `the list of changed files is malformed: ${field}`;
+const malformed = (field: string) => `the list of metadata changes is malformed: ${field}`;
 
 export const parseChangesRequest = parserOf(CHANGES_REQUEST, malformed);
 export const parseConditionalChange = parserOf(CONDITIONAL_CHANGE, malformed);

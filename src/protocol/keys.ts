@@ -49,5 +49,5 @@ export function oldSecretAdvice(isNeeded: boolean): string {
 }
 
 export function missingBucketAdvice(bucket: string): string {
-  return `The bucket ${bucket} does not exist yet. Clients of S3 need it: create it with "cask mb ${bucket}".`;
+  return `The bucket ${bucket} does not exist yet. S3 clients need it: create it with "cask mb ${bucket}".`;
 }

@@ -202,5 +202,5 @@ function joined<Piece extends Uint8Array>(pieces: readonly Piece[]): Piece | Buf
 
 /** Not CORRUPT: the replica matches its hash, so no other one is better. */
 function notAuthentic(cause?: unknown): CaskError {
-  return new CaskError("INTERNAL", "the encrypted content was changed, or has another key: restore the file", cause);
+  return new CaskError("INTERNAL", "the encrypted content was changed, or has another key: restore the object", cause);
 }

@@ -191,7 +191,7 @@ export class UploadTooLarge extends CaskError {
   readonly sizeBytes: number | undefined;
 
   constructor(maxBytes: number, sizeBytes?: number) {
-    super("TOO_LARGE", `the file is larger than ${maxBytes} bytes (CASK_MAX_UPLOAD_SIZE)`);
+    super("TOO_LARGE", `the object is larger than ${maxBytes} bytes (CASK_MAX_UPLOAD_SIZE)`);
     this.maxBytes = maxBytes;
     this.sizeBytes = sizeBytes;
   }

@@ -54,7 +54,7 @@ function isForBucketOrObject(context: S3Context, req: IncomingMessage): boolean 
     const { bucket, key, isInHost } = parseRequest(req, context);
     return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.current(bucket, key) !== null);
   } catch (error) {
-    log.debug({ err: error }, "S3 API: cannot tell whether a file has the path of a health check");
+    log.debug({ err: error }, "S3 API: cannot tell whether an object has the path of a health check");
     return false;
   }
 }

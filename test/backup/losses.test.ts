@@ -53,7 +53,7 @@ test("after a loss, nothing is removed until a person agrees, and the dashboard 
   for (const name of ["d", "e", "f"]) await site.put(`docs/${name}`);
   const after = await nights(site, 4);
   expect(await listSnapshots(target)).toEqual([...before, ...after]);
-  expect(site.notes.at(-1)).toContain(`lacks many files of the snapshot ${before[1]}, or`);
+  expect(site.notes.at(-1)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
     `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster\n  --snapshot ${after[3]}  4 files`,
@@ -85,7 +85,7 @@ test("new nodes restore the last snapshot with files, also after a second total 
     expect(await placesIn(site)).toEqual(places);
     await site.put(added);
   }
-  expect(site.notes).toContain("skipped later snapshots without files; --snapshot names one");
+  expect(site.notes).toContain("skipped later snapshots without objects; --snapshot names one");
 });
 
 test.each(["files", "disks"])("a backup during a restore after lost %s does not hide the rest", async (what) => {

@@ -122,16 +122,16 @@ test("a dry run says what a restore does, and --exact restores one file", async 
   await docs.delete("b");
   const texts = () => Promise.all(["a", "a.bak", "b"].map(async (name) => (await docs.get(name))?.text()));
   expect((await cask("restore TARGET --replace --dry-run")).split("\n")).toEqual([
-    "would restore docs/a, in place of the current file",
-    "would restore docs/a.bak, in place of the current file",
+    "would restore docs/a, in place of the current object",
+    "would restore docs/a.bak, in place of the current object",
     "would restore docs/b",
     expect.stringMatching(/: would restore 3, 0 were there already$/),
   ]);
   expect(await texts()).toEqual(["new", "new", undefined]);
   await cask("restore TARGET docs/a --replace --exact");
   expect(await texts()).toEqual(["old", "new", undefined]);
-  await expect(cask("restore TARGET docs/a. --exact")).rejects.toThrow("has no file docs/a.");
-  await expect(cask("restore TARGET docs --exact")).rejects.toThrow("--exact: name a file");
+  await expect(cask("restore TARGET docs/a. --exact")).rejects.toThrow("has no object docs/a.");
+  await expect(cask("restore TARGET docs --exact")).rejects.toThrow("--exact: name an object");
 });
 
 test("the list of snapshots needs no contents", async () => {
@@ -142,7 +142,7 @@ test("the list of snapshots needs no contents", async () => {
   await cask("backup TARGET");
   await rm(join(target, "contents"), { recursive: true });
   expect(await cask("backup list TARGET")).toMatch(
-    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many files of \1$/,
+    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many objects of \1$/,
   );
 });
 

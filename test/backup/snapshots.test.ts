@@ -195,7 +195,7 @@ test("removes nothing after the backup of an empty cluster", async () => {
   const sha1 = await store("the last copy");
   await writeSnapshot(target, "2026-12-20T03-00-00.000Z", each([{ blob: sha1 }]));
   await writeSnapshot(target, NAME, each([]));
-  await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("has no files");
+  await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("has no objects");
   expect([await target.exists(contentPath(sha1)), (await listSnapshots(target)).length]).toEqual([true, 2]);
 });
 

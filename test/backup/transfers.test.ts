@@ -132,7 +132,7 @@ describe("a backup", () => {
       );
     await ClusterLists.use(stub({ requests: { send, clock } }), (lists) =>
       Promise.all([
-        expect(lists.blobs()).rejects.toThrow("120007: the list of names made no progress"),
+        expect(lists.blobs()).rejects.toThrow("120007: the object listing made no progress"),
         clock.advance(300_000),
       ]),
     );

@@ -117,7 +117,7 @@ test("says what to do after a mistake, without a stack trace", async () => {
     [["--node", "a,b", "drain"], "name one node"],
     [["put", "none.txt", "docs/"], "cannot read none.txt"],
     [["put", "a.txt", "b.txt", "docs/c"], "add a slash"],
-    [["put", "-", "docs/"], "name the file"],
+    [["put", "-", "docs/"], "name the object"],
     [["--node", "http://127.0.0.1:1", "ls"], "http://127.0.0.1:1 did not respond"],
     [["completion", "csh"], "expected bash, zsh or fish"],
     [["start", "--nodes", "none"], "expected a number"],
@@ -199,7 +199,7 @@ test("saves all files, verifies the backup, and restores deleted ones", async ()
   expect(restored).toMatchObject({ code: 0, out: expect.stringContaining("restored 1, 0 were there already") });
   expect(await cask(["restore", "backups", "saved/none"], { env })).toMatchObject({
     code: 1,
-    error: expect.stringContaining("has no files that begin with saved/none"),
+    error: expect.stringContaining("has no objects that begin with saved/none"),
   });
   expect((await cask(["get", "saved/a.txt", "-"])).out).toBe("hello");
   expect(await cask(["backup", "check", "nowhere"])).toMatchObject({

@@ -107,7 +107,7 @@ test.each([
   ["put env/node0", "say where to store it"],
   ["rm docs/none", "there is no docs/none"],
   ["undelete docs/none", "was not deleted"],
-  ["share docs", "name a file"],
+  ["share docs", "name an object"],
 ])("refuses cask %s", async (line, message) => {
   await expect(cask(line)).rejects.toThrow(message);
 });

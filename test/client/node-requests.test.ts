@@ -165,7 +165,7 @@ describe("a download that breaks", () => {
     broken = 1;
     let version = 0;
     etag = () => `"${++version}"`;
-    await expect(read()).rejects.toThrow("the file has changed since");
+    await expect(read()).rejects.toThrow("the object has changed since");
   });
 
   test("needs no length of the file if it does not break", async () => {

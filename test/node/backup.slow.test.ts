@@ -353,7 +353,7 @@ test("names files that would expire at once, and restores no rule that deletes f
   await setTtl(null);
   clock.wallMs = () => Date.now() + 5_000_000;
   expect(await notesOf()).toContain("docs keeps its settings");
-  expect(await notesOf({ replace: true })).toContain("ttl 1000 would delete files such as a");
+  expect(await notesOf({ replace: true })).toContain("ttl 1000 would delete objects such as a");
   expect(await (await docs.get("a"))?.text()).toBe("content");
   await setTtl(2_000);
   expect(await notesOf()).toContain("would expire at once: docs/a");

@@ -73,7 +73,7 @@ async function refuseFile(key: Key, opened: Opened): Promise<Opened> {
   try {
     const isOfFile = opened.kind === "stream" ? await opened.isOfFile?.() : endsWithFooter(opened.bytes);
     if (!isOfFile) return opened;
-    throw new CaskError("NOT_FOUND", `${key} is part of a named file, which is read by its name`);
+    throw new CaskError("NOT_FOUND", `${key} is part of an object, which is read by its key`);
   } catch (error) {
     closeOpened(opened);
     throw error;

@@ -48,7 +48,7 @@ async function answer(context: FilesContext, req: IncomingMessage, res: ServerRe
     return void res.writeHead(200, { "content-length": 0 }).end();
   }
   res.setHeader("allow", METHODS.join(", "));
-  throw new CaskError("BAD_METHOD", `files support ${METHODS.join(", ")}, not ${req.method}`);
+  throw new CaskError("BAD_METHOD", `objects support ${METHODS.join(", ")}, not ${req.method}`);
 }
 
 async function putFile(

@@ -187,7 +187,7 @@ function answerStored(res: ServerResponse, { version, isNew }: Pick<StoredObject
 /** `POST /files/<bucket>/<name>?undelete` */
 async function undelete({ context, req, res }: FileExchange, { bucket, name }: Place): Promise<void> {
   if (!/\?undelete$/.test(req.url as string)) {
-    throw new CaskError("BAD_REQUEST", "store a file with PUT; POST supports only ?undelete and uploads in parts");
+    throw new CaskError("BAD_REQUEST", "store an object with PUT; POST supports only ?undelete and multipart uploads");
   }
   checkRestoring({ context, req }, { bucket, name });
   const signal = closeSignal(res);

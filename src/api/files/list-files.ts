@@ -39,7 +39,7 @@ export async function answerBucket(exchange: FileExchange, bucket: string, query
   if (req.method === "POST") return answerForm(exchange, bucket, query);
   if (req.method === "DELETE" && bucket === "") return purgeDeleted(exchange);
   if (req.method !== "PUT" || bucket === "" || !isJson(req)) {
-    throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
+    throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
   }
   await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
   sendJson(res, 200, settingsJson(context, bucket));
@@ -70,17 +70,17 @@ function answerForm(exchange: FileExchange, bucket: string, query: URLSearchPara
   assertKnown("parameter", query.keys(), [query.has("delete") ? "delete" : "settings"]);
   if (query.has("delete")) return deleteBucket(exchange, bucket);
   if (query.has("settings")) return saveSettings(exchange, bucket, query.get("settings"));
-  throw new CaskError("BAD_REQUEST", "the file name is missing: use /files/BUCKET/NAME");
+  throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
 }
 
 /** `DELETE /files/?deleted` */
 async function purgeDeleted({ context, req, res }: FileExchange): Promise<void> {
   authorize(context, req, {});
   if (!/\?deleted$/.test(req.url as string)) {
-    throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted files");
+    throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted objects");
   }
   const copies = await context.objects.history.purgeDeleted();
-  context.log.warn({}, "an operator purged the deleted files");
+  context.log.warn({}, "an operator purged the deleted objects");
   sendJson(res, 200, { nodes: copies });
 }
 

@@ -60,7 +60,8 @@ async function complete(
 
 /** The right to write was checked for the file in the path. */
 function assertSameFile(found: ObjectVersion, { bucket, name }: Named): void {
-  if (found.bucket !== bucket || found.name !== name) throw new CaskError("NOT_FOUND", "this file has no such upload");
+  if (found.bucket !== bucket || found.name !== name)
+    throw new CaskError("NOT_FOUND", "this object has no such upload");
 }
 
 function partsIn(body: Buffer): ChosenPart[] {

@@ -94,7 +94,7 @@ async function names(
       // An older command would take the former parts of a re-encrypted version from its last snapshot.
       const needed = details.rewrite && details.sha1 === "" ? "rewritten" : "encrypted";
       if (details.encryption && !(needed in query)) {
-        throw new CaskError("NOT_BUILT", "the cluster has encrypted files: upgrade the cask command");
+        throw new CaskError("NOT_BUILT", "the cluster has encrypted objects: upgrade the cask command");
       }
       const file = asStored({ id, bucket, name, expiresMs, sizeBytes, details });
       yield isOld ? { old: file } : { file };

@@ -38,7 +38,7 @@ async function* linesOf({ orphans, clock, log }: OperatorContext, options: ScanO
     }
     yield { ...progress(), done: true };
   } catch (error) {
-    log.warn({ err: error }, `the search for files without names ended early: ${messageOf(error)}`);
+    log.warn({ err: error }, `the search for orphaned blobs ended early: ${messageOf(error)}`);
     yield { ...progress(), error: messageOf(error) };
   }
 }

@@ -39,41 +39,43 @@ const inQuery = (name: string, description: string, schema: object = text) => ({
 });
 const inHeader = (name: string, description: string) => ({ name, in: "header", description, schema: text });
 
-const uploadId = inQuery("upload", "The id of an upload in parts");
+const uploadId = inQuery("upload", "The id of a multipart upload");
 const flag = (name: string, description: string) => ({ ...inQuery(name, description), allowEmptyValue: true });
 
 const file: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
   get: operation(
-    "Fetch a file",
-    { 200: ["The file", bytes], 206: ["A range of it", bytes], 304: "Not modified" },
-    { parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The file as it was at this time")] },
+    "Fetch an object",
+    { 200: ["The object", bytes], 206: ["A range of it", bytes], 304: "Not modified" },
+    {
+      parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The object as it was at this time")],
+    },
   ),
-  head: operation("Fetch the headers of a file", { 200: "The file exists" }),
+  head: operation("Fetch the headers of an object", { 200: "The object exists" }),
   put: operation(
-    "Store or replace a file",
+    "Store or replace an object",
     { 200: ["Replaced", json("StoredFile")], 201: ["Created", json("StoredFile")] },
     {
       ...upload,
       parameters: [
         uploadId,
         inQuery("part", "With `upload`: the number of the part. The response has only its `sha1`", size),
-        inHeader("If-None-Match", "`*`: store only if there is no such file"),
-        inHeader("If-Match", "Replace only a file with this ETag"),
-        inHeader("X-Cask-Expires", "When the file is deleted: a date, or a number of seconds"),
+        inHeader("If-None-Match", "`*`: store only if there is no such object"),
+        inHeader("If-Match", "Replace only an object with this ETag"),
+        inHeader("X-Cask-Expires", "When the object is deleted: a date, or a number of seconds"),
         inHeader("X-Content-SHA1", "The hash that the body must have"),
       ],
     },
   ),
-  delete: operation("Delete a file, or abort an upload in parts", { 204: "Deleted" }, { parameters: [uploadId] }),
+  delete: operation("Delete an object, or abort a multipart upload", { 204: "Deleted" }, { parameters: [uploadId] }),
   post: operation(
-    "Restore the newest deleted version, or begin or complete an upload in parts",
+    "Restore the newest deleted version, or begin or complete a multipart upload",
     { 200: ["Restored", json("StoredFile")], 201: ["Restored", json("StoredFile")] },
     {
       parameters: [
-        flag("undelete", "Restore the file"),
+        flag("undelete", "Restore the object"),
         inQuery("restore", "Store the version with this `version_id` again"),
-        flag("uploads", "Begin an upload in parts. The response has only its id, `upload`"),
+        flag("uploads", "Begin a multipart upload. The response has only its id, `upload`"),
         inQuery("upload", "Complete this upload. The JSON body has the SHA-1 of each part in `parts`"),
       ],
     },
@@ -83,31 +85,31 @@ const file: Readonly<Record<string, object>> = {
 const bucket: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket")],
   get: operation(
-    "List files",
-    { 200: ["At most 1,000 files and folders", json("Files")] },
+    "List objects",
+    { 200: ["At most 1,000 objects and folders", json("Files")] },
     {
       parameters: [
         inQuery("prefix", "Only names that begin with this text"),
         inQuery("delimiter", "`/`: list folders as one entry"),
         inQuery("after", "Only names after this one"),
-        inQuery("deleted", "List deleted files that can be restored"),
+        inQuery("deleted", "List deleted objects that can be restored"),
         flag("versions", "List all that names have shown. `next_version` is the next value of `after_version`"),
         inQuery("after_version", "With `versions`: of the name `after`, only versions before this one"),
-        inQuery("as_of", "List the files as they were at this time"),
+        inQuery("as_of", "List the objects as they were at this time"),
         flag("changes", "With `as_of`: only names that show something else now"),
         flag("events", "Instead of a list: `events` after `cursor`, the next `cursor`, and whether there are `more`"),
         inQuery("cursor", "With `events`: `now`, a time, or the cursor of the last response"),
         inQuery("wait", "With `events`: seconds to wait for one", { type: "integer", minimum: 0, maximum: 60 }),
         inQuery("suffix", "With `events`: only names that end with this text"),
-        flag("archive", "Instead of a list: the files of the folder `prefix` as ZIP"),
-        inQuery("share", "Instead of a list: `path` and `expires` of a link to this file"),
+        flag("archive", "Instead of a list: the objects of the folder `prefix` as ZIP"),
+        inQuery("share", "Instead of a list: `path` and `expires` of a link to this object"),
         inQuery("for", "With `share`: how long the link is valid, such as `7d`"),
         inQuery("limit", "At most this many entries", { type: "integer", minimum: 1, maximum: 1_000 }),
       ],
     },
   ),
   post: operation(
-    "Fetch some files as ZIP",
+    "Fetch some objects as ZIP",
     { 200: "The archive" },
     {
       ...form({ selection: { ...text, description: "JSON with lists of names in `files` and `folders`" } }),
@@ -144,10 +146,13 @@ const backupPaths = {
     get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
       parameters: [
         { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
-        { ...inQuery("versions", "Without a value: also list old versions and delete markers"), allowEmptyValue: true },
+        {
+          ...inQuery("versions", "Without a value: also list noncurrent versions and delete markers"),
+          allowEmptyValue: true,
+        },
       ],
     }),
-    post: operation("Restore a file or the settings of a bucket, for `cask restore`", state, upload),
+    post: operation("Restore an object or the settings of a bucket, for `cask restore`", state, upload),
   },
   [openApiPath("backup-content")]: {
     parameters: [
@@ -155,10 +160,10 @@ const backupPaths = {
       inQuery("size", "Bytes before the footer", size),
       inQuery("blob", "All bytes", size),
     ],
-    get: operation("Fetch a part of a file, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
+    get: operation("Fetch a part of an object, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
   },
-  [openApiPath("files-lost")]: { get: operation("List files whose bytes no node has", lines) },
-  [openApiPath("encryption")]: { post: operation("Give files the newest master key, for `cask encrypt`", lines) },
+  [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", lines) },
+  [openApiPath("encryption")]: { post: operation("Give objects the newest master key, for `cask encrypt`", lines) },
   [openApiPath("backup-state")]: {
     get: operation("Show the time and the volumes of the cluster, for `cask backup`", state),
     post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload),
@@ -252,7 +257,12 @@ const operatorPaths = {
 export function openApi(version: string) {
   return {
     openapi: "3.1.0",
-    info: { title: "cask", version, description: "Stores files on several machines.", license: { name: "MIT" } },
+    info: {
+      title: "cask",
+      version,
+      description: "An S3-compatible, content-addressed object store.",
+      license: { name: "MIT" },
+    },
     security: [{}, { token: [] }, { password: [] }],
     paths: {
       [openApiPath("root")]: {
@@ -267,7 +277,7 @@ export function openApi(version: string) {
         get: operation("List buckets", { 200: ["All buckets that the request may read", json("Buckets")] }),
         post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
         delete: operation(
-          "Remove the bytes of deleted files from all nodes now",
+          "Remove the bytes of deleted objects from all nodes now",
           { 200: "The number of nodes that know it" },
           { parameters: [{ ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true }] },
         ),
@@ -284,8 +294,8 @@ export function openApi(version: string) {
       ...backupPaths,
       ...keyPaths,
       [openApiPath("files-found")]: {
-        get: operation("List files whose names were lost", words),
-        post: operation("Restore files whose names were lost", words, form({ ...secret, bucket: text })),
+        get: operation("List objects whose metadata was lost", words),
+        post: operation("Restore objects whose metadata was lost", words, form({ ...secret, bucket: text })),
         delete: operation("Discard the interrupted uploads that the parameter ids names", words),
       },
     },

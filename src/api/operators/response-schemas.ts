@@ -18,12 +18,12 @@ export const RESPONSES = {
   ),
   StoredFile: v.pipe(
     v.strictObject({ bucket: text, name: text, size, sha1: v.union([sha1, v.literal("")]) }),
-    v.description("`sha1` is empty for a file in parts."),
+    v.description("`sha1` is empty for a multipart object."),
   ),
   Files: v.pipe(
     v.strictObject({ ...settings, files, folders: v.array(text), next: v.nullable(text) }),
     v.description(
-      "`next`: the value of `after` for the next page. `sha1` is empty after an upload in parts. A node that is out of date leaves out the settings.",
+      "`next`: the value of `after` for the next page. `sha1` is empty after a multipart upload. A node that is out of date leaves out the settings.",
     ),
   ),
   Buckets: v.strictObject({ buckets: v.array(text) }),

@@ -108,15 +108,17 @@ export class CurrentSettings {
     const { settings: now, oldest } = bucket;
     const { ttlSeconds, maxBytes } = next;
     if (ttlSeconds && ttlSeconds !== now.ttlSeconds && oldest && oldest.modifiedMs + 1_000 * ttlSeconds <= nowMs) {
-      onNote(`${name}: ttl ${ttlSeconds} would delete files such as ${oldest.name}; to confirm that, set it yourself`);
+      onNote(
+        `${name}: ttl ${ttlSeconds} would delete objects such as ${oldest.name}; to confirm that, set it yourself`,
+      );
       next.ttlSeconds = now.ttlSeconds;
     }
     if (maxBytes && maxBytes !== now.maxBytes && bucket.bytes > maxBytes) {
-      onNote(`${name}: max_bytes ${maxBytes} would delete files; to confirm that, set it yourself`);
+      onNote(`${name}: max_bytes ${maxBytes} would delete objects; to confirm that, set it yourself`);
       next.maxBytes = now.maxBytes;
     }
     if (next.lifecycle && bucket.hasVersions && !isDeepStrictEqual(next.lifecycle, now.lifecycle)) {
-      onNote(`${name}: the saved lifecycle rules could delete files; to confirm that, set them yourself`);
+      onNote(`${name}: the saved lifecycle rules could delete objects; to confirm that, set them yourself`);
       next.lifecycle = now.lifecycle;
     }
     return next;

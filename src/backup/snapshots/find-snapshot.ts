@@ -36,7 +36,7 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
     try {
       if (entry.error) throw entry.error;
       const lines = await search.read(entry.name);
-      if (later.some(({ isEmpty }) => isEmpty)) onNote("skipped later snapshots without files; --snapshot names one");
+      if (later.some(({ isEmpty }) => isEmpty)) onNote("skipped later snapshots without objects; --snapshot names one");
       if (entry.volumes?.length && volumes.length > 0 && entry.cluster !== own) {
         onNote(`${entry.name} is from another cluster, or from before this one lost all its disks`);
       }
@@ -44,7 +44,7 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
         onNote(`${entry.name} is partial; if something stays missing, restore an earlier --snapshot too`);
       const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(fuller, entry);
       if (larger !== entry) {
-        onNote(`an earlier snapshot has more files or blobs; to restore them, add --snapshot ${larger.name}`);
+        onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${larger.name}`);
       }
       return { name: entry.name, lines };
     } catch (error) {
@@ -75,7 +75,7 @@ function choose(entries: readonly Entry[], own: string | undefined): Entry {
   const choices = filled.filter((entry) => open.includes(entry) || before.includes(entry));
   if (choices.length <= 1) return choices[0] ?? (entries.at(-1) as Entry);
   const why =
-    before.length > 0 ? "the last snapshot lacks many files of an earlier one" : "several clusters use this target";
+    before.length > 0 ? "the last snapshot lacks many objects of an earlier one" : "several clusters use this target";
   const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${described(entry, own)}`);
   throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
 }

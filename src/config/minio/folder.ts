@@ -13,7 +13,7 @@ const FOLDERS_MAX_COUNT = 64;
 export function foldersIn(given: readonly string[]): [string, ...string[]] {
   const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map((folder) => path.resolve(folder));
   const [first, ...others] = folders;
-  if (first === undefined) throw cannotStart("name the folder for the files: cask server /data");
+  if (first === undefined) throw cannotStart("name the data folder: cask server /data");
   if (new Set(folders).size < folders.length) throw cannotStart("a folder is named twice");
   if (folders.length > FOLDERS_MAX_COUNT) throw cannotStart(`name at most ${FOLDERS_MAX_COUNT} folders`);
   return [first, ...others];
@@ -36,7 +36,7 @@ export function expanded(word: string, maxCount: number): string[] {
 export function dataFolderIn(folder: string): string {
   const other = ["", ...namesIn(folder)].map((name) => path.join(folder, name)).find(isDataFolder);
   if (other === undefined) return path.join(folder, OWN_FOLDER);
-  throw cannotStart(`${other} is the data folder of a node. To serve its files, set CASK_DISK_BACKEND_ROOT=${other}`);
+  throw cannotStart(`${other} is the data folder of a node. To serve its objects, set CASK_DISK_BACKEND_ROOT=${other}`);
 }
 
 /** The folders that stand for buckets. */
@@ -49,7 +49,7 @@ export function bucketsIn(folder: string, warn: (text: string) => void): string[
     return names.filter((name) => !has(MINIO_FOLDER, "buckets", name) && isEmpty(path.join(folder, name)));
   for (const name of names) {
     if (isEmpty(path.join(folder, name))) continue;
-    warn(`the files in ${path.join(folder, name)} are not in the bucket ${name}: upload them with a client of S3`);
+    warn(`the files in ${path.join(folder, name)} are not in the bucket ${name}: upload them with an S3 client`);
   }
   return names;
 }

@@ -86,7 +86,7 @@ const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
   [/^MINIO_IDENTITY_OPENID_/, "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME"],
   [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],
   [/^MINIO_AUDIT_/, "cask writes its audit log only to a file: set CASK_AUDIT_LOG"],
-  [/^MINIO_WORM$/, "cask locks files only by object lock"],
+  [/^MINIO_WORM$/, "use object lock instead"],
   [/^MINIO_CERT_PASSWD$/, "cask needs a private key without a password"],
   [/^MINIO_CONFIG$/, "cask does not read this file"],
   [/^MINIO_DISTRIBUTED_/, "name the machines in the command line: cask server http://host{1...4}/data"],

@@ -44,7 +44,7 @@ export function readBucketPolicy(text: string, bucket: string): Statement[] {
     const isMeant = (action: Action) => denies || named.includes(action) || (FOR_EVERYBODY.has(action) && fits(action));
     const actions = new Set([...statement.actions].filter(isMeant));
     const other = [...actions].find((action) => !denies && !FOR_EVERYBODY.has(action));
-    if (other) throw new Error(`everybody can only read, write and list files and their tags, not ${other}`);
+    if (other) throw new Error(`everybody can only read, write and list objects and their tags, not ${other}`);
     if (![...actions].some(fits)) throw new Error("it has no known action that applies to its resources");
     const unfit = [...actions].find((action) => !denies && !fits(action));
     if (unfit) throw new Error(`${unfit} applies to none of its resources`);
@@ -54,7 +54,10 @@ export function readBucketPolicy(text: string, bucket: string): Statement[] {
   const allowing = (action: Action) => statements.find(({ denies, actions }) => !denies && actions.has(action));
   const ofVersions = !allowing("s3:GetObject") && allowing("s3:GetObjectVersion");
   if (!ofVersions) return statements;
-  throw new CaskError("BAD_REQUEST", `${ofVersions.label}: old versions are never public, and s3:GetObject is missing`);
+  throw new CaskError(
+    "BAD_REQUEST",
+    `${ofVersions.label}: noncurrent versions are never public, and s3:GetObject is missing`,
+  );
 }
 
 /** Returns what is stored for a policy. Throws BAD_REQUEST. */

@@ -114,7 +114,7 @@ export class Decider {
 
   private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
     const { exchange, clock } = this.options;
-    if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no named files: upgrade that node`);
+    if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no objects: upgrade that node`);
     const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
     const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
     let hasEnded = false;
@@ -252,7 +252,7 @@ function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number):
   else if (verdict === "ended") reject(new CaskError("DONT_KNOW", "the upload is not known any more"));
   else if ("refusal" in verdict) reject(new CaskError("PRECONDITION_FAILED", verdict.refusal));
   else {
-    const shown = verdict.etag === null ? "there is no such file" : `the file has the ETag "${verdict.etag}"`;
+    const shown = verdict.etag === null ? "there is no such object" : `the object has the ETag "${verdict.etag}"`;
     reject(new CaskError("PRECONDITION_FAILED", `nothing was changed, because ${shown}`));
   }
 }

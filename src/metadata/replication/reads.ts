@@ -58,7 +58,7 @@ export class Reads {
     if (silent.length > 0) {
       const why =
         what === undefined
-          ? "the list may lack files that only these nodes know"
+          ? "the list may lack objects that only these nodes know"
           : `nodes that did not respond may know more about ${what}`;
       return this.uncertain(result, options, `${why}: ${silent.join(", ")}`);
     }

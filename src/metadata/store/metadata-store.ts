@@ -115,7 +115,7 @@ export class MetadataStore {
       this.longAnswers > 0
         ? new CaskError(
             "DONT_KNOW",
-            "this node is storing the names that it has fetched: use another one, or try again later",
+            "this node is storing the metadata that it has fetched: use another one, or try again later",
           )
         : new CaskError("STORAGE_FAILED", `the metadata database: not written in ${WRITE_TIMEOUT_MS} ms`),
     );
@@ -312,7 +312,7 @@ export class MetadataStore {
         staging.at(-1)?.catch(() => undefined); // it is awaited later
         if (staging.length === STAGE_CONCURRENCY) await Promise.all(staging.splice(0));
       }
-      throw new CaskError("PEER_FAILED", "the list of changed files ended early");
+      throw new CaskError("PEER_FAILED", "the list of metadata changes ended early");
     } catch (error) {
       await Promise.allSettled(staging);
       await this.write("discard", answer);

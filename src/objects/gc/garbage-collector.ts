@@ -192,7 +192,7 @@ export class GarbageCollector {
     if (isWrong && !this.wasClockWrong) {
       this.options.log.error(
         {},
-        "the clock of this node differs from most others by more than a minute: files expire by the clocks of the others. Correct it",
+        "the clock of this node differs from most others by more than a minute: objects expire by the clocks of the others. Correct it",
       );
     }
     this.wasClockWrong = isWrong;

@@ -107,7 +107,7 @@ export class Orphans {
         const names = silent.join(", ");
         throw new CaskError(
           "DONT_KNOW",
-          `${names} did not respond, but may have the list of files. Start all nodes, or remove those that are lost with "cask remove"`,
+          `${names} did not respond, but may have the metadata. Start all nodes, or remove those that are lost with "cask remove"`,
         );
       }
       await clock.sleep(ASK_RETRY_MS, signal);
@@ -138,7 +138,7 @@ export class Orphans {
       sums.uploadParts += unknown.filter(isInternal).length;
       yield { ...sums, found, of: backend.ready ? backend.count : null };
     }
-    if (restore) log.warn({}, `an operator restored the names of ${restored} files from their footers`);
+    if (restore) log.warn({}, `an operator restored the metadata of ${restored} objects from their footers`);
     if (restore || discard) await replicator.write(NO_CHANGE);
   }
 

@@ -72,7 +72,7 @@ export class SpaceReclaimer {
       await writes.look(0);
     } catch (error) {
       this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
-      log.warn({ err: error }, `could not remove deleted files to make room, will try again: ${messageOf(error)}`);
+      log.warn({ err: error }, `could not remove deleted objects to make room, will try again: ${messageOf(error)}`);
     }
   }
 
@@ -85,7 +85,7 @@ export class SpaceReclaimer {
     if (untilMs === null || (await removal.removeEarly(untilMs)) === 0) return false;
     history.reclaimedUntilMs = Math.max(history.reclaimedUntilMs, untilMs);
     const until = new Date(untilMs).toISOString();
-    log.warn({}, `the disk is nearly full: removed files that were deleted or replaced until ${until}. Add space`);
+    log.warn({}, `the disk is nearly full: removed objects that were deleted or replaced until ${until}. Add space`);
     return true;
   }
 }

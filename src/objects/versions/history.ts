@@ -65,7 +65,7 @@ export class History {
     const isKept = isObject && (found.state === "live" || found.changedMs > horizonMs);
     if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
       return this.options.keyring.reveal(found);
-    throw new CaskError("NOT_FOUND", "the file has no such version, or its bytes are not kept any more");
+    throw new CaskError("NOT_FOUND", "the object has no such version, or its bytes are not kept any more");
   }
 
   /** Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then. */
@@ -76,12 +76,12 @@ export class History {
     if (found?.name === name && found.isUncertain) {
       throw new CaskError(
         "DONT_KNOW",
-        "a clock was wrong when the file changed, so its version of that time is unknown: choose one by its id",
+        "a clock was wrong when the object changed, so its version of that time is unknown: choose one by its id",
       );
     }
     if (found?.name === name) return this.options.keyring.reveal(found);
     const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
-    throw new CaskError("NOT_FOUND", `${bucket} had no file with this name at that time${why}`);
+    throw new CaskError("NOT_FOUND", `${bucket} had no object with this key at that time${why}`);
   }
 
   /** Returns an object's latest version if that is a delete marker, according to the local metadata. */

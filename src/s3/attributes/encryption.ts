@@ -30,7 +30,7 @@ type Exchange = Pick<S3Exchange, "context" | "request">;
 export function checkContradictions(headers: S3Exchange["request"]["headers"]): void {
   const asked = headers[ENCRYPTION];
   if (asked !== undefined && headers[CUSTOMER_KEY_HEADERS[0]] !== undefined) {
-    throw invalidArgument(`send ${ENCRYPTION} or the key of a client, not both`);
+    throw invalidArgument(`send ${ENCRYPTION} or a customer-provided key, not both`);
   }
   if (headers[KMS_KEY_ID] !== undefined && !String(asked).startsWith("aws:kms")) {
     throw invalidArgument(`${ENCRYPTION}-aws-kms-key-id is not allowed without the encryption aws:kms`);
@@ -77,7 +77,7 @@ export function customerKeyIn(
     throw new S3Error(
       400,
       "InvalidRequest",
-      "send the key of a client only with HTTPS. Behind a proxy, set CASK_TLS_PROXY",
+      "send a customer-provided key only with HTTPS. Behind a proxy, set CASK_TLS_PROXY",
     );
   }
   if (algorithm !== ALGORITHM) throw invalidArgument(`${names[0]} must be ${ALGORITHM}`);

@@ -36,5 +36,5 @@ function statementsIn(text: string, bucket: string): Statement[] {
 
 export function checkOwnership(ownership: BucketSettings["ownership"], acl: BucketSettings["acl"]): void {
   if (ownership !== "BucketOwnerEnforced" || acl === "private") return;
-  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public files");
+  throw new S3Error(400, "InvalidBucketAclWithObjectOwnership", "use the ACL private, and a policy for public objects");
 }

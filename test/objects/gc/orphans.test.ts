@@ -109,7 +109,7 @@ describe("the footers of replicas", () => {
       [131_072, signal],
       2,
     ]);
-    expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("restored the names of 1 file")]]);
+    expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("restored the metadata of 1 object")]]);
   });
 
   test("are counted if they are damaged or belong to parts, and chosen by their bucket", async () => {
