@@ -162,3 +162,8 @@ test("the manual lists exactly the differences from MinIO that the differential 
       .sort(),
   ).toEqual(Object.keys(DIFFERENCES).sort());
 });
+
+test("the index of decisions links each page once", () => {
+  const linked = readFileSync("docs/decisions/README.md", "utf8").match(/(?<=\()\d.*\.md/g) ?? [];
+  expect([...linked, "README.md"].sort()).toEqual(readdirSync("docs/decisions").sort());
+});

@@ -67,7 +67,10 @@ function guarded(answer: Answer<PeerContext>): Answer {
   };
 }
 
-/** Requests for blobs bypass express, which would take most of the time of a small response. */
+/**
+ * Requests for blobs bypass express, which would take most of the time of a small response. express has the same routes
+ * and handlers, for every other spelling.
+ */
 export function createRequestHandler(contexts: MainPortContexts): RequestListener {
   const app = createApp(contexts);
   const { files: context, pages, browsers } = contexts;

@@ -21,7 +21,10 @@ import {
 import { OtherClusters } from "./other-cluster.ts";
 import { Placements } from "./placements.ts";
 
-/** A new member is accepted after this time even if the disk that should store it hangs. */
+/**
+ * A new member is saved before it is used, because a 404 needs the answer of every member that ever got a replica. After
+ * this time it is used anyway, and saved with the next change: one full or hanging disk must not split the cluster.
+ */
 export const REMEMBER_TIMEOUT_MS = 500;
 
 /** A member's last response outweighs only removals that are this much older, because the clocks of nodes differ. */

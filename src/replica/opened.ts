@@ -22,7 +22,10 @@ export interface OpenedStream {
 /** `whole`: verified bytes; each user must close them once. `stream`: for a single reader. */
 export type Opened = OpenedWhole | OpenedStream;
 
-/** Waits for the first chunk. If a disk opens a file and then hangs, another replica is read. */
+/**
+ * Waits for the first chunk, so that a hedged read is won by data: a hanging disk still opens files from its cache, and a
+ * peer sends its headers before it reads.
+ */
 export async function openStream(body: BlobBody, key: Key): Promise<OpenedStream> {
   const verified = verifiedChunks(body, key);
   let { value: first } = await verified.next();

@@ -33,7 +33,10 @@ export interface StoredBlob extends Stat {
  */
 export type CommitOutcome = "stored" | "known" | "replaced";
 
-/** Invisible until `commit`; discarded by `abort` or a crash. Can be read until `abort`. */
+/**
+ * Invisible until `commit`; discarded by `abort` or a crash. It can be read during and after the commit, so that all owners
+ * get their replicas in parallel. Callers must therefore always `abort` it in the end.
+ */
 export interface Stage {
   readonly sizeBytes: number;
   /**

@@ -93,7 +93,7 @@ test.each([
   ["get photos/ -", "is a folder"],
   ["rm photos/a/", "-r deletes a folder"],
   ["rm -r photos/none", "has no objects"],
-  ["undelete photos/none/", "has no deleted files"],
+  ["undelete photos/none/", "has no deleted objects"],
   ["rm -r --yes /", "names no bucket"],
   ["mb UPPER", "the bucket needs a name"],
 ])("refuses cask %s", async (line, message) => {

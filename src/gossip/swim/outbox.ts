@@ -11,7 +11,7 @@ import type { Effect, MemberEvent } from "./types.ts";
 const PART_OVERHEAD_BYTES = 2;
 /** A compound message counts its parts in one byte. */
 const PARTS_MAX_COUNT = 255;
-/** With 2, as in memberlist's local profile, broadcasts miss members: docs/decisions/042. */
+/** With 2, as in memberlist's local profile, broadcasts often miss a member of a small cluster. */
 const RETRANSMIT_MULT = 4;
 /** Members verify checksums from this protocol version on. */
 const CRC_PROTOCOL = 5;

@@ -72,6 +72,9 @@ export async function unmount(mounted: string): Promise<void> {
 /**
  * Stops all writes to the image. The page cache can still be read. ext4 behaves like this when its
  * disk fails: it becomes read-only, even for files that are open for writing.
+ *
+ * Call it before copying the image. A copy made during writes has a journal that is newer than its data, which no real
+ * disk has. Disks that ignore flushes, or reorder writes between two of them, are not simulated.
  */
 export async function cutOff(mounted: string): Promise<void> {
   await execute("mount", ["-o", "remount,abort", mounted]);
