@@ -63,7 +63,7 @@ test("the cluster reports a lost file by itself, and a restore brings it back", 
   await loseLargeBlobs();
   await fetch(`${node.url}/files/docs/a`, { headers: { authorization: `Bearer ${TOKEN}` } }).then((r) => r.text());
   await until("it reports the loss", async () =>
-    /PROBLEM: .*Lost files: .* of 1 file\..*exit 1$/s.test(await cask("status")),
+    /PROBLEM: .*Lost objects: .* of 1 object\..*exit 1$/s.test(await cask("status")),
   );
   expect(await (await fetch(`${node.url}/metrics`)).text()).toContain("\ncask_files_lost 1\n");
   expect(await cask("lost")).toMatch(/^lost +docs\/a\nno node has the bytes of 1 file: .*\nexit 1$/);
@@ -72,7 +72,7 @@ test("the cluster reports a lost file by itself, and a restore brings it back", 
   expect(await hashOf("a")).toBe(hash("sha1", large("a")));
   expect((await client.bucket("docs").get("a"))?.headers.get("x-cask-meta-owner")).toBe("Ann");
   expect(await cask("lost")).toBe("no file is lost");
-  expect(await cask("status")).not.toContain("Lost files");
+  expect(await cask("status")).not.toContain("Lost objects");
 });
 
 test("a lost file keeps its newer attributes, and gets older bytes only with --replace", async () => {

@@ -106,6 +106,7 @@ test.each([...Array(24).keys()])(
     const { pick, statements } = generator(seed, bucket);
     const set = async (topic: string, fields = {}) =>
       expect((await post(`/files/${bucket}/?settings=${topic}`, fields)).status).toBe(303);
+    await node.s3(BOSS, `PUT /${bucket}`);
     await set("delete-policy", { confirmed: "yes" });
     await set("block");
     await set("ownership", { ownership: "" });

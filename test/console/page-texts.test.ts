@@ -58,14 +58,13 @@ function anonymous(read: Reach, rest: Reach = "no"): BucketAccess {
   return { areas: [area], configure: rest, objectAcls: [], reasons: [] };
 }
 
-const SUMMARY = { settings: DEFAULTS, isIntact: true, isEncrypted: false, anonymous: anonymous("no") };
+const SUMMARY = { settings: DEFAULTS, isIntact: true, isEncrypted: false, anonymous: anonymous("no"), may: () => true };
 const SETTINGS: SettingsPage = {
   ...SUMMARY,
   bucket: "docs",
   files: 0,
   bytes: 0,
   keepMs: 604_800_000,
-  may: () => true,
   openedBy: null,
   s3Origins: [],
   webhooks: [],

@@ -7,7 +7,14 @@ import { shownPolicy } from "../../serving/rules/bucket-access.ts";
 import { accessTable } from "../access-table.ts";
 import { choice, indented, policyEditor, select } from "../controls.ts";
 import { ruleFields } from "./settings-fields.ts";
-import { mayChange, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
+import {
+  ASK_FIRST,
+  faultIn,
+  mayChange,
+  type SettingsPage,
+  type SettingsSection,
+  settingsForm,
+} from "./settings-section.ts";
 
 const OPENED_BY = {
   "no keys": html`This server has no access keys, so these settings have no effect until you set <code>CASK_ACCESS_KEYS</code>.`,
@@ -28,7 +35,7 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     shownBy: "s3:GetBucketAcl",
     state: ({ openedBy }) => html`What anyone can do without an access key. ${openedBy && OPENED_BY[openedBy]}`,
     details: ({ bucket, anonymous }) => accessTable(new Map([[bucket, anonymous]])),
-    editor: (_page, fields, save) => save(accessForm(fields)),
+    editor: (page, fields, save) => save(accessForm(page, fields)),
   },
   {
     topic: "policy",
@@ -71,7 +78,7 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     title: "CORS",
     shownBy: "s3:GetBucketCORS",
     state: corsState,
-    editor: (_page, fields, save) => save(corsForm(fields)),
+    editor: (page, fields, save) => save(corsForm(page, fields)),
   },
 ];
 
@@ -84,11 +91,11 @@ export function presetOf({ areas }: BucketAccess): Record<string, string> {
   return { public: parts.length > 0 ? "some" : "none", prefixes: parts.map(({ prefix }) => prefix).join("\n") };
 }
 
-function accessForm(fields: URLSearchParams): Html {
+function accessForm(page: SettingsPage, fields: URLSearchParams): Html {
   const presets = Object.entries({ none: "Private", all: "Public read", some: "Public read for some prefixes" });
-  return html`<fieldset><legend>Set the bucket to</legend>
+  return html`${ASK_FIRST}<fieldset><legend>Set the bucket to</legend>
 ${presets.map(([value, label]) => choice("radio", fields, ["public", value], label))}
-<label class="prefixes">Prefixes, one per line <textarea name="prefixes" rows="2" placeholder="public/">${fields.get("prefixes")}</textarea></label>
+<label class="prefixes">Prefixes, one per line <textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea></label>
 </fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
 }
 
@@ -122,23 +129,26 @@ function corsState({ settings: { cors }, s3Origins }: SettingsPage): Html {
   return html`${rules}${cors.length === 0 && html`That is the server's default (<code>CASK_S3_API_ORIGINS</code>), which a rule replaces. `}Requests still need permission.`;
 }
 
-function corsForm(fields: URLSearchParams): Html {
+function corsForm(page: SettingsPage, fields: URLSearchParams): Html {
   const rules = ruleFields(fields);
   const blank = { id: "", origins: "", methods: [], headers: "*", exposed: "", maxAge: "" };
   const shown = rules.map(
-    (rule, i) => html`<fieldset class="rule"><legend>Rule ${rule.id || i + 1}</legend>${ruleInputs(rule, i)}
+    (rule, i) => html`<fieldset class="rule"><legend>Rule ${rule.id || i + 1}</legend>${ruleInputs(page, rule, i)}
 <label class="choice"><input type="checkbox" name="remove" value="${i}"> Remove this rule</label></fieldset>`,
   );
-  return html`${shown}<details><summary>Add a rule</summary><fieldset class="rule"><legend>New rule</legend>${ruleInputs(blank, rules.length)}</fieldset></details>`;
+  return html`${shown}<details><summary>Add a rule</summary><fieldset class="rule"><legend>New rule</legend>${ruleInputs(page, blank, rules.length)}</fieldset></details>`;
 }
 
-function ruleInputs(rule: ReturnType<typeof ruleFields>[number], i: number): Html {
+function ruleInputs(page: SettingsPage, rule: ReturnType<typeof ruleFields>[number], i: number): Html {
+  const isFaulty = rule.origins
+    .split(/[\s,]+/)
+    .some((each) => page.refused?.problem.startsWith(`${each} is not an origin`));
   const methods = CORS_METHODS.map(
     (method) =>
       html`<label class="choice"><input type="checkbox" name="methods${i}" value="${method}" ${rule.methods.includes(method) && "checked"}> ${method}</label>`,
   );
   return html`<input type="hidden" name="id" value="${rule.id}">
-<label>Allowed origins, separated by spaces <input name="origins" value="${rule.origins}" placeholder="https://app.example.com"></label>
+<label>Allowed origins, separated by spaces <input name="origins" value="${rule.origins}" placeholder="https://app.example.com" ${isFaulty && faultIn(page, "cors")}></label>
 <fieldset class="methods"><legend>Allowed methods</legend>${methods}</fieldset>
 <details><summary>Headers</summary>
 <label>Allowed headers <input name="headers" value="${rule.headers}"></label>

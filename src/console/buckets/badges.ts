@@ -2,6 +2,7 @@ import type { BucketAccess } from "../../access/effective-access.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { Action } from "../../iam/policy/actions.ts";
 import { publicBadges } from "../access-table.ts";
 
 export interface BucketSummary {
@@ -10,20 +11,23 @@ export interface BucketSummary {
   readonly anonymous: BucketAccess;
   /** New objects are encrypted, by the bucket's default or by the server's. */
   readonly isEncrypted: boolean;
+  /** Whether the viewer has an action on the bucket. */
+  readonly may: (action: Action) => boolean;
 }
 
-export function bucketBadges({ settings, isIntact, anonymous, isEncrypted }: BucketSummary): Html[] {
+export function bucketBadges({ settings, isIntact, anonymous, isEncrypted, may }: BucketSummary): Html[] {
   if (!isIntact) return [...publicBadges(anonymous), html`<span class="tag bad">damaged settings</span> `];
   const { ttlSeconds, quotaBytes, maxBytes, cors, versioning, objectLock, lifecycle } = settings;
+  const seesLimits = may("s3:GetLifecycleConfiguration");
   const texts = [
-    versioning && (versioning === "Enabled" ? "versioned" : "versioning suspended"),
-    objectLock && "object lock",
-    isEncrypted && "encrypted",
-    ttlSeconds !== null && `objects expire after ${formatSeconds(ttlSeconds)}`,
-    quotaBytes !== null && `quota of ${formatBytes(quotaBytes)}`,
-    maxBytes !== null && `keeps ${formatBytes(maxBytes)}`,
-    lifecycle && formatCount(lifecycle.rules.length, "lifecycle rule"),
-    cors.length > 0 && formatCount(cors.length, "CORS rule"),
+    versioning && may("s3:GetBucketVersioning") && (versioning === "Enabled" ? "versioned" : "versioning suspended"),
+    objectLock && may("s3:GetBucketObjectLockConfiguration") && "object lock",
+    isEncrypted && may("s3:GetEncryptionConfiguration") && "encrypted",
+    ttlSeconds !== null && seesLimits && `objects expire after ${formatSeconds(ttlSeconds)}`,
+    quotaBytes !== null && seesLimits && `quota of ${formatBytes(quotaBytes)}`,
+    maxBytes !== null && seesLimits && `keeps ${formatBytes(maxBytes)}`,
+    lifecycle && seesLimits && formatCount(lifecycle.rules.length, "lifecycle rule"),
+    cors.length > 0 && may("s3:GetBucketCORS") && formatCount(cors.length, "CORS rule"),
   ];
   return [
     ...publicBadges(anonymous),

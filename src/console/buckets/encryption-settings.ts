@@ -4,7 +4,7 @@ import { assertKnown } from "../../http/transfer/responses.ts";
 import type { FilesContext } from "../../serving/context.ts";
 import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
 import { input, select } from "../controls.ts";
-import type { SettingsSection } from "./settings-section.ts";
+import { faultIn, type SettingsSection } from "./settings-section.ts";
 
 export const ENCRYPTION_SECTION: SettingsSection = {
   topic: "encryption",
@@ -16,11 +16,11 @@ export const ENCRYPTION_SECTION: SettingsSection = {
     if (encryptsAll) return "This server encrypts the new objects of every bucket.";
     return hasEncryptedDisks ? "Off. CASK_ENCRYPTED_DISKS declares that the disks are encrypted." : "Off.";
   },
-  editor({ hasMasterKey, settings }, fields, save) {
-    if (!hasMasterKey && !settings.isEncrypted)
+  editor(page, fields, save) {
+    if (!page.hasMasterKey && !page.settings.isEncrypted)
       return html`<p>To encrypt objects, set a master key in <code>CASK_ENCRYPTION_KEYS</code>.</p>`;
     return save(html`${select("Encryption type", "algorithm", fields, { "": "None", [ALGORITHM]: "SSE-S3", [KMS]: "SSE-KMS" })}
-${input("Master key name, for SSE-KMS", "key_id", fields, html`placeholder="the newest key"`)}
+${input("Master key name, for SSE-KMS", "key_id", fields, html`placeholder="the newest key" ${faultIn(page, "encryption")}`)}
 <small>Existing objects don't change. Without the master key, encrypted objects are lost.</small>`);
   },
 };

@@ -4,7 +4,14 @@ import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { input, select } from "../controls.ts";
 import { fieldOfRule, RULE_PERIODS } from "./history-fields.ts";
-import { DELETES, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
+import {
+  ASK_FIRST,
+  DELETES,
+  faultIn,
+  type SettingsPage,
+  type SettingsSection,
+  settingsForm,
+} from "./settings-section.ts";
 
 export const RETENTION_LABELS = { "": "None", GOVERNANCE: "Governance", COMPLIANCE: "Compliance" };
 
@@ -16,7 +23,7 @@ export const VERSIONING_SECTION: SettingsSection = {
     `${versioningState(page)} Overwritten and deleted objects can be restored for ${formatSeconds(page.keepMs / 1_000)}${page.settings.versioning ? ", or as long as versioning keeps them" : ""}.`,
   editor(page) {
     const isOn = page.settings.versioning === "Enabled";
-    const button = html`<button name="versioning" value="${isOn ? "Suspended" : "Enabled"}">${isOn ? "Suspend" : "Enable"} versioning</button>
+    const button = html`${ASK_FIRST}<button name="versioning" value="${isOn ? "Suspended" : "Enabled"}">${isOn ? "Suspend" : "Enable"} versioning</button>
 <small>Noncurrent versions stay until you or a lifecycle rule delete them. Versioning can be suspended, but not removed.</small>`;
     return page.settings.objectLock
       ? html`<p>Object lock needs versioning.</p>`
@@ -33,7 +40,7 @@ export const LOCK_SECTION: SettingsSection = {
   editor(page, fields, save) {
     if (page.settings.versioning !== "Enabled") return html`<p>To use object lock, enable versioning first.</p>`;
     const controls = html`${select("Default retention", "mode", fields, RETENTION_LABELS)}
-<div class="pair">${input("Retention period", "period", fields, html`type="number" min="1"`)}${select("Unit", "period_unit", fields, ["days", "years"])}</div>`;
+<div class="pair">${input("Retention period", "period", fields, html`type="number" min="1" ${faultIn(page, "lock", "retention")}`)}${select("Unit", "period_unit", fields, ["days", "years"])}</div>`;
     return page.settings.objectLock
       ? save(controls)
       : settingsForm(page, "lock", html`${controls}<button>Enable object lock…</button>`);
@@ -49,9 +56,9 @@ export const LIFECYCLE_SECTION: SettingsSection = {
   details: (page) => html`${page.settings.lifecycle?.rules.map((rule) => ruleItem(page, rule))}`,
   editor(page, fields) {
     const periods = Object.entries(RULE_PERIODS).map(([name, label]) =>
-      input(label, name, fields, html`type="number" min="1"`),
+      input(label, name, fields, html`type="number" min="1" ${faultIn(page, "lifecycle", "days")}`),
     );
-    const controls = html`${input("Prefix", "prefix", fields, html`placeholder="all objects"`)}${periods}<button class="primary">Add the rule</button>`;
+    const controls = html`${input("Prefix", "prefix", fields, html`placeholder="all objects" ${faultIn(page, "lifecycle", "prefix")}`)}${periods}<button class="primary">Add the rule</button>`;
     return html`<details ${page.refused?.topic === "lifecycle" && "open"}><summary>New lifecycle rule</summary>${settingsForm(page, "lifecycle", controls)}</details>`;
   },
 };

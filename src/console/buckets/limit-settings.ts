@@ -2,7 +2,7 @@ import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { bar } from "../dashboard/nodes-section.ts";
 import { BYTE_UNITS, fieldsOf, TIME_UNITS, type Units } from "./settings-fields.ts";
-import { DELETES, type SettingsPage, type SettingsSection } from "./settings-section.ts";
+import { DELETES, faultIn, type SettingsPage, type SettingsSection } from "./settings-section.ts";
 
 export const LIMIT_SECTIONS: readonly SettingsSection[] = [
   {
@@ -11,7 +11,7 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     shownBy: "s3:GetLifecycleConfiguration",
     effect: DELETES,
     state: expiryState,
-    editor: (_page, fields, save) => save(expiryForm(fields)),
+    editor: (page, fields, save) => save(expiryForm(fields, faultIn(page, "expiry"))),
   },
   {
     topic: "quota",
@@ -19,7 +19,7 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     shownBy: "s3:GetLifecycleConfiguration",
     effect: html`<span class="tag">refuses uploads</span>`,
     state: quotaState,
-    editor: (_page, fields, save) => save(quotaForm(fields)),
+    editor: (page, fields, save) => save(quotaForm(fields, faultIn(page, "quota"))),
   },
   {
     topic: "cache",
@@ -27,7 +27,7 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     shownBy: "s3:GetLifecycleConfiguration",
     effect: DELETES,
     state: cacheState,
-    editor: (_page, fields, save) => save(cacheForm(fields)),
+    editor: (page, fields, save) => save(cacheForm(fields, faultIn(page, "cache"))),
   },
 ];
 
@@ -40,9 +40,9 @@ function expiryState({ settings }: SettingsPage): string {
   return `Objects are deleted ${time} after their upload, unless it set another time.`;
 }
 
-function expiryForm(fields: URLSearchParams): Html {
+function expiryForm(fields: URLSearchParams, fault: Html | false): Html {
   const hint = "If objects are older already, cask says how many, and asks first.";
-  return amount(fields, { name: "ttl", label: "Delete objects after", empty: "never", hint }, TIME_UNITS);
+  return amount(fields, { name: "ttl", label: "Delete objects after", empty: "never", hint }, TIME_UNITS, fault);
 }
 
 function quotaState({ settings: { quotaBytes }, files, bytes, old, may }: SettingsPage): Html {
@@ -54,11 +54,12 @@ function quotaState({ settings: { quotaBytes }, files, bytes, old, may }: Settin
   return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "object")}${old && `, and ${formatBytes(old.bytes)} in noncurrent versions`}. ${limit}`;
 }
 
-function quotaForm(fields: URLSearchParams): Html {
+function quotaForm(fields: URLSearchParams, fault: Html | false): Html {
   return amount(
     fields,
     { name: "quota", label: "Refuse uploads above", empty: "no limit", hint: "No object is deleted." },
     BYTE_UNITS,
+    fault,
   );
 }
 
@@ -67,19 +68,20 @@ function cacheState({ settings: { maxBytes } }: SettingsPage): string {
   return `Above ${formatBytes(maxBytes)}, the least recently used objects are deleted.`;
 }
 
-function cacheForm(fields: URLSearchParams): Html {
+function cacheForm(fields: URLSearchParams, fault: Html | false): Html {
   const hint = "If the bucket is larger already, cask says how many objects go, and asks first.";
-  return amount(fields, { name: "max", label: "Delete old objects above", empty: "no limit", hint }, BYTE_UNITS);
+  return amount(fields, { name: "max", label: "Delete old objects above", empty: "no limit", hint }, BYTE_UNITS, fault);
 }
 
 function amount(
   fields: URLSearchParams,
   { name, label, empty, hint }: Record<"name" | "label" | "empty" | "hint", string>,
   units: Units,
+  fault: Html | false,
 ): Html {
   const options = [...units.keys()].map(
     (unit) => html`<option ${fields.has(`${name}_unit`, unit) && "selected"}>${unit}</option>`,
   );
-  return html`<div class="amount"><label>${label} <input type="number" min="0" step="any" name="${name}" value="${fields.get(name)}" placeholder="${empty}" aria-describedby="${name}-hint"></label>
+  return html`<div class="amount"><label>${label} <input type="number" min="0" step="any" name="${name}" value="${fields.get(name)}" placeholder="${empty}" ${fault || html`aria-describedby="${name}-hint"`}></label>
 <select name="${name}_unit" aria-label="${label}: unit">${options}</select><small id="${name}-hint">${hint}</small></div>`;
 }

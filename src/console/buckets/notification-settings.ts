@@ -7,7 +7,7 @@ import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts
 import type { FilesContext } from "../../serving/context.ts";
 import { checkAddedRules, checkEventRules } from "../../serving/rules/notifications.ts";
 import { choice, input, select } from "../controls.ts";
-import { type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
+import { faultIn, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
 
 const EVENTS = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"];
 
@@ -22,7 +22,7 @@ export const NOTIFICATION_SECTION: SettingsSection = {
       return html`<p>To send notifications, name a webhook in <code>CASK_WEBHOOKS</code>.</p>`;
     const controls = html`${select("Webhook", "target", fields, page.webhooks)}
 <fieldset><legend>Events</legend>${EVENTS.map((event) => choice("checkbox", fields, ["event", event], event))}</fieldset>
-<div class="pair">${input("Key prefix", "prefix", fields)}${input("Key suffix", "suffix", fields)}</div>
+<div class="pair">${input("Key prefix", "prefix", fields, faultIn(page, "notifications", "prefix"))}${input("Key suffix", "suffix", fields, faultIn(page, "notifications", "suffix"))}</div>
 <button class="primary">Add notification</button>`;
     return html`<details ${page.refused?.topic === "notifications" && "open"}><summary>New notification</summary>${settingsForm(page, "notifications", controls)}</details>`;
   },

@@ -4,7 +4,7 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
-import { problemNotice, type Rejection } from "../controls.ts";
+import { INVALID, problemNotice, type Rejection } from "../controls.ts";
 
 export interface SettingsPage extends BucketTotals {
   readonly settings: BucketSettings;
@@ -44,6 +44,14 @@ export interface SettingsSection {
 }
 
 export const DELETES = html`<span class="tag bad">deletes objects</span>`;
+
+/** Makes the server ask before an irreversible change. */
+export const ASK_FIRST = html`<input type="hidden" name="confirmed" value="no">`;
+
+/** Marks a field if its form was rejected with a message that contains `about`. */
+export function faultIn({ refused }: SettingsPage, topic: SettingsTopic, about = ""): Html | false {
+  return refused?.topic === topic && refused.problem.includes(about) && INVALID;
+}
 
 export function mayChange({ may }: Pick<SettingsPage, "may">, topic: SettingsTopic): boolean {
   return SETTINGS_ACTIONS[topic].every(may);

@@ -69,11 +69,11 @@ function aboutBackup({ last_backup: last }: Status): Notice[] {
   }
   if (last?.shrunk) {
     const text =
-      'The last backup lacks many files of an earlier one, so old snapshots stay. If the files were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+      'The last backup lacks many objects of an earlier one, so old snapshots stay. If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
     notices.push({ level: "warn", text });
   }
   if (last && last.problems > 0) {
-    const text = `The last backup lacks ${formatCount(last.problems, "file")}. Run "cask backup" again: it names what it can't save.`;
+    const text = `The last backup lacks ${formatCount(last.problems, "object")}. Run "cask backup" again: it names what it can't save.`;
     notices.push({ level: "warn", text });
   }
   return notices;
@@ -157,19 +157,19 @@ function aboutNames(status: Status): Notice[] {
     const text = `The disk was nearly full, so the history gave way. Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
     notices.push({ level: "warn", text });
   }
-  notices.push(...encryptionNotices(status.names.encryption_keys));
+  notices.push(...encryptionNotices(status.members.length > 0, status.names.encryption_keys));
   if (status.names.damaged_records) {
     const text = "Bucket settings, policies or access keys are damaged on disk. The log names them, and what to do.";
     notices.push({ level: "bad", text });
   }
   if (status.names.begins_in_future) {
     const text =
-      'The history of this cluster begins in the future, so rollbacks delete no file. Correct the clocks. If they are right, run "cask purge".';
+      'The history of this cluster begins in the future, so rollbacks delete no object. Correct the clocks. If they are right, run "cask purge".';
     notices.push({ level: "warn", text });
   }
   if (isFetchingNames(status)) {
     const text =
-      "This node fetches the names of files from the others. It needs an answer from each: start those that are down, or remove them.";
+      "This node fetches object metadata from the others. It needs an answer from each: start those that are down, or remove them.";
     notices.push({ level: "warn", text });
   }
   const doubt = doubtAboutNames(status.names);
@@ -186,7 +186,7 @@ function aboutNames(status: Status): Notice[] {
     return [...notices, { level: "warn", text }];
   }
   const text =
-    `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to files that no node lists. ` +
+    `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to objects that no node lists. ` +
     "They are kept. POST /files-found/ restores their names; docs/troubleshooting.md describes it.";
   return [...notices, { level: "bad", text }];
 }
@@ -194,11 +194,11 @@ function aboutNames(status: Status): Notice[] {
 function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
   const notices: Notice[] = [];
   if (counts?.lost) {
-    const text = `Lost files: no node has the bytes of ${formatCount(counts.lost, "file")}. "cask lost" lists them. Restore them with "cask restore", upload them again, or delete them.`;
+    const text = `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. Restore them with "cask restore", upload them again, or delete them.`;
     notices.push({ level: "bad", text });
   }
   if (counts?.unavailable) {
-    const text = `Unavailable files: only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "file")}. Start these nodes before you remove any. "cask lost" lists the files.`;
+    const text = `Unavailable objects: only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "object")}. Start these nodes before you remove any. "cask lost" lists the objects.`;
     notices.push({ level: "bad", text });
   }
   return notices;

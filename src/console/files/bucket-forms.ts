@@ -21,7 +21,7 @@ import { settingsPage } from "../buckets/settings-page.ts";
 import type { SettingsPage } from "../buckets/settings-section.ts";
 import { confirmationPage, correctable } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
-import { confirmationOf, DELETING_POLICY } from "./confirmations.ts";
+import { confirmationOf, DELETING_POLICY, requestedConfirmation } from "./confirmations.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
@@ -102,9 +102,11 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   for (const action of SETTINGS_ACTIONS[topic ?? "access"]) access.check(req, { action, bucket });
   if (!topic)
     throw new CaskError("BAD_REQUEST", `settings: expected one of ${Object.keys(SETTINGS_ACTIONS).join(", ")}`);
+  if (topic === "delete-policy" && !(await objects.bucketRequests.list()).includes(bucket))
+    throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
   const [path, section] = [`${pathTo("bucket", bucket)}?settings`, topic === "delete-policy" ? "policy" : topic];
   const fields = new URLSearchParams(await readBody(req, context));
-  const isConfirmed = fields.has("confirmed", "yes");
+  const [isConfirmed, isAsking] = [fields.has("confirmed", "yes"), fields.has("confirmed", "no")];
   fields.delete("confirmed");
   try {
     const former = await objects.bucketRequests.settings(bucket);
@@ -117,7 +119,10 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
       });
     const question =
       !isConfirmed &&
-      (topic === "delete-policy" ? DELETING_POLICY : await confirmationOf(context, bucket, former, changes));
+      (topic === "delete-policy"
+        ? DELETING_POLICY
+        : (isAsking && requestedConfirmation(bucket, former, changes)) ||
+          (await confirmationOf(exchange, bucket, former, changes)));
     if (question) {
       res.statusCode = 409;
       return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));

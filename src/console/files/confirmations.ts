@@ -1,7 +1,9 @@
+import { withConditions } from "../../access/caller.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { html } from "../../http/html.ts";
-import type { FilesContext } from "../../serving/context.ts";
+import { denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
+import type { FileExchange } from "../../serving/context.ts";
 import type { Confirmation } from "../controls.ts";
 import { lossBy, lossByRule } from "./losses.ts";
 
@@ -19,9 +21,31 @@ export const DELETING_POLICY: Confirmation = {
   button: "Delete policy",
 };
 
+/** The questions for forms with `ASK_FIRST`. Scripts make these changes in one request. */
+export function requestedConfirmation(
+  bucket: string,
+  former: BucketSettings,
+  changes: Partial<BucketSettings>,
+): Confirmation | null {
+  if (changes.versioning && !former.versioning)
+    return {
+      title: "Enable versioning?",
+      warning: `Versioning of ${bucket} can be suspended later, but not removed. Noncurrent versions take space until they are deleted.`,
+      button: "Enable versioning",
+    };
+  const hasAllow = statementsIn(former.policy).length > denialsIn(former.policy).length;
+  const isPreset = former.publicPrefixes.length > 0 && !former.publicLists?.length;
+  if (!changes.acl || !hasAllow || isPreset) return null;
+  return {
+    title: "Replace the bucket policy?",
+    warning: `This replaces all Allow statements in the policy of ${bucket}, with their conditions. Their text can't be restored.`,
+    button: "Replace policy",
+  };
+}
+
 /** Returns what to ask before these changes, if they lock or delete objects. */
 export async function confirmationOf(
-  context: FilesContext,
+  { context, req }: FileExchange,
   bucket: string,
   former: BucketSettings,
   changes: Partial<BucketSettings>,
@@ -38,6 +62,13 @@ ${retention && `Each new version will be retained for ${period}. ${RETENTION_WAR
     };
   }
   const rule = changes.lifecycle?.rules.find((each) => each.isEnabled && !former.lifecycle?.rules.includes(each));
+  const { access } = context;
+  const listing = withConditions(access.callerOf(req), { prefix: rule?.prefix ?? "" });
+  // Counts would reveal object keys and sizes, and so would asking only sometimes.
+  if (!access.may(listing, { action: "s3:ListBucket", bucket, isWhole: true }))
+    return rule || changes.ttlSeconds || changes.maxBytes
+      ? deleting(`This setting may delete objects from ${bucket} now. Your access key may not list them.`)
+      : null;
   const loss = await (rule ? lossByRule(context, bucket, rule) : lossBy(context, bucket, changes));
   if (!loss) return null;
   const { files, bytes, isComplete, hasOld } = loss;
@@ -45,5 +76,9 @@ ${retention && `Each new version will be retained for ${period}. ${RETENTION_WAR
   const warning = html`${(files > 0 || !isComplete) && `This setting deletes ${formatCount(files, "object")} with ${formatBytes(bytes)} from ${bucket} now. ${which}`}
 ${hasOld && "The bucket has noncurrent versions. The rule deletes those that are old enough."}
 ${!isComplete && "The bucket has too many objects to count all, so there may be many more."}`;
+  return deleting(warning);
+}
+
+function deleting(warning: Confirmation["warning"]): Confirmation {
   return { title: "Delete objects?", warning, button: "Save and delete objects" };
 }

@@ -47,7 +47,7 @@ export async function showBuckets(
   const shownNames = caller.key && administersAll(caller.key) ? objects.buckets.list() : names;
   for (const bucket of [...new Set([...shownNames, ...own])].sort()) {
     const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
-      ? summaryOf(context, bucket)
+      ? summaryOf(context, caller, bucket)
       : null;
     const visible = access.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
@@ -98,7 +98,9 @@ export async function showFiles(
     ...rightsIn(context, caller, bucket, folder),
     mayAdd: access.may(caller, { action: "s3:PutObject", bucket, scope: folder, isNew: true }),
   };
-  const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket }) ? summaryOf(context, bucket) : null;
+  const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket })
+    ? summaryOf(context, caller, bucket)
+    : null;
   const page = { bucket, prefix, entries, order, next, isDeleted: query.has("deleted"), maxUploadBytes, ...rights };
   const body = await filesPage({ ...page, summary });
   await turn(); // joining 3 MB and sending them take about 10 ms each
@@ -151,12 +153,17 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
   sendFilesPage(context, res, "Search", await searchPage({ ...asked, isComplete }, found));
 }
 
-function summaryOf({ access, objects: { buckets, keySelector } }: FilesContext, bucket: string): BucketSummary {
+function summaryOf(
+  { access, objects: { buckets, keySelector } }: FilesContext,
+  caller: Caller,
+  bucket: string,
+): BucketSummary {
   return {
     settings: buckets.settings(bucket),
     isIntact: buckets.hasIntactSettings(bucket),
     anonymous: new EffectiveAccess(access, bucket).ofBucket(),
     isEncrypted: keySelector.isRequired(bucket),
+    may: (action) => access.may(caller, { action, bucket }),
   };
 }
 

@@ -148,7 +148,7 @@ function forEverybody(statement: Statement): Statement[] {
   ];
 }
 
-const PUBLIC_OBJECT = downloads("the ACL of the file", "", "public");
+const PUBLIC_OBJECT = downloads("the ACL of the object", "", "public");
 const PUBLIC_BUCKET = downloads("the ACL of the bucket", "", "not private");
 
 /** Compiles a bucket ACL, and the statement that honours object ACLs. */

@@ -15,7 +15,7 @@ const ADDING = new Set<Action>([
 
 /** The response lists only the buckets in which the caller may read something. */
 export const LIST_BUCKETS: Statement = {
-  label: "the right of each key to list its buckets",
+  label: "the permission of each access key to list its buckets",
   actions: new Set(["s3:ListAllMyBuckets"]),
   resources: [Pattern.prefix("")],
 };
@@ -31,7 +31,7 @@ export function statementsOfPermissions(key: AccessKey, cacheSpaces: readonly st
     if (isAnonymous) actions.delete("cask:Inspect");
     const resources = bucket === null ? [Pattern.prefix("")] : [Pattern.prefix(`${bucket}/`), Pattern.exact(bucket)];
     const statement = {
-      label: `the right ${right} of ${key.name} in ${placeOf(grant)}`,
+      label: `the ${right} permission of ${key.name} in ${placeOf(grant)}`,
       actions,
       resources,
       prefix,

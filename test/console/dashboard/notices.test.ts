@@ -251,15 +251,15 @@ describe("notices", () => {
     ["lost names", { files_without_names: { found: 4, of: 5 } }, "bad", /^Lost names: 4 of 5 replicas/],
     ["an unfinished purge", { purge: { segments: 2, other_nodes: [] } }, "warn", /remains in 2 segments/],
     ["a purge elsewhere", { purge: { finished_here: true, other_nodes: ["b"] } }, "warn", /may remain on b/],
-    ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost files: .* of 2 files/],
-    ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 file/],
+    ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost objects: .* of 2 objects/],
+    ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 object/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
     ["a birth in the future", { names: { ...NAMES, begins_in_future: true } }, "warn", /begins in the future/],
     ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its names are current/],
-    ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /files that may be out of date/],
+    ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /objects that may be out of date/],
     ["an older node", { names: { ...NAMES, older_nodes: ["http://b"] } }, "warn", /not consistent until.*http:\/\/b/],
-    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /fetches the names of files/],
+    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /fetches object metadata/],
     ["rebuilding", { node: { incomplete: true } }, "warn", /until it is rebuilt/],
     ["lost blobs without any replica", { node: { incomplete: true }, members: [] }, "bad", /Restore the data/],
     ["draining", { repair: { drain: { state: "draining", text: "3 of 9" } } }, "warn", /draining: 3 of 9/],
@@ -267,6 +267,14 @@ describe("notices", () => {
   ];
   test.each(cases)("%s", (_name, said, level, text) => {
     expect(noticesOf(statusOf(said))).toContainEqual({ level, text: expect.stringMatching(text) });
+  });
+
+  test("an unconfirmed master key needs attention only if there are peers that may lack it", () => {
+    const key = { id: "a", state: "present", versions: 0, for_new_files: false } as const;
+    const names = { ...NAMES, encryption_keys: [key] };
+    const warns = (members: MemberStatus[]) =>
+      noticesOf(statusOf({ names, members })).some(({ text }) => text.includes("not used yet"));
+    expect([warns([]), warns([member()])]).toEqual([false, true]);
   });
 
   test("lists the most severe notice first", () => {

@@ -70,7 +70,7 @@ test("shows the age of the last backup, and a notice if it is overdue or lacks f
   expect(words(healthSection(snapshot))).toContain("Last backup 3 d ago 2026-01-02 03:04 UTC");
   expect(notices({})).toEqual([]);
   expect(notices({ overdue: true })).toEqual([expect.stringContaining("3 d old, but one is expected every 24 h")]);
-  expect(notices({ problems: 2 })).toEqual([expect.stringContaining("lacks 2 files")]);
+  expect(notices({ problems: 2 })).toEqual([expect.stringContaining("lacks 2 objects")]);
 });
 
 test("names a node after its UUID unless a person has named it", () => {

@@ -1,4 +1,13 @@
-import { allow, BOSS, deny, FORM, type PolicyNode, startPolicyNode, type Who } from "../../support/access/policies.ts";
+import {
+  allow,
+  BOSS,
+  deny,
+  FORM,
+  forEverybody,
+  type PolicyNode,
+  startPolicyNode,
+  type Who,
+} from "../../support/access/policies.ts";
 
 let node: PolicyNode;
 beforeAll(async () => {
@@ -62,4 +71,59 @@ test("the status of a single server leaves out replication and draining", async 
   const { body } = await node.http(BOSS, "GET /", "", { accept: "text/html" });
   expect(body).toContain("one copy of each object");
   expect(body).not.toMatch(/Drain|Replicas|Repair and scrub/);
+});
+
+const PAGE = { ...FORM, accept: "text/html" };
+
+test("the question before an expiry tells nothing about objects that the access key may not list", async () => {
+  await node.s3(BOSS, "PUT /docs/salaries", "1234567");
+  const blind = await node.keyWith("blind", allow("PutLifecycleConfiguration", "docs"));
+  const limit = (who: Who, bytes: number) =>
+    node.http(who, "POST /files/docs/?settings=cache", `max=${bytes}&max_unit=bytes`, PAGE);
+  expect((await limit(BOSS, 1)).body).toContain("1 object");
+  for (const bytes of [1, 1_000]) {
+    const { status, body } = await limit(blind, bytes);
+    expect([status, body.includes("1 object")]).toEqual([409, false]);
+  }
+});
+
+test("badges show only the settings that the access key may read", async () => {
+  for (const path of ["/files/", "/files/vault/"]) {
+    const who = await node.keyWith("viewer", allow("List* GetBucketPolicy GetBucketVersioning", "*"));
+    const { body } = await node.http(who, `GET ${path}`, "", PAGE);
+    expect([body.includes(">versioned<"), body.includes(">object lock<")]).toEqual([true, false]);
+  }
+});
+
+test("deleting the policy of a missing bucket does not create the bucket", async () => {
+  const who = await node.keyWith("tenant", allow("*", "*"), deny("CreateBucket", "*"));
+  const { status } = await node.http(who, "POST /files/missing/?settings=delete-policy", "confirmed=yes", PAGE);
+  expect([status, (await node.s3(BOSS, "HEAD /missing")).status]).toEqual([404, 404]);
+});
+
+test.each([
+  ["GetObject", 303],
+  ["GetObject PutObject", 409],
+])("a public access preset that replaces a policy with %s gets %i", async (actions, status) => {
+  await node.s3(BOSS, "PUT /docs?policy", forEverybody(allow(actions, "docs/in/*")));
+  const save = (fields: string) => node.http(BOSS, "POST /files/docs/?settings=access", fields, PAGE);
+  expect((await save("public=none&confirmed=no")).status).toBe(status);
+  expect((await save("public=none&confirmed=yes")).status).toBe(303);
+});
+
+test.each([
+  ["access", "public=some&prefixes=*", "prefixes"],
+  ["lock", "mode=GOVERNANCE&period=101&period_unit=years", "period"],
+  ["expiry", "ttl=0&ttl_unit=days", "ttl"],
+  ["quota", "quota=0&quota_unit=GiB", "quota"],
+  ["cache", "max=0&max_unit=GiB", "max"],
+  ["cors", "origins=https://a.example&methods0=GET&origins=a.example&methods1=GET", "origins"],
+])("the rejected %s form marks the faulty field", async (topic, fields, name) => {
+  const { body } = await post(BOSS, `settings=${topic}`, fields);
+  expect([...body.matchAll(/name="(\w+)"[^>]*aria-invalid/g)].map(([, each]) => each)).toEqual([name]);
+});
+
+test("a page that carries a secret key is not cached", async () => {
+  const fields = "name=app&right=read&buckets=docs&key_secret=a-secret-of-my-own&step=review";
+  expect((await node.http(BOSS, "POST /keys/", fields, PAGE)).headers["cache-control"]).toContain("no-store");
 });

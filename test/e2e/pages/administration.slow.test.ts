@@ -110,6 +110,8 @@ async function open(user: string, width: number, path: string): Promise<void> {
     test("locks and deletes versions, and is asked first", async () => {
       await open(user, width, `/files/${bucket}/?settings`);
       await press("Enable versioning");
+      expect(await stored(`${bucket}?versioning`)).not.toContain("Enabled");
+      await press("Enable versioning");
       const name = encodeURIComponent(MARKUP).replaceAll("%2F", "/");
       for (const body of ["first", "second"]) await node.s3(BOSS, `PUT /${bucket}/${name}`, body);
       await field("Default retention").selectOption("GOVERNANCE");
