@@ -66,7 +66,7 @@ export class Gateway {
 
   /**
    * The first healthy nodes share S3. The console address is also the first node's own, so that node keeps it
-   * while its drive works. A node that is unhealthy or unresponsive gets connections only if all are.
+   * while its drive works. A node that is short of space, unhealthy or unresponsive gets connections only if all are.
    */
   private choose(api: Api): Child | undefined {
     const { children } = this.supervisor;
@@ -74,7 +74,8 @@ export class Gateway {
     const responsive = running.filter((child) => this.supervisor.isResponsive(child));
     const working = responsive.filter(({ report }) => !report?.hasDriveFailed);
     const healthy = working.filter(({ report }) => report?.isHealthy);
-    const best = [healthy, working, responsive].find(({ length }) => length > 0) ?? running;
+    const roomy = healthy.filter(({ report }) => !report?.isShortOfSpace);
+    const best = [roomy, healthy, working, responsive].find(({ length }) => length > 0) ?? running;
     if (api === "s3") return best[this.handedCount++ % Math.min(best.length, SERVING_MAX_COUNT)];
     return working[0] === children[0] ? working[0] : best[0];
   }

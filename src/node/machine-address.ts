@@ -5,6 +5,7 @@ import { SharedRun } from "../core/async/shared-run.ts";
 import { sendJson } from "../http/transfer/responses.ts";
 import { PATH } from "../peer/protocol.ts";
 import { pathOf, pathTo, routeAt } from "../protocol/routes.ts";
+import type { WriteState } from "../replica/write-state.ts";
 import { type Handover, requestMetrics } from "./supervised.ts";
 
 const METRICS_WAIT_MS = 5_000;
@@ -48,10 +49,10 @@ export class MachineAddress {
     };
   }
 
-  /** While this node's drive fails, its S3 clients must reconnect, so that the supervisor gives them another node. */
-  wrapS3(handler: RequestListener, hasDriveFailed: () => boolean): RequestListener {
+  /** While this node's drive fails or lacks room, its S3 clients must reconnect, and so get another node. */
+  wrapS3(handler: RequestListener, writes: Pick<WriteState, "isFailing" | "hasLackedRoom">): RequestListener {
     return (req, res) => {
-      if (hasDriveFailed()) res.shouldKeepAlive = false;
+      if (writes.isFailing || writes.hasLackedRoom) res.shouldKeepAlive = false;
       handler(req, res);
     };
   }

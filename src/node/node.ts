@@ -177,6 +177,7 @@ function conditionOf(status: StatusContext): Condition {
     isReady,
     isHealthy: isReady && replicator.isReady && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
+    isShortOfSpace: writes.isLow || writes.hasLackedRoom,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
 }
@@ -255,6 +256,6 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
       onStop,
     }),
     cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
-    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, () => status.writes.isFailing) ?? s3, config.CASK_S3_API_HOST),
+    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, status.writes) ?? s3, config.CASK_S3_API_HOST),
   };
 }

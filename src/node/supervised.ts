@@ -15,6 +15,8 @@ export interface Condition {
   readonly isHealthy: boolean;
   /** Writes fail or hang. A drive that is only short of space or draining has not failed. */
   readonly hasDriveFailed: boolean;
+  /** Uploads are staged on this drive, so large ones may be refused. */
+  readonly isShortOfSpace: boolean;
   /** Live nodes of the cluster, with this one. */
   readonly liveCount: number;
 }

@@ -21,6 +21,8 @@ const SPACE_LOOK_MAX_AGE_MS = 1_000;
 const WRITE_TRUSTED_MS = 1_000;
 const TEST_WAIT_MS = 200;
 
+const LACK_REMEMBERED_MS = 60_000;
+
 /** A node that became read-only accepts blobs again with this many times CASK_KEEP_FREE. */
 const HYSTERESIS = 1.1;
 
@@ -47,6 +49,7 @@ export class WriteState {
   private probing: Promise<void> | undefined;
   private begunSinceCommit = false;
   private committedMs = Number.NEGATIVE_INFINITY;
+  private lackedRoomMs = Number.NEGATIVE_INFINITY;
   private testedMs = Number.NEGATIVE_INFINITY;
   private conflictUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -75,11 +78,19 @@ export class WriteState {
 
   /** Why this node accepts no new blobs; null if it does. */
   get reason(): string | null {
-    const { writeable, keepFreeBytes } = this.options;
     if (this.inConflict) return "another node with the same UUID is alive";
-    if (!writeable) return "CASK_WRITEABLE is false";
-    if (this.isLow) return `only ${this.space.freeBytes} bytes are free, less than CASK_KEEP_FREE (${keepFreeBytes})`;
+    if (!this.options.writeable) return "CASK_WRITEABLE is false";
+    if (this.isLow) return this.shortage;
     return this.failure ?? (this.isDraining ? "it is draining" : null);
+  }
+
+  private get shortage(): string {
+    return `only ${this.space.freeBytes} bytes are free, less than CASK_KEEP_FREE (${this.options.keepFreeBytes})`;
+  }
+
+  /** An upload was refused lately because it could not be staged here. Another drive may have room for it. */
+  get hasLackedRoom(): boolean {
+    return this.options.clock.nowMs() < this.lackedRoomMs + LACK_REMEMBERED_MS;
   }
 
   /** The drive refuses even small writes, so the node can't confirm metadata changes either. */
@@ -108,9 +119,12 @@ export class WriteState {
     const [{ freeBytes }, { keepFreeBytes }] = [this.space, this.options];
     this.unseenBytes += sizeBytes;
     if (freeBytes === null || freeBytes - this.unseenBytes >= keepFreeBytes) return undefined;
-    return this.look(0).then(() => {
-      this.unseenBytes += sizeBytes; // a small blob is not on the disk yet
-      if (this.isLow) throw new CaskError("NO_SPACE", `${this.reason}; ${SPACE_ADVICE}`);
+    // This leaves `isLow` alone: refused uploads give their staged bytes back.
+    return this.readSpace().then(() => {
+      const stagedBytes = sizeBytes > WHOLE_BLOB_MAX_BYTES ? sizeBytes : 0;
+      if ((this.freeBytes ?? keepFreeBytes) + stagedBytes < keepFreeBytes)
+        throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
+      this.unseenBytes += sizeBytes - stagedBytes;
     });
   }
 
@@ -149,18 +163,10 @@ export class WriteState {
 
   /** Reads the free space if the last figure is older than `maxAgeMs`. Keeps it on errors. */
   async look(maxAgeMs = SPACE_LOOK_MAX_AGE_MS): Promise<void> {
-    const { backend, clock, log, keepFreeBytes } = this.options;
+    const { clock, log, keepFreeBytes } = this.options;
     if (clock.nowMs() - this.lookedAtMs < maxAgeMs) return;
     this.lookedAtMs = clock.nowMs();
-    const { unseenBytes } = this;
-    try {
-      this.space = await withTimeout(clock, DISK_STALL_MS, backend.space(), () => late("report its free space"));
-    } catch (error) {
-      log.warn({ err: error }, "could not read the free space; using the last value");
-      this.begun(); // `probe` finds out whether the storage still works
-      return;
-    }
-    this.unseenBytes = Math.max(0, this.unseenBytes - unseenBytes);
+    await this.readSpace();
     const free = this.space.freeBytes;
     const wasLow = this.isLow;
     this.isLow = free !== null && free < keepFreeBytes * (wasLow ? HYSTERESIS : 1);
@@ -215,11 +221,25 @@ export class WriteState {
     const free = this.space.freeBytes;
     if (free === null || (sizeBytes !== undefined && sizeBytes <= WHOLE_BLOB_MAX_BYTES)) return;
     if (free - (sizeBytes ?? 0) < STAGE_RESERVE_BYTES) {
+      this.lackedRoomMs = this.options.clock.nowMs();
       throw new CaskError(
         "NO_SPACE",
         `only ${free} bytes are free on this node, and it needs ${STAGE_RESERVE_BYTES} for itself: try another node, or ${SPACE_ADVICE}`,
       );
     }
+  }
+
+  private async readSpace(): Promise<void> {
+    const { backend, clock, log } = this.options;
+    const { unseenBytes } = this;
+    try {
+      this.space = await withTimeout(clock, DISK_STALL_MS, backend.space(), () => late("report its free space"));
+    } catch (error) {
+      log.warn({ err: error }, "could not read the free space; using the last value");
+      this.begun(); // `probe` finds out whether the storage still works
+      return;
+    }
+    this.unseenBytes = Math.max(0, this.unseenBytes - unseenBytes);
   }
 
   private note(failure: string | null, hangs: boolean): void {

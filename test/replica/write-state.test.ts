@@ -56,6 +56,26 @@ describe("free space", () => {
     await expect(upload()).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
+  test("staged uploads don't make the node read-only when one of them is refused", async () => {
+    const { watch, look, disk } = setUp();
+    const sizeBytes = 30 * 2 ** 20;
+    await look(KEEP + 1);
+    disk.freeBytes = KEEP + 1 - sizeBytes;
+    await watch.charge(sizeBytes);
+    await expect(watch.charge(1)).rejects.toMatchObject({ code: "NO_SPACE" });
+    expect(await look(KEEP + 1)).toBe(true);
+  });
+
+  test("remembers for a minute that an upload could not be staged", async () => {
+    const { watch, look, clock } = setUp();
+    await look(KEEP + 1);
+    await expect(watch.admit(KEEP + 2 ** 30)).rejects.toMatchObject({ code: "NO_SPACE" });
+    await watch.admit(1);
+    expect(watch.hasLackedRoom).toBe(true);
+    await clock.advance(60_000);
+    expect(watch.hasLackedRoom).toBe(false);
+  });
+
   test("makes the node read-only below CASK_KEEP_FREE, with a message that says what to do", async () => {
     const { watch, look, warnings } = setUp();
     expect(await look(KEEP)).toBe(true);
