@@ -31,7 +31,14 @@ export function decodeChunked(
 ): AsyncGenerator<Uint8Array> {
   const { signer, isSigned, sizeBytes } = options;
   const chain = signer && isSigned ? new ChunkSignatures(signer) : null;
-  const decode = (raw: AsyncIterable<Uint8Array>) => decodedPieces(new ChunkInput(raw), chain, options);
+  async function* decode(raw: AsyncIterable<Uint8Array>) {
+    const input = new ChunkInput(raw);
+    try {
+      yield* decodedPieces(input, chain, options);
+    } finally {
+      await input.close();
+    }
+  }
   const chunks = sizeBytes >= IN_THREAD_MIN_BYTES ? decodedInBuffers(received, decode, sizeBytes) : decode(received);
   return chain ? chain.verified(chunks, sizeBytes) : chunks;
 }

@@ -40,6 +40,11 @@ export class ChunkInput {
     while (await this.more());
   }
 
+  /** Lets go of the source, so that the rest of a refused body can be discarded. */
+  async close(): Promise<void> {
+    await this.chunks.return?.();
+  }
+
   private take(length: number): Uint8Array {
     const taken = this.rest.subarray(0, length);
     this.rest = this.rest.subarray(length);

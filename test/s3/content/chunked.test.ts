@@ -229,3 +229,13 @@ it("stores an empty body that is encoded in chunks", async () => {
     await sendSigned(url, { method: "PUT", path: "/docs/empty", headers, body: "0\r\n\r\n" }, WRITER),
   ).toMatchObject({ status: 200, headers: { "x-amz-object-size": "0" } });
 });
+
+test.each([10, 12 * 2 ** 20])(
+  "lets go of a refused body of %i bytes, so that its rest can be discarded",
+  async (sizeBytes) => {
+    const body = Readable.from([Buffer.from("no size\r\n"), Buffer.from("more")]);
+    const options = { signer: null, isSigned: false, sizeBytes, announced: [], trailers: new Map() };
+    await expect(decodeChunked(body, options).next()).rejects.toThrow("malformed");
+    expect(body.destroyed).toBe(true);
+  },
+);
