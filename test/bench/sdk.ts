@@ -3,11 +3,13 @@
  * `cask server` and `minio server` with their defaults. `--only sdk`, `drives` or `machines` chooses one layout, and
  * `--only sdk-put10m` one row. They need Go.
  */
+
 import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts";
 import { until } from "../support/processes/processes.ts";
 import { sendSigned } from "../support/s3/signed-request.ts";
 import { type Server, serverOf } from "./servers.ts";
@@ -24,7 +26,7 @@ const ENV = {
   MINIO_CI_CD: "1",
 };
 
-const LAYOUTS = { sdk: "one drive", drives: "four drives", machines: "four servers on this machine" };
+const LAYOUTS = { sdk: "one drive", drives: "four drives", machines: "four servers in network namespaces" };
 const SIZES = [
   { suffix: "4k", label: "4 KiB", sizeBytes: 4_096, count: 4_000 },
   { suffix: "1m", label: "1 MiB", sizeBytes: 2 ** 20, count: 400 },
@@ -50,29 +52,23 @@ function buildClient(): string {
   return join(home, "client");
 }
 
-/** The ports are fixed, because servers of one host must be a few ports apart. */
 function start(
   name: string,
-  [program = "", ...first]: string[],
+  command: string[],
   layout: string,
   folder: string,
-  firstPort: number,
+  port: number,
+  hosts?: Namespaces,
 ): Server[] {
-  const ports = (layout === "machines" ? [0, 10, 20, 30] : [0]).map((offset) => firstPort + offset);
-  const drives =
-    layout === "machines"
-      ? ports.map((port) => `http://127.0.0.1:${port}${folder}/${port}`)
-      : [`${folder}/${firstPort}${layout === "drives" ? "-{1...4}" : ""}`];
-  return ports.map((port) => {
-    const line = [
-      ...first,
-      "server",
-      ...drives,
-      `--address=127.0.0.1:${port}`,
-      `--console-address=127.0.0.1:${port + 1}`,
-    ];
-    const env = { ...ENV, HOME: folder, ...(layout === "machines" && { CASK_GOSSIP_PORT: String(port + 5) }) };
-    return serverOf(name, `http://127.0.0.1:${port}`, spawn(program, line, { env, stdio: "ignore" }));
+  const addresses = hosts?.names.map((_, i) => hosts.address(i)) ?? ["127.0.0.1"];
+  const drives = hosts
+    ? addresses.map((address, i) => `http://${address}:${port}${folder}/${port}-${i}`)
+    : [`${folder}/${port}${layout === "drives" ? "-{1...4}" : ""}`];
+  return addresses.map((address, i) => {
+    const flags = [`--address=${address}:${port}`, `--console-address=${address}:${port + 1}`];
+    const [program = "", ...line] = [...(hosts?.prefix(i) ?? []), ...command, "server", ...drives, ...flags];
+    const env = { ...ENV, HOME: folder, ...(hosts && { CASK_GOSSIP_PORT: String(port + 5) }) };
+    return serverOf(name, `http://${address}:${port}`, spawn(program, line, { env, stdio: "ignore" }));
   });
 }
 
@@ -129,6 +125,9 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
     }))
     .filter((row) => isChosen(row) || isChosen({ ...row, name: layout }));
   if (rows.length === 0) return;
+  const obstacle = layout === "machines" && whyNoNamespaces();
+  if (obstacle) return console.log(`${where} are skipped: ${obstacle}`);
+  const hosts = layout === "machines" ? Namespaces.make(4) : undefined;
   const folder = mkdtempSync(join(home, "data-"));
   const programs = buildsIn(folder).map(({ name, main }) => ({
     name,
@@ -137,7 +136,7 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
   if (spawnSync("minio", ["--version"]).status === 0) programs.push({ name: "MinIO", line: ["minio"] });
   const sides = programs.map(({ name, line }, i) => ({
     name,
-    servers: start(name, line, layout, folder, 19_000 + 100 * i),
+    servers: start(name, line, layout, folder, 19_000 + 100 * i, hosts),
   }));
   try {
     for (const { name, servers } of sides) {
@@ -158,6 +157,7 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
     );
   } finally {
     await Promise.all(sides.flatMap(({ servers }) => servers.map((server) => server.stop())));
+    hosts?.remove();
     rmSync(folder, { recursive: true, force: true });
   }
 }
