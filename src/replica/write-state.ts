@@ -78,8 +78,9 @@ export class WriteState {
 
   /** Why this node accepts no new blobs; null if it does. */
   get reason(): string | null {
+    const { writeable } = this.options;
     if (this.inConflict) return "another node with the same UUID is alive";
-    if (!this.options.writeable) return "CASK_WRITEABLE is false";
+    if (!writeable) return "CASK_WRITEABLE is false";
     if (this.isLow) return this.shortage;
     return this.failure ?? (this.isDraining ? "it is draining" : null);
   }
