@@ -16,7 +16,7 @@ export async function withOfflineNode(
   given: Omit<NodeDependencies, "logRing" | "onFatal">,
   work: (node: OfflineNode) => Promise<void>,
 ): Promise<void> {
-  const config = { ...given.config, CASK_GOSSIP_PORT: "off", CASK_WRITE_QUORUM: 1 } as const;
+  const config = { ...given.config, CASK_GOSSIP_PORT: "off", CASK_WRITE_QUORUM: 1, CASK_CACHE_BYTES: 0 } as const;
   const dependencies = { ...given, config, logRing: new LogRing(), onFatal: () => undefined };
   const parts = await withParts(dependencies, (built) => ({ ...built, workers: [] }));
   try {

@@ -8,11 +8,15 @@ export function keepYoungGenerationSmall(): void {
   setFlagsFromString("--semi-space-growth-factor=1");
 }
 
+export function letYoungGenerationGrow(): void {
+  setFlagsFromString("--semi-space-growth-factor=2");
+}
+
 /** Wraps a function that is called for each file. After many calls, the young generation grows as by default. */
 export function growingWithFiles(onFile: (bytes: number) => void): (bytes: number) => void {
   let count = 0;
   return (bytes) => {
-    if (++count === MANY_FILES_COUNT) setFlagsFromString("--semi-space-growth-factor=2");
+    if (++count === MANY_FILES_COUNT) letYoungGenerationGrow();
     onFile(bytes);
   };
 }
