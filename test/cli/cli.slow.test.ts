@@ -113,7 +113,7 @@ test("says what to do after a mistake, without a stack trace", async () => {
     [["put", "a.txt", "b.txt"], "cask put a.txt b.txt <bucket>/"],
     [["put", "a.txt", "../a.txt", "docs/"], "cannot read"],
     [["put", "--by-hash", "."], "is a folder"],
-    [["get", "docs"], "cask get docs/<name>"],
+    [["get", "docs"], "cask get docs/<key>"],
     [["--node", "a,b", "drain"], "name one node"],
     [["put", "none.txt", "docs/"], "cannot read none.txt"],
     [["put", "a.txt", "b.txt", "docs/c"], "add a slash"],
