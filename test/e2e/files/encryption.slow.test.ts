@@ -58,7 +58,12 @@ test("no folder, bucket or backup has plaintext after all APIs, a kill, a new di
     await until("it reports the missing key", async () =>
       /"missing","versions":226/.test(JSON.stringify(await second.status())),
     );
-    expect(await get(second, "a")).toContain("which this node lacks");
+    let answer = "";
+    await until("it has stored the changes of both peers", async () => {
+      answer = await get(second, "a");
+      return !answer.includes("knows of a newer version");
+    });
+    expect(answer).toContain("which this node lacks");
     await second.stop();
     second.start();
     await cluster.untilMet();
