@@ -31,7 +31,7 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
   const keys = (status.names?.encryption_keys ?? []).map(({ id, versions, for_new_files }) => {
-    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no object";
+    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no file";
     return `encryption key ${id}: ${for_new_files ? "for new files, " : ""}${need}`;
   });
   const text = [
