@@ -85,7 +85,7 @@ export class Drain {
     const { vouched, lacking } = this;
     if (since === null) return { state: "no", since: null, keys, vouched: 0, lacking: 0, text: "not draining" };
     const text = this.done
-      ? `all blobs have enough replicas on other nodes. Shut this node down, then remove it: "cask remove ${this.options.view().self}"`
+      ? `all blobs have enough replicas on other nodes. Shut this node down. After "cask retire", the cluster removes it. Otherwise run "cask remove ${this.options.view().self}"`
       : `${vouched} of ${keys} blobs have ${this.options.view().replication} confirmed replicas on other nodes${this.waitingFor()}`;
     const state = this.done ? "done" : "draining";
     return { state, since: new Date(since).toISOString(), keys, vouched, lacking, text };
@@ -96,7 +96,8 @@ export class Drain {
     const refusal = drainRefusal(view, [view.self]);
     if (refusal) return `; the drain can't end: ${refusal}`;
     if (this.handover) return `; the handover of its vote and metadata waits for ${this.handover}`;
-    const reasons = [...this.refusals].map(([baseUrl, reason]) => `${baseUrl} (${reason})`);
+    // Sorted, because the CLI prints this text whenever it changes.
+    const reasons = [...this.refusals].map(([baseUrl, reason]) => `${baseUrl} (${reason})`).sort();
     return reasons.length === 0 ? "" : `; waiting for ${reasons.join(", ")}`;
   }
 

@@ -74,7 +74,8 @@ export class VouchServer {
     if (writes.inConflict) return NO("another node with its UUID is alive");
     const waitMs = this.startedMs + trimGraceMs - clock.nowMs();
     if (waitMs > 0) {
-      const from = new Date(clock.wallMs() + waitMs).toISOString();
+      // Rounded, because the two clocks jitter, and the CLI prints this reason whenever it changes.
+      const from = new Date(Math.ceil((clock.wallMs() + waitMs) / 1_000) * 1_000).toISOString();
       return NO(`was started less than CASK_TRIM_GRACE ago and confirms replicas from ${from} on`);
     }
     const own = view();

@@ -292,6 +292,19 @@ test.each([1, 2])("if every node holds all blobs, a replication of %i needs one 
   expect(await made.step(never)).toEqual({ afterMs: 500 });
 });
 
+test("lists the nodes that it waits for in the same order, whichever answers first", async () => {
+  const { drain, disk, peers } = setUp({ keys: 1 });
+  disk.sinceMs = 0;
+  const made = drain();
+  for (const peer of peers) peer.onVouch = () => ({ vouched: false, reason: "no" });
+  peers[1].vouch = async ({ keys }) => {
+    await new Promise((resolve) => setImmediate(resolve));
+    return keys.map((key) => peers[1].onVouch(key));
+  };
+  await made.step(never);
+  expect(made.status().text).toContain("waiting for http://b (no), http://c (no)");
+});
+
 test("reports nothing as done or lacking after a restart, and lists every node that it waits for", async () => {
   const { drain, disk, peers } = setUp({ keys: 1 });
   disk.sinceMs = 0;

@@ -320,6 +320,13 @@ test("a refusal says when the grace period ends", async () => {
   expect(await ask()).toEqual(refused("confirms replicas from 2023-11-14T22:13:21.000Z on"));
 });
 
+test("a refusal rounds the end of the grace period up to a whole second", async () => {
+  const { ask, clock } = await setUp({ started: false });
+  const wallMs = clock.wallMs();
+  jest.spyOn(clock, "wallMs").mockReturnValue(wallMs - 1);
+  expect(await ask()).toEqual(refused("confirms replicas from 2023-11-14T22:13:21.000Z on"));
+});
+
 test("a failed read is a refusal, and leaves no watch behind", async () => {
   const { ask, backend, store } = await setUp();
   const watch = jest.spyOn(store.marks, "watch");
