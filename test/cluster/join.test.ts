@@ -305,7 +305,7 @@ test("four dead members are tried every 5 s, in turns", async () => {
 });
 
 test.each(["seed", "dead member", "operator"])(
-  "joining (%s) can be canceled, and ends after the introductions",
+  "joining (%s) passes its abort signal to gossip, and ends after the introductions",
   async (way) => {
     const introduced = Promise.withResolvers<void>();
     const [gossip, announce] = [{ join: jest.fn(), own: () => memberAt(OWN) }, jest.fn()];

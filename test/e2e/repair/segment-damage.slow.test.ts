@@ -101,7 +101,7 @@ test("a blob without an intact record is answered with a 5xx status and its key,
   expect((await fetchFile(cluster.node(3), other)).status).toBe(200);
 }, 90_000);
 
-test("a node that lost a segment while it was down answers 503 for absent blobs until all are restored", async () => {
+test("a node that lost a segment while it was down reports the loss, and gets its replicas back", async () => {
   const keys = await Promise.all(Array.from({ length: 20 }, () => store(3_000)));
   const node = cluster.node(1);
   await node.stop();
