@@ -37,24 +37,24 @@ groups:
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
-          action: Delete files and run `cask purge`, or add a node. Below CASK_KEEP_FREE the node accepts no files.
+          action: Delete objects and run `cask purge`, or add a node. Below CASK_KEEP_FREE the node accepts no uploads.
       - alert: CaskUnderReplicated
         expr: cask_under_replicated > 0
         for: 2h
         annotations:
           summary: "{{ $value }} replicas have been missing for two hours"
-          action: Start missing nodes, or raise CASK_REPAIR_RATE. The log names keys without a good replica.
+          action: Start missing nodes, or raise CASK_REPAIR_RATE. The log names blobs without a good replica.
       - alert: CaskFilesLost
         expr: max(cask_files_lost) > 0
         annotations:
-          summary: No node has the bytes of {{ $value }} files
+          summary: No node has the bytes of {{ $value }} objects
           action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them.
       - alert: CaskFilesUnavailable
         expr: max(cask_files_unavailable) > 0
         for: 5m
         annotations:
-          summary: Only nodes that do not respond may have the bytes of {{ $value }} files
-          action: Start these nodes. Do not remove them while `cask lost` lists files.
+          summary: Only nodes that do not respond may have the bytes of {{ $value }} objects
+          action: Start these nodes. Do not remove them while `cask lost` lists objects.
       - alert: CaskReplicasCorrupt
         expr: increase(cask_quarantined_total[1d]) > 0
         annotations:
@@ -98,5 +98,5 @@ groups:
         expr: max by (job) (cask_backup_overdue + cask_backup_problems) > 0
         for: 15m
         annotations:
-          summary: The last backup is overdue, or lacks files
+          summary: The last backup is overdue, or lacks objects
           action: Check the job that runs `cask backup`. Its output names what it can't save.

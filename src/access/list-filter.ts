@@ -62,7 +62,7 @@ export class ListFilter {
     if (!this.overlaps(prefix)) {
       throw new CaskError(
         "FORBIDDEN",
-        `this request may ${this.prefixes.length > 0 ? `list only ${this.prefixes.join(", ")}` : "not list these names"}`,
+        `this request may ${this.prefixes.length > 0 ? `list only ${this.prefixes.join(", ")}` : "not list these objects"}`,
       );
     }
     let page: Listing = { files: [], folders: [], next: null, last: "" };

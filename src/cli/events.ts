@@ -32,7 +32,7 @@ export function addEventCommands(cask: Command, { terminal, client, admin }: Par
     .description("print each creation and deletion in <bucket>/<beginning of the name>")
     .option(...SINCE)
     .option("--cursor-file <file>", "go on where the last run with this file has stopped")
-    .option("--suffix <text>", "only names that end with this text")
+    .option("--suffix <text>", "only object keys that end with this text")
     .option("--no-follow", "end after the last event")
     .action((place, flags) => watch(client(), terminal(), place, flags));
   const ask = async (request: object) => {

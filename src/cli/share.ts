@@ -15,6 +15,6 @@ export async function share(cask: Cask, terminal: Terminal, file: string, time: 
   const url = cask.requests.node + path;
   await terminal.result({ url, expires }, url);
   terminal.note(
-    expires === null ? "everybody may read this file, so the link does not expire" : `valid until ${expires}`,
+    expires === null ? "everybody may read this object, so the link does not expire" : `valid until ${expires}`,
   );
 }

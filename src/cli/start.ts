@@ -30,7 +30,7 @@ export async function start(
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, resolve);
   });
   try {
-    for (const { url, folder } of cluster.nodes) terminal.note(`  ${url}  (files in ${folder}, log in ${folder}.log)`);
+    for (const { url, folder } of cluster.nodes) terminal.note(`  ${url}  (data in ${folder}, log in ${folder}.log)`);
     const ready = cluster.ready(({ url, log }) =>
       terminal.note(`Still waiting for ${url}: see ${log}, or press Ctrl-C.`),
     );
@@ -73,14 +73,14 @@ function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secret: str
   const isCluster = nodes.length > 1;
   const [id, key, curl] = hasKeys ? ["NAME", "SECRET", "curl -u NAME:SECRET"] : ["any", "any", "curl"];
   return `
-Store a file${isCluster ? " on one node, and fetch it from another" : ", and fetch it"}:
+Store an object${isCluster ? " on one node, and fetch it from another" : ", and fetch it"}:
   ${curl} -T README.md ${first.url}/files/docs/
   ${curl} ${last.url}/files/docs/README.md
-The same with any client of Amazon S3 and ${hasKeys ? "an access key" : "any credentials"}:
+The same with any S3 client and ${hasKeys ? "an access key" : "any credentials"}:
   export AWS_ACCESS_KEY_ID=${id} AWS_SECRET_ACCESS_KEY=${key} AWS_DEFAULT_REGION=us-east-1
   aws --endpoint-url ${first.s3Url} s3 mb s3://photos
   aws --endpoint-url ${first.s3Url} s3 cp README.md s3://photos/
   aws --endpoint-url ${last.s3Url} s3 ls s3://photos/
 In a browser: ${first.url}/${secret === undefined ? "" : ` (the secret for changes is ${secret})`}
-Press Ctrl-C to stop. The files stay.`;
+Press Ctrl-C to stop. The data stays.`;
 }

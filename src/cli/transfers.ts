@@ -35,7 +35,7 @@ export async function sourceOf(path: string): Promise<Source> {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);
   });
   if (stats.isDirectory())
-    throw new CaskError("BAD_REQUEST", `${path} is a folder: store it with names, such as cask put ${path} <bucket>/`);
+    throw new CaskError("BAD_REQUEST", `${path} is a folder: store it in a bucket, such as cask put ${path} <bucket>/`);
   const name = basename(path);
   if (!stats.isFile() || stats.size === 0) return { name, content: createReadStream(path), sizeBytes: null };
   const blob = await openAsBlob(path); // fails if the file changes, but has its size only modulo 4 GiB
@@ -46,7 +46,7 @@ export async function putFiles(cask: Cask, terminal: Terminal, paths: readonly s
   const { bucket, name } = placeIn(to);
   const isFolder = name === "" || name.endsWith("/");
   if (!isFolder && paths.length > 1) {
-    throw new CaskError("BAD_REQUEST", `${to} is one file: add a slash to store ${paths.length} files in a folder`);
+    throw new CaskError("BAD_REQUEST", `${to} is one object: add a slash to store ${paths.length} files under it`);
   }
   if (isFolder && paths.includes("-")) {
     throw new CaskError(

@@ -1,5 +1,5 @@
 /** Ends messages about full disks. */
-export const SPACE_ADVICE = "delete files and run `cask purge`, which frees their space at once, or add a node";
+export const SPACE_ADVICE = "delete objects and run `cask purge`, which frees their space at once, or add a node";
 
 /** Their meaning never changes. `retry`: the same request may succeed later. */
 export const ERROR_CODES = {

@@ -28,11 +28,7 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void
   const unavailable = "Objects whose bytes only nodes that do not respond may have";
   metrics.gauge("cask_files_lost", "Objects whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
-  metrics.gauge(
-    "cask_stale_reads",
-    "Answers about names that may have been out of date",
-    () => objects.status().stale_reads,
-  );
+  metrics.gauge("cask_stale_reads", "Reads that may have returned stale metadata", () => objects.status().stale_reads);
 }
 
 function addBackup(metrics: Metrics, { objects }: StatusContext): void {

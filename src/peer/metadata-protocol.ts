@@ -65,7 +65,7 @@ export type MetadataComparison = Parsed<typeof METADATA_COMPARISON>;
 /** An answer with this many versions may be truncated. */
 export const COMPARED_MAX_COUNT = 2_000;
 
-const malformed = (field: string) => `names: ${field} is malformed`;
+const malformed = (field: string) => `metadata: ${field} is malformed`;
 
 export const parseMetadataComparison = parserOf(METADATA_COMPARISON, malformed);
 export const parseMetadataQuery = parserOf(METADATA_QUERY, malformed);

@@ -54,7 +54,7 @@ const COPY_MAX_BYTES = 5 * 2 ** 30;
 export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void {
   const maxBytes = Math.max(COPY_MAX_BYTES, context.maxUploadBytes);
   if (sizeBytes <= maxBytes) return;
-  throw new S3Error(400, "EntityTooLarge", `one request copies at most ${maxBytes} bytes: copy the object in parts`);
+  throw new S3Error(400, "EntityTooLarge", `one request copies at most ${maxBytes} bytes: use a multipart upload`);
 }
 
 export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {

@@ -50,7 +50,7 @@ test.each<[string, (json: Json) => unknown, object]>([
   ["versions", parseCompared, {}],
   ["versions", parseCompared, { versions: Array(2_001).fill({}) }],
 ])("rejects malformed %s", (what, parse, json) => {
-  expect(() => parse(sent(json))).toThrow(`names: ${what} is malformed`);
+  expect(() => parse(sent(json))).toThrow(`metadata: ${what} is malformed`);
 });
 
 test("a node that does not say whether it lacks names is no witness", () => {

@@ -89,18 +89,18 @@ const bucket: Readonly<Record<string, object>> = {
     { 200: ["At most 1,000 objects and folders", json("Files")] },
     {
       parameters: [
-        inQuery("prefix", "Only names that begin with this text"),
+        inQuery("prefix", "Only object keys that begin with this text"),
         inQuery("delimiter", "`/`: list folders as one entry"),
-        inQuery("after", "Only names after this one"),
+        inQuery("after", "Only object keys after this one"),
         inQuery("deleted", "List deleted objects that can be restored"),
-        flag("versions", "List all that names have shown. `next_version` is the next value of `after_version`"),
-        inQuery("after_version", "With `versions`: of the name `after`, only versions before this one"),
+        flag("versions", "List all versions. `next_version` is the next value of `after_version`"),
+        inQuery("after_version", "With `versions`: of the object `after`, only versions before this one"),
         inQuery("as_of", "List the objects as they were at this time"),
-        flag("changes", "With `as_of`: only names that show something else now"),
+        flag("changes", "With `as_of`: only objects that have changed since"),
         flag("events", "Instead of a list: `events` after `cursor`, the next `cursor`, and whether there are `more`"),
         inQuery("cursor", "With `events`: `now`, a time, or the cursor of the last response"),
         inQuery("wait", "With `events`: seconds to wait for one", { type: "integer", minimum: 0, maximum: 60 }),
-        inQuery("suffix", "With `events`: only names that end with this text"),
+        inQuery("suffix", "With `events`: only object keys that end with this text"),
         flag("archive", "Instead of a list: the objects of the folder `prefix` as ZIP"),
         inQuery("share", "Instead of a list: `path` and `expires` of a link to this object"),
         inQuery("for", "With `share`: how long the link is valid, such as `7d`"),
@@ -143,7 +143,7 @@ const placementChange = { ...secret, table: { type: "object", description: "`tab
 
 const backupPaths = {
   [openApiPath("backup")]: {
-    get: operation("List all names and settings, or with `blobs` all keys, for `cask backup`", lines, {
+    get: operation("List all objects and settings, or with `blobs` all blob hashes, for `cask backup`", lines, {
       parameters: [
         { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
         {

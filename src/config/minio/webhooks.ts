@@ -12,7 +12,7 @@ export function webhooksIn(minio: MinioVariables): string | undefined {
       get("ENDPOINT"),
       { token: get("AUTH_TOKEN"), cert: get("CLIENT_CERT"), key: get("CLIENT_KEY") },
     ];
-    for (const needless of ["QUEUE_DIR", "QUEUE_LIMIT", "COMMENT"]) get(needless); // the list of names is the queue
+    for (const needless of ["QUEUE_DIR", "QUEUE_LIMIT", "COMMENT"]) get(needless); // the metadata is the queue
     if (minio.isOff(ENABLE + end)) return [];
     const href = URL.parse(url ?? "")?.href ?? "";
     if (!/^https?:/.test(href)) throw cannotStart(`${PREFIX}ENDPOINT${end}: expected a URL with http or https`);

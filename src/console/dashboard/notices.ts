@@ -181,13 +181,13 @@ function aboutNames(status: Status): Notice[] {
   if (found === 0) return notices;
   if (interrupted) {
     const text =
-      `${found} of ${formatCount(of, "replica")} that were checked have no name. A crash during their uploads leaves such bytes, which do no harm. ` +
-      "If an older copy of the list of names was put back, names were lost. GET /files-found/ lists them; docs/troubleshooting.md describes both.";
+      `${found} of ${formatCount(of, "replica")} that were checked are orphaned blobs. A crash during an upload leaves these, and they do no harm. ` +
+      "If an older copy of the metadata database was put back, they are objects whose metadata was lost. GET /files-found/ lists them; docs/troubleshooting.md describes both.";
     return [...notices, { level: "warn", text }];
   }
   const text =
-    `Lost names: ${found} of ${formatCount(of, "replica")} that were checked belong to objects that no node lists. ` +
-    "They are kept. POST /files-found/ restores their names; docs/troubleshooting.md describes it.";
+    `Lost metadata: ${found} of ${formatCount(of, "replica")} that were checked belong to objects that no node lists. ` +
+    "They are kept. POST /files-found/ restores their metadata; docs/troubleshooting.md describes it.";
   return [...notices, { level: "bad", text }];
 }
 

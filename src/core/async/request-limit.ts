@@ -7,6 +7,7 @@ export const WAIT_MAX_MS = 20_000;
 
 /** Rejects with DONT_KNOW when a client has waited long enough. The work goes on. */
 export function withinLimit<T>(clock: Clock, work: Promise<T>): Promise<T> {
-  const late = () => new CaskError("DONT_KNOW", "a node is fetching many names, or its disk is slow: try again later");
+  const late = () =>
+    new CaskError("DONT_KNOW", "a node is catching up on metadata, or its disk is slow: try again later");
   return withTimeout(clock, WAIT_MAX_MS, work, late);
 }

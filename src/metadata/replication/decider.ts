@@ -225,7 +225,7 @@ export class Decider {
     if (members.isLearner) return "overtaken";
     const { seat } = members;
     const isPlain = members.nodes.length === 0 || members.older.length > 0;
-    if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+    if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks metadata: use another one");
     await settling.assertReachable(isPlain ? "majority" : "ballot");
     const ballot = isPlain ? null : await members.takeBallot();
     const silent = await freshness.pull("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);

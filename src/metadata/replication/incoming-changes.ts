@@ -153,13 +153,13 @@ export class IncomingChanges {
 
   private beginLong(uuid: string, received: ReceivedChanges): void {
     received.waitsFor = this.long?.promise;
-    if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same names");
+    if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same metadata");
     this.long = { uuid, ...Promise.withResolvers<void>() };
   }
 }
 
 function stillFetching(): CaskError {
-  return new CaskError("DONT_KNOW", "this node is fetching many names: use another one, or try again later");
+  return new CaskError("DONT_KNOW", "this node is catching up on metadata: use another one, or try again later");
 }
 
 function isRemoval({ bucket, name, state }: VersionRecord): boolean {

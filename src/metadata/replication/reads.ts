@@ -76,7 +76,8 @@ export class Reads {
   /** Settles the rows that were read, so that no later read returns older ones. Returns why that failed, or null. */
   private async settle(scope: KeyScope | undefined): Promise<string | null> {
     const { settled, settling, members, staleReads } = this.options;
-    if (!members.isComplete && staleReads() === "never") return "this node has not compared its names with all others";
+    if (!members.isComplete && staleReads() === "never")
+      return "this node has not compared its metadata with all peers";
     if (!scope || settled.has(scope)) return null;
     try {
       await settling.assertReachable("read");
@@ -84,7 +85,7 @@ export class Reads {
       return null;
     } catch (error) {
       if (!hasCode(error, "TOO_FEW_COPIES")) throw error;
-      return `a change of this name is on too few nodes: ${messageOf(error)}`;
+      return `a write to this object is on too few nodes: ${messageOf(error)}`;
     }
   }
 

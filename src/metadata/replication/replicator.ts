@@ -219,7 +219,7 @@ export class Replicator {
   private assertOrdered({ silent }: Known, { needs }: Preparation): void {
     const isStrict = this.staleReads === "never";
     if (isStrict && !this.members.isComplete)
-      throw new CaskError("DONT_KNOW", "this node lacks names: use another one");
+      throw new CaskError("DONT_KNOW", "this node lacks metadata: use another one");
     if (silent.length === 0 || (needs === "order" && this.members.isQuorumLow && !isStrict)) return;
     const why = "nothing was changed, because these nodes did not respond, and may know of other changes";
     throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);

@@ -179,5 +179,5 @@ export class Settling {
 }
 
 function tooFew(problem: string, reasons: readonly string[]): CaskError {
-  return new CaskError("TOO_FEW_COPIES", `${problem}: ${reasons.join("; ") || "the others are down or lack names"}`);
+  return new CaskError("TOO_FEW_COPIES", `${problem}: ${reasons.join("; ") || "the others are down or lack metadata"}`);
 }

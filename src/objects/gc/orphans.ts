@@ -169,7 +169,7 @@ export class Orphans {
     const nowMs = this.options.metastore.clock.certainMs();
     if (nowMs === null) return "the time is in doubt: correct the clocks";
     if (found.sidecar || this.predatesMetadata(found))
-      return "its name may have been lost: restore it, and delete it then";
+      return "its metadata may have been lost: restore it, and delete it then";
     const { legalHold, retention }: ObjectDetails = JSON.parse(found.details);
     // A lock that was set later is only in the row, which an older copy of the database lacks.
     if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";

@@ -64,5 +64,5 @@ export class RestoredVersions {
 }
 
 function superseded(): CaskError {
-  return new CaskError("PRECONDITION_FAILED", "another version of the name has taken its place");
+  return new CaskError("PRECONDITION_FAILED", "another version of the object has taken its place");
 }

@@ -12,5 +12,5 @@ export function notReadyBecause({ cluster, writes, join, put, declaredBuckets }:
 /** Says how downloads of named files suffer. Null if they don't. */
 export function doubtAboutNames({ serves_stale, cut_off }: Status["names"]): string | null {
   if (serves_stale) return "has served objects that may be out of date, because too few nodes respond";
-  return cut_off ? "can't confirm that its names are current, because too few nodes respond" : null;
+  return cut_off ? "can't confirm that its metadata is current, because too few nodes respond" : null;
 }

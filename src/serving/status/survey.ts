@@ -82,6 +82,7 @@ function assumedState(
     acceptsBlobs: writeable,
     isFailing: !writeable && !info.draining,
     isRebuilding: info.incomplete || unaware,
+    // The wording of version 0.4. Later versions send a report instead.
     hasMetadata: !overview?.notices.some(({ text }) => text.startsWith("This node fetches the names")),
     isLearner: learners.includes(info.uuid) || peer.isGo === true,
     isDraining: info.draining,

@@ -41,7 +41,7 @@ test("cask start runs nodes until Ctrl-C, and reports one that ends", async () =
     await printed("Press Ctrl-C to stop");
     for (const text of [
       "Starting 2 nodes:",
-      `${second}  (files in data/node1`,
+      `${second}  (data in data/node1`,
       `Stored a sample at ${first}: 2 replicas`,
       `Fetched it from ${second}`,
       `curl ${second}/files/`,

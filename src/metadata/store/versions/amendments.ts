@@ -45,7 +45,7 @@ function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string
   const { id, bucket, name } = wireRowOf(row);
   const other = (state: number) =>
     db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
-  if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the name has other versions" : null;
+  if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the object has other versions" : null;
   return isNoncurrent(db, row) ? null : "the version is the current one";
 }
 
