@@ -61,8 +61,9 @@ const POSTS: Readonly<Record<string, Answer | undefined>> = {
 };
 
 function guarded(answer: Answer<PeerContext>): Answer {
-  return async ({ peers }, req, res, key) => {
+  return async ({ peers, blobs }, req, res, key) => {
     guard(peers, req, res);
+    blobs.foreground.noteTransfer();
     return answer(peers, req, res, key);
   };
 }

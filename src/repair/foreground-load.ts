@@ -7,6 +7,7 @@ const FOREGROUND_YIELD_MS = 5;
 export class ForegroundLoad {
   active = 0;
   private endedMs = Number.NEGATIVE_INFINITY;
+  private transferMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Clock;
 
   constructor(clock: Clock) {
@@ -29,5 +30,15 @@ export class ForegroundLoad {
     // Background work gets its turn between requests, so it would seldom see a short one.
     const isBusy = this.active > 0 || this.clock.nowMs() < this.endedMs + FOREGROUND_YIELD_MS;
     if (isBusy) await this.clock.sleep(ms, signal);
+  }
+
+  /** Called when another node stores or reads a replica here. */
+  noteTransfer(): void {
+    this.transferMs = this.clock.nowMs();
+  }
+
+  /** Also waits for transfers, which may serve the clients of another node. Not for repair, which causes transfers itself. */
+  yieldToAll(signal: AbortSignal, ms: number): Promise<void> {
+    return this.clock.nowMs() < this.transferMs + ms ? this.clock.sleep(ms, signal) : this.yieldTo(signal, ms);
   }
 }

@@ -11,7 +11,7 @@ import type { ForegroundLoad } from "./foreground-load.ts";
 
 const SCRUB_CONCURRENCY = 2;
 
-/** The pause between two steps while clients are being served. The scrub is less urgent than a repair. */
+/** The pause between two steps while clients or other nodes are being served. The scrub is less urgent than a repair. */
 const SCRUB_YIELD_MS = 25;
 
 /** The pause after a pass is this multiple of the pass's duration, within the two limits. */
@@ -36,7 +36,7 @@ export interface ScrubOptions extends Services {
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
   readonly rate: Pick<RateLimit, "take">;
-  readonly foreground: Pick<ForegroundLoad, "yieldTo">;
+  readonly foreground: Pick<ForegroundLoad, "yieldToAll">;
   /** Time between two replicas (CASK_AAE_INTERVAL). */
   readonly intervalMs: number;
   readonly load: () => Promise<ScrubPlace | null>;
@@ -89,7 +89,7 @@ export class Scrub {
     const place = await this.begin();
     const batch = await this.next(intervalMs > 0 ? 1 : SCRUB_CONCURRENCY);
     if (batch.length === 0) return this.endPass(place, signal);
-    await foreground.yieldTo(signal, SCRUB_YIELD_MS);
+    await foreground.yieldToAll(signal, SCRUB_YIELD_MS);
     await Promise.all(batch.map((key) => this.visit(key, signal)));
     const last = batch.at(-1) as Key;
     this.place = { ...place, next: keyAfter(last) ?? last, visited: place.visited + batch.length };

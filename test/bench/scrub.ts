@@ -62,7 +62,7 @@ function scrubOf(place: { kept: ScrubPlace | null }): Scrub {
     own,
     count: () => COUNT,
     rate: { take: async () => undefined },
-    foreground: { yieldTo: async () => undefined },
+    foreground: { yieldToAll: async () => undefined },
     intervalMs: 0,
     load: async () => place.kept,
     save: async (kept) => {

@@ -54,7 +54,7 @@ function setUp(holders: string, order = "ab", more = {}) {
     random: { next: () => 0.5, hex: () => "n" },
     log: steps.instant("debug", "info", "warn", "error"),
     rate: steps.slow({ take: null }),
-    foreground: steps.slow({ yieldTo: null }),
+    foreground: steps.slow({ yieldTo: null, yieldToAll: null }),
   };
 }
 
@@ -163,10 +163,10 @@ test("a scrub waits for clients and the rate, and saves a pass also if its audit
   );
   const stepAfter = (ms: number) => clock.advance(ms).then(() => steps.of(() => scrub.step(signal)));
   expect(scrub.status()).toMatchObject({ passes: 0, visited: 0, bytes: 0, storedBytes: null });
-  expect(await stepAfter(10_000)).toBe("load yieldTo get take close onVerified");
+  expect(await stepAfter(10_000)).toBe("load yieldToAll get take close onVerified");
   expect(parts.lastArgs("get", "take")).toEqual([signal, signal]);
   expect(await stepAfter(2_000)).toBe("audit warn save");
-  expect(await stepAfter(10_001)).toBe("yieldTo get take close onVerified save");
+  expect(await stepAfter(10_001)).toBe("yieldToAll get take close onVerified save");
   expect(scrub.status()).toMatchObject({ passes: 1, visited: 1, bytes: 8, storedBytes: 12, lastPassSeconds: 2 });
   await stepAfter(0);
   expect(scrub.status().lastPassSeconds).toBe(0);

@@ -324,3 +324,18 @@ test("counts a large replica that has changed since the last pass as corrupt", a
   expect(made.status()).toMatchObject({ corrupt: 1, unreadable: 0 });
   expect(quarantined).toEqual(verified);
 });
+
+test("pauses while other nodes transfer replicas, which does not delay repair", async () => {
+  const { clock, scrub, verified } = await setUp();
+  const foreground = new ForegroundLoad(clock);
+  const running = scrub({ foreground });
+  foreground.noteTransfer();
+  await foreground.yieldTo(never);
+  const step = running.step(never);
+  await new Promise(setImmediate);
+  expect(verified).toHaveLength(0);
+  await clock.advance(25);
+  await step;
+  await running.step(never);
+  expect(verified).toHaveLength(4);
+});
