@@ -43,8 +43,9 @@ export class WriteState {
   private readonly options: WriteStateOptions;
   private space: Space = { freeBytes: null, totalBytes: null };
   private lookedAtMs = Number.NEGATIVE_INFINITY;
-  /** Stored since `space` was read. */
-  private unseenBytes = 0;
+  /** All bytes that were charged, and those of them that `space` includes. */
+  private chargedBytes = 0;
+  private seenBytes = 0;
   private failure: string | null = null;
   private probing: Promise<void> | undefined;
   private begunSinceCommit = false;
@@ -118,14 +119,14 @@ export class WriteState {
    */
   charge(sizeBytes: number): Promise<void> | undefined {
     const [{ freeBytes }, { keepFreeBytes }] = [this.space, this.options];
-    this.unseenBytes += sizeBytes;
-    if (freeBytes === null || freeBytes - this.unseenBytes >= keepFreeBytes) return undefined;
+    this.chargedBytes += sizeBytes;
+    if (freeBytes === null || freeBytes - (this.chargedBytes - this.seenBytes) >= keepFreeBytes) return undefined;
     // This leaves `isLow` alone: refused uploads give their staged bytes back.
     return this.readSpace().then(() => {
       const stagedBytes = sizeBytes > WHOLE_BLOB_MAX_BYTES ? sizeBytes : 0;
       if ((this.freeBytes ?? keepFreeBytes) + stagedBytes < keepFreeBytes)
         throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
-      this.unseenBytes += sizeBytes - stagedBytes;
+      this.chargedBytes += sizeBytes - stagedBytes;
     });
   }
 
@@ -232,7 +233,7 @@ export class WriteState {
 
   private async readSpace(): Promise<void> {
     const { backend, clock, log } = this.options;
-    const { unseenBytes } = this;
+    const { chargedBytes } = this;
     try {
       this.space = await withTimeout(clock, DISK_STALL_MS, backend.space(), () => late("report its free space"));
     } catch (error) {
@@ -240,7 +241,7 @@ export class WriteState {
       this.begun(); // `probe` finds out whether the storage still works
       return;
     }
-    this.unseenBytes = Math.max(0, this.unseenBytes - unseenBytes);
+    this.seenBytes = chargedBytes;
   }
 
   private note(failure: string | null, hangs: boolean): void {

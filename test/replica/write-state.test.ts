@@ -56,6 +56,17 @@ describe("free space", () => {
     await expect(upload()).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
+  test("concurrent checks don't forget an upload that began after them", async () => {
+    const { watch, look, disk } = setUp();
+    await look(KEEP + 1_000);
+    await watch.charge(400);
+    disk.freeBytes = KEEP + 600;
+    await Promise.all([watch.look(0), watch.look(0), watch.charge(400)]);
+    await watch.charge(100);
+    disk.freeBytes = KEEP - 1;
+    await expect(watch.charge(200)).rejects.toMatchObject({ code: "NO_SPACE" });
+  });
+
   test("staged uploads don't make the node read-only when one of them is refused", async () => {
     const { watch, look, disk } = setUp();
     const sizeBytes = 30 * 2 ** 20;
