@@ -13,7 +13,9 @@ function load({ path }) {
   if (/= late\((?!"\w|"@|\(\) =>)/.test(text)) throw new Error(`${path}: a late module must match ${LATE_MODULE}`);
   const contents = text
     .replaceAll("import.meta.url", `require("node:url").pathToFileURL(${resolved(path)}).href`)
-    .replaceAll("import.meta.dirname", resolved(dirname(path)));
+    .replaceAll("import.meta.dirname", resolved(dirname(path)))
+    // V8 keeps the source in memory, and a single character beyond Latin-1 would double its size.
+    .replace(/[\u0080-\uffff]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
   return { contents };
 }
 

@@ -11,6 +11,7 @@ const commandAt = words.findIndex((word) => !/^(-q|--quiet|--json|--anonymous|--
 
 // Imported only now: an old Node.js can't load the modules.
 if (words[commandAt] === "server") {
+  keepYoungGenerationSmall(); // until the node serves: loading modules or a takeover would leave it large
   const { server } = await import("./server.ts");
   await server(words.toSpliced(commandAt, 1));
 } else if (words[commandAt] === "mc") {

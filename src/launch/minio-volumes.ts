@@ -2,7 +2,6 @@ import { type Config, loadConfig } from "../config/config.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
-import { keepYoungGenerationSmall, letYoungGenerationGrow } from "../core/memory/young-generation.ts";
 import type { Services } from "../core/services.ts";
 import { withOfflineNode } from "../node/offline-node.ts";
 import type { Takeover } from "../takeover/takeover.ts";
@@ -28,7 +27,6 @@ export class MinioVolumes {
     const isAlone = drives.length === 1 && config.CASK_NEIGHBORS.length === 0;
     for (const { folder, stateFolder } of drives.filter(({ takeover }) => takeover)) {
       const { Takeover } = await import("../takeover/takeover.ts");
-      keepYoungGenerationSmall(); // it would take 128 MiB during a long copy
       this.takeover = new Takeover({ ...this.services, folder, stateFolder, config, isAlone });
       this.report(this.takeover, config);
       if (await this.takeover.begin().catch(failed)) return true;
@@ -49,7 +47,6 @@ export class MinioVolumes {
   }
 
   async close(): Promise<void> {
-    if (this.takeover) letYoungGenerationGrow();
     this.takeover?.close();
     await this.stopReporting?.();
     [this.takeover, this.stopReporting] = [undefined, undefined];

@@ -3,6 +3,7 @@ import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
+import { letYoungGenerationGrow } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
 import { type Machine, thisMachine } from "./machine.ts";
@@ -75,6 +76,7 @@ async function main({ read = fromEnvironment, isSupervised, drive, address, onSt
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   const { port, s3ApiPort } = await node.start();
+  letYoungGenerationGrow();
   onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(
