@@ -91,7 +91,7 @@ export class LocalPeer implements Peer {
   async put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
     signal?.throwIfAborted();
     if (!this.options.writes.isWriteable) throw new CaskError("READ_ONLY", `node ${this.uuid} accepts no new blobs`);
-    const checking = this.options.writes.charge(source.sizeBytes);
+    const checking = this.options.writes.charge(source.sizeBytes, isStage(source));
     if (checking) await checking;
     const outcome = await this.commit(key, source);
     this.verifiedTimes.set(key, this.options.clock.wallMs());

@@ -117,13 +117,13 @@ export class WriteState {
    * Must be called before a replica is stored. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
    * rejects with NO_SPACE if less is free. Fast uploads would otherwise go far below that between two checks.
    */
-  charge(sizeBytes: number): Promise<void> | undefined {
+  charge(sizeBytes: number, isStaged = false): Promise<void> | undefined {
     const [{ freeBytes }, { keepFreeBytes }] = [this.space, this.options];
     this.chargedBytes += sizeBytes;
     if (freeBytes === null || freeBytes - (this.chargedBytes - this.seenBytes) >= keepFreeBytes) return undefined;
     // This leaves `isLow` alone: refused uploads give their staged bytes back.
     return this.readSpace().then(() => {
-      const stagedBytes = sizeBytes > WHOLE_BLOB_MAX_BYTES ? sizeBytes : 0;
+      const stagedBytes = isStaged && sizeBytes > WHOLE_BLOB_MAX_BYTES ? sizeBytes : 0;
       if ((this.freeBytes ?? keepFreeBytes) + stagedBytes < keepFreeBytes)
         throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
       this.chargedBytes += sizeBytes - stagedBytes;

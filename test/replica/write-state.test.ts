@@ -72,9 +72,16 @@ describe("free space", () => {
     const sizeBytes = 30 * 2 ** 20;
     await look(KEEP + 1);
     disk.freeBytes = KEEP + 1 - sizeBytes;
-    await watch.charge(sizeBytes);
+    await watch.charge(sizeBytes, true);
     await expect(watch.charge(1)).rejects.toMatchObject({ code: "NO_SPACE" });
     expect(await look(KEEP + 1)).toBe(true);
+  });
+
+  test("a large replica that is yet to be fetched is refused below CASK_KEEP_FREE", async () => {
+    const { watch, look, disk } = setUp();
+    await look(KEEP + 1);
+    disk.freeBytes = KEEP - 1;
+    await expect(watch.charge(30 * 2 ** 20)).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
   test("remembers for a minute that an upload could not be staged", async () => {
