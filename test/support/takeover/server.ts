@@ -45,6 +45,8 @@ export class Server {
       (await server.send("GET /minio/admin/v3/list-canned-policies").catch(() => null))?.status === 200;
     await until("the server answers", async () => server.child.exitCode !== null || answers(), 1_800_000);
     if (server.child.exitCode !== null) throw new Error(server.output);
+    // MinIO's first load of users and policies can undo changes made meanwhile. This request waits for it.
+    if (given[0] === MINIO) await server.send("GET /minio/admin/v3/list-users");
     return server;
   }
 
