@@ -51,59 +51,50 @@ export async function* alsoReadBy(
 export interface InBuffersOptions {
   /** Nobody else uses the chunks, so their memory can be freed once they are copied. */
   readonly chunksAreOwn?: boolean;
-  /** The source frees each chunk when it is asked for the next one. */
-  readonly chunksAreLent?: boolean;
+  /** Returns the parts of a chunk that are collected. By default, all of it. */
+  readonly decode?: (chunk: Uint8Array) => Iterable<Uint8Array>;
   readonly pool?: BufferPool;
 }
 
 /** Collects small chunks in large buffers, which the receiver releases, while any are free. */
 export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
-  { chunksAreOwn = false, chunksAreLent = false, pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
+  { chunksAreOwn = false, decode = (chunk) => [chunk], pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
 ): AsyncGenerator<Uint8Array> {
-  let buffer: Buffer | null = null;
+  let buffer = null as Buffer | null;
   let filled = 0;
+  const handOver = (): Buffer => {
+    const bytes = (buffer as Buffer).subarray(0, filled);
+    [buffer, filled] = [null, 0];
+    return bytes;
+  };
+  /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
+  function* collect(piece: Uint8Array): Generator<Uint8Array> {
+    for (let at = 0; at < piece.length; ) {
+      buffer ??= pool.take();
+      if (!buffer) return yield piece.subarray(at);
+      const part = piece.subarray(at, at + buffer.length - filled);
+      copyInto(buffer, part, filled);
+      at += part.length;
+      filled += part.length;
+      if (filled === buffer.length) yield handOver();
+    }
+  }
   try {
     for await (const chunk of chunks) {
-      let at = 0;
-      while (at < chunk.length) {
-        buffer ??= pool.take();
-        if (!buffer) break;
-        const part = chunk.subarray(at, at + buffer.length - filled);
-        copyInto(buffer, part, filled);
-        at += part.length;
-        filled += part.length;
-        if (filled < buffer.length) continue;
-        const full = buffer;
-        buffer = null;
-        filled = 0;
-        yield full;
+      let isPassedOn = false;
+      for (const piece of decode(chunk)) {
+        for (const bytes of collect(piece)) {
+          isPassedOn ||= bytes.buffer === chunk.buffer;
+          yield bytes;
+        }
       }
-      if (at < chunk.length) yield chunksAreLent ? Buffer.from(chunk.subarray(at)) : chunk.subarray(at);
-      else if (chunksAreOwn) freeAlone(chunk);
+      if (chunksAreOwn && !isPassedOn) freeAlone(chunk);
     }
-    if (!buffer) return;
-    const rest = buffer.subarray(0, filled);
-    buffer = null;
-    yield rest;
+    if (buffer) yield handOver();
   } finally {
     if (buffer) releaseBuffer(buffer);
   }
-}
-
-/** Collects what `decode` cuts out of received chunks, and frees each of these at once instead of leaving it to the garbage collector. */
-export function decodedInBuffers(
-  received: AsyncIterable<Uint8Array>,
-  decode: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
-  sizeBytes: number,
-): AsyncGenerator<Uint8Array> {
-  async function* lent() {
-    for await (const chunk of received) {
-      yield chunk;
-      freeAlone(chunk);
-    }
-  }
-  return inBuffers(decode(lent()), { chunksAreLent: true, pool: poolFor(sizeBytes) });
 }
 
 const PLAIN_BUFFERS = new BufferPool(512 * KIB, 32);

@@ -13,10 +13,11 @@ import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { LineAndBytes } from "../../src/http/transfer/line-and-bytes.ts";
 import { secretFor, verifySignature } from "../../src/s3/auth/signature.ts";
-import { ChunkInput } from "../../src/s3/content/chunk-input.ts";
+import { decodeChunked } from "../../src/s3/content/aws-chunked.ts";
 import { parseRequest } from "../../src/s3/request.ts";
 import type { FilesContext } from "../../src/serving/context.ts";
 import { restoreInParts } from "../../src/serving/earlier-files.ts";
+import { listOf } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { outcomeOf, spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import { signedHeaders } from "../support/s3/signed-request.ts";
@@ -315,7 +316,8 @@ test.each([
   ["too long", "x".repeat(16_385)],
   ["longer than announced", "x\r\n"],
 ])("the end of a chunk is refused: %s", async (why, text) => {
-  await expect(new ChunkInput(chunksOf(text)).emptyLine()).rejects.toMatchObject({
+  const options = { signer: null, isSigned: false, sizeBytes: 1, announced: [], trailers: new Map() };
+  await expect(listOf(decodeChunked(chunksOf("1\r\nx", text), options))).rejects.toMatchObject({
     status: 400,
     message: expect.stringContaining(why),
   });

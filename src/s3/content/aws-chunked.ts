@@ -1,13 +1,14 @@
 import { IN_THREAD_MIN_BYTES } from "../../core/hashing/hash-pool.ts";
-import { decodedInBuffers } from "../../replica/upload-buffers.ts";
+import { inBuffers, poolFor } from "../../replica/upload-buffers.ts";
 import { S3Error } from "../errors.ts";
-import { ChunkInput, incomplete } from "./chunk-input.ts";
 import { ChunkSignatures, type ChunkSigner } from "./chunk-signatures.ts";
 
 /** As in S3, only the last chunk may be smaller. */
 const CHUNK_MIN_BYTES = 8_192;
+const LINE_MAX_BYTES = 16_384;
 const TRAILER_LINES_MAX_COUNT = 16;
 const TRAILER_SIGNATURE = "x-amz-trailer-signature";
+const LF = 0x0a;
 
 export interface ChunkedOptions {
   /** Null: chunks have no signatures, or these are not checked. */
@@ -31,49 +32,106 @@ export function decodeChunked(
 ): AsyncGenerator<Uint8Array> {
   const { signer, isSigned, sizeBytes } = options;
   const chain = signer && isSigned ? new ChunkSignatures(signer) : null;
-  async function* decode(raw: AsyncIterable<Uint8Array>) {
-    const input = new ChunkInput(raw);
-    try {
-      yield* decodedPieces(input, chain, options);
-    } finally {
-      await input.close();
-    }
+  const decoder = new Decoder(chain, options);
+  const decode = (bytes: Uint8Array) => decoder.decode(bytes);
+  async function* decoded() {
+    if (sizeBytes < IN_THREAD_MIN_BYTES) for await (const bytes of received) yield* decode(bytes);
+    else yield* inBuffers(received, { decode, chunksAreOwn: true, pool: poolFor(sizeBytes) });
+    decoder.end();
   }
-  const chunks = sizeBytes >= IN_THREAD_MIN_BYTES ? decodedInBuffers(received, decode, sizeBytes) : decode(received);
-  return chain ? chain.verified(chunks, sizeBytes) : chunks;
+  return chain ? chain.verified(decoded(), sizeBytes) : decoded();
 }
 
-async function* decodedPieces(
-  input: ChunkInput,
-  chain: ChunkSignatures | null,
-  options: ChunkedOptions,
-): AsyncGenerator<Uint8Array> {
-  const { isSigned, sizeBytes } = options;
-  let decoded = 0;
-  let previous = CHUNK_MIN_BYTES;
-  while (true) {
-    const { size, signature } = chunkHead(await input.line(), isSigned);
-    if (size > 0 && previous < CHUNK_MIN_BYTES) {
+/** Synchronous, because promises for each line would cost more than copying the bytes. */
+class Decoder {
+  private readonly chain: ChunkSignatures | null;
+  private readonly options: ChunkedOptions;
+  private nextLine: "head" | "empty" | "trailer" | "none" = "head";
+  private partialLine = "";
+  /** Data that comes before the next line. */
+  private remainingBytes = 0;
+  private decodedBytes = 0;
+  private previousChunkBytes = CHUNK_MIN_BYTES;
+  private trailerLineCount = 0;
+
+  constructor(chain: ChunkSignatures | null, options: ChunkedOptions) {
+    this.chain = chain;
+    this.options = options;
+  }
+
+  /** Yields the parts of `bytes` that are data. Ignores whatever follows the trailers. */
+  *decode(bytes: Uint8Array): Generator<Uint8Array> {
+    const input = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let at = 0; at < input.length && this.nextLine !== "none"; ) {
+      const start = at;
+      if (this.remainingBytes > 0) {
+        at = Math.min(start + this.remainingBytes, input.length);
+        this.remainingBytes -= at - start;
+        yield input.subarray(start, at);
+      } else {
+        at = input.indexOf(LF, start) + 1 || input.length;
+        this.readText(input.toString("latin1", start, at));
+      }
+    }
+  }
+
+  /** Throws unless the body was complete. */
+  end(): void {
+    if (this.nextLine !== "none")
+      throw incomplete(`the body ended within a ${this.remainingBytes > 0 ? "chunk" : "line"}`);
+    const { announced, trailers, isSigned } = this.options;
+    const signature = trailers.get(TRAILER_SIGNATURE) ?? "";
+    trailers.delete(TRAILER_SIGNATURE);
+    if ([...trailers.keys()].sort().join() !== [...announced].sort().join()) {
+      throw new S3Error(400, "MalformedTrailerError", "the headers behind the body differ from x-amz-trailer");
+    }
+    if (announced.length === 0) return;
+    if (isSigned && !/^[0-9a-f]{64}$/.test(signature)) throw incomplete("the signature behind it is malformed");
+    this.chain?.expectTrailer([...trailers].map(([name, value]) => `${name}:${value}\n`).join(""), signature);
+  }
+
+  private readText(text: string): void {
+    const line = this.partialLine + text;
+    this.partialLine = line.endsWith("\n") ? "" : line;
+    if (this.partialLine.length > LINE_MAX_BYTES) throw incomplete("a line is too long");
+    if (this.partialLine !== "") return;
+    if (this.nextLine === "trailer") this.readTrailer(line.replace(/\r?\n$/, ""));
+    else if (!line.endsWith("\r\n")) throw incomplete("a line ends without CR");
+    else if (this.nextLine === "head") this.readHead(line.slice(0, -2));
+    else if (line === "\r\n") this.nextLine = "head";
+    else throw incomplete("a chunk is longer than announced");
+  }
+
+  private readHead(line: string): void {
+    const { isSigned, sizeBytes } = this.options;
+    const { size, signature } = chunkHead(line, isSigned);
+    if (size > 0 && this.previousChunkBytes < CHUNK_MIN_BYTES) {
       throw new S3Error(
         400,
         "InvalidChunkSizeError",
         `only the last chunk may have less than ${CHUNK_MIN_BYTES} bytes`,
       );
     }
-    previous = size;
-    decoded += size;
+    const decoded = this.decodedBytes + size;
     if (decoded > sizeBytes) throw incomplete(`more than the ${sizeBytes} bytes in x-amz-decoded-content-length`);
-    chain?.expectChunk(decoded, signature);
-    for (let left = size; left > 0; ) {
-      const bytes = await input.bytes(left);
-      left -= bytes.length;
-      yield bytes;
-    }
-    if (size > 0) await input.emptyLine();
-    if (size === 0) break;
+    if (size === 0 && decoded < sizeBytes) throw incomplete(`${decoded} of ${sizeBytes} bytes arrived`);
+    this.chain?.expectChunk(decoded, signature);
+    this.decodedBytes = decoded;
+    this.remainingBytes = this.previousChunkBytes = size;
+    this.nextLine = size > 0 ? "empty" : "trailer";
   }
-  if (decoded < sizeBytes) throw incomplete(`${decoded} of ${sizeBytes} bytes arrived`);
-  await readTrailers(input, chain, options);
+
+  private readTrailer(line: string): void {
+    const { announced, trailers, isSigned } = this.options;
+    // MinIO's clients send an empty line before the signature.
+    const lacksSignature = isSigned && announced.length > 0 && !trailers.has(TRAILER_SIGNATURE);
+    if (line === "" && !lacksSignature) this.nextLine = "none";
+    else if (++this.trailerLineCount > TRAILER_LINES_MAX_COUNT)
+      throw incomplete(`more than ${TRAILER_LINES_MAX_COUNT} lines follow the body`);
+    if (line === "") return;
+    const at = line.indexOf(":");
+    trailers.set(line.slice(0, at).trim().toLowerCase(), line.slice(at + 1).trim());
+  }
 }
 
 function chunkHead(line: string, isSigned: boolean): { size: number; signature: string } {
@@ -83,28 +141,6 @@ function chunkHead(line: string, isSigned: boolean): { size: number; signature: 
   throw incomplete("the head of a chunk is malformed");
 }
 
-async function readTrailers(
-  input: ChunkInput,
-  chain: ChunkSignatures | null,
-  { announced, trailers, isSigned }: ChunkedOptions,
-): Promise<void> {
-  const isDone = () => !isSigned || announced.length === 0 || trailers.has(TRAILER_SIGNATURE);
-  let count = 0;
-  for (let line = await input.line(true); line !== "" || !isDone(); line = await input.line(true)) {
-    if (++count > TRAILER_LINES_MAX_COUNT)
-      throw incomplete(`more than ${TRAILER_LINES_MAX_COUNT} lines follow the body`);
-    if (line === "") continue; // MinIO's clients send one before the signature
-    const at = line.indexOf(":");
-    trailers.set(line.slice(0, at).trim().toLowerCase(), line.slice(at + 1).trim());
-  }
-  await input.end();
-  const signature = trailers.get(TRAILER_SIGNATURE) ?? "";
-  trailers.delete(TRAILER_SIGNATURE);
-  if ([...trailers.keys()].sort().join() !== [...announced].sort().join()) {
-    throw new S3Error(400, "MalformedTrailerError", "the headers behind the body differ from x-amz-trailer");
-  }
-  if (announced.length === 0) return;
-  if (isSigned && !/^[0-9a-f]{64}$/.test(signature)) throw incomplete("the signature behind it is malformed");
-  const text = [...trailers].map(([name, value]) => `${name}:${value}\n`).join("");
-  chain?.expectTrailer(text, signature);
+function incomplete(what: string): S3Error {
+  return new S3Error(400, "IncompleteBody", `the body is not valid aws-chunked data: ${what}`);
 }

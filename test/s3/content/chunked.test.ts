@@ -1,9 +1,13 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { crc32 } from "node:zlib";
+import { isPooled, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { Thread } from "../../../src/core/threads/thread.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { poolFor } from "../../../src/replica/upload-buffers.ts";
 import { decodeChunked } from "../../../src/s3/content/aws-chunked.ts";
+import { listOf } from "../../conformance/steps.ts";
+import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { streamOf } from "../../support/fakes/stub.ts";
 import { until } from "../../support/processes/processes.ts";
 import {
@@ -221,6 +225,22 @@ describe("chunks that arrive byte by byte", () => {
     await expect(decode("1\r\nx\r\n1\r\n", 2)).rejects.toMatchObject({ code: "InvalidChunkSizeError" });
     await expect(decode("2\r\nx", 2)).rejects.toThrow("ended within a chunk");
   });
+});
+
+test.each([0, 1, 64])("decodes a large body wherever the network cuts it, with %i free buffers", async (free) => {
+  const random = new SeededRandom(free + 1);
+  const between = (min: number, max: number) => min + (Number.parseInt(random.hex(4), 16) % (max - min));
+  const chunks = Array.from({ length: 100 }, () => Buffer.alloc(between(8_192, 30_000), `${random.hex(5)}\r\n`));
+  const encoded = Buffer.from([...chunks, ""].map((data) => `${data.length.toString(16)}\r\n${data}\r\n`).join(""));
+  const content = Buffer.concat(chunks);
+  const packets: Uint8Array[] = [];
+  for (let at = 0; at < encoded.length; at += packets.at(-1)!.length)
+    packets.push(new Uint8Array(encoded.subarray(at, at + between(1, 2 ** between(1, 17)))));
+  const taken = Array.from({ length: 64 - free }, () => poolFor(content.length).take());
+  const options = { signer: null, isSigned: false, sizeBytes: content.length, announced: [], trailers: new Map() };
+  const pieces = await listOf(decodeChunked(streamOf(...packets), options));
+  expect([sha256(Buffer.concat(pieces)), pieces.every(isPooled)]).toEqual([sha256(content), free === 64]);
+  for (const bytes of [...taken, ...pieces]) if (bytes) releaseBuffer(bytes);
 });
 
 it("stores an empty body that is encoded in chunks", async () => {
