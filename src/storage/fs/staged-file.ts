@@ -16,7 +16,10 @@ import { storageFailure } from "./storage-error.ts";
 /** Larger pooled chunks are kept by their stage. Smaller ones are copied. */
 export const STAGED_CHUNK_MIN_BYTES = 256 * KIB;
 
-/** A stage starts a sync after each of these, so that the final sync is short. */
+/** With this much unsynced, a stage starts a sync unless one is running. The disk then works while more bytes arrive. */
+export const EARLY_SYNC_BYTES = 4 * MIB;
+
+/** With this much, it waits for the running sync, so that the final one is short. */
 export const SYNC_EVERY_BYTES = 16 * MIB;
 
 const STAGE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
@@ -68,7 +71,7 @@ export class DiskStage implements Stage, StagedBytes {
   private path: string | undefined;
   private unsyncedBytes = 0;
   /** Syncs written bytes while more arrive. Never rejects. */
-  private syncing: Promise<void> = Promise.resolve();
+  private syncing: Promise<void> | undefined;
   private syncError: unknown;
   private uncheckedBytes = 0;
   private durable = false;
@@ -234,12 +237,17 @@ export class DiskStage implements Stage, StagedBytes {
     const handle = this.open();
     await writeAll(handle, chunk, this.size);
     this.unsyncedBytes += chunk.length;
-    if (this.unsyncedBytes < SYNC_EVERY_BYTES) return;
+    if (this.unsyncedBytes < (this.syncing ? SYNC_EVERY_BYTES : EARLY_SYNC_BYTES)) return;
     this.unsyncedBytes = 0;
     await this.syncing;
-    this.syncing = handle.datasync().catch((error: unknown) => {
-      this.syncError = error;
-    });
+    this.syncing = handle
+      .datasync()
+      .catch((error: unknown) => {
+        this.syncError = error;
+      })
+      .finally(() => {
+        this.syncing = undefined;
+      });
   }
 
   /** After a failed sync the kernel may have dropped bytes. The next sync then succeeds. */

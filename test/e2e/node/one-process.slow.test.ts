@@ -32,11 +32,14 @@ async function start(settings: Record<string, string>, stdio: StdioOptions = "ig
 /** These tests need /proc and /dev/full. */
 const onLinux = process.platform === "linux" ? test : test.skip;
 
-onLinux("CASK_MAX_PROCS sets the number of threads that access files", async () => {
-  const { node } = await start({ CASK_MAX_PROCS: "7" });
+onLinux.each([
+  [{ CASK_MAX_PROCS: "7" }, 7],
+  [{}, 16],
+])("with %j, %i threads access files", async (settings, count) => {
+  const { node } = await start(settings);
   const tasks = `/proc/${node.pid}/task`;
   const names = readdirSync(tasks).map((id) => readFileSync(`${tasks}/${id}/comm`, "utf8").trim());
-  expect(names.filter((name) => name === "libuv-worker")).toHaveLength(7);
+  expect(names.filter((name) => name === "libuv-worker")).toHaveLength(count);
 });
 
 describe("a node continues to serve if its log cannot be written because", () => {
