@@ -1,10 +1,11 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
+import { PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
 import type { PutReceipt } from "../peer/peer.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 
-/** If a replica is not durable after this time, another one is started. */
+/** If a replica is not durable after this time, plus the time that its size may take, another one is started. */
 const PUT_HEDGE_MS = 1_500;
 
 export interface Copy {
@@ -211,7 +212,9 @@ class Copying {
   }
 
   private watchForSlow(): void {
-    this.cancelHedge = this.options.clock.timer(PUT_HEDGE_MS, () => {
+    const { clock, upload } = this.options;
+    const transferMs = Math.floor(upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
+    this.cancelHedge = clock.timer(PUT_HEDGE_MS + transferMs, () => {
       if (this.isSettled()) return;
       const slow = Math.max(1, this.wanted - this.copies.size);
       for (let i = 0; i < slow; i++) this.startNext(true);

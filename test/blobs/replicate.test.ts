@@ -221,6 +221,17 @@ test("tries one more node for each slow one every 1.5 s, and then waits as long 
   expect([await ended, getEventListeners(signal, "abort")]).toEqual([[6_100, 5], []]);
 });
 
+test("gives a large blob time for its transfer before it tries more nodes", async () => {
+  const { peers, clock, run, upload } = await setUp(4);
+  await upload.stage.write(Buffer.alloc(20_000_000));
+  for (const peer of peers) peer.onPut = "hanging";
+  void run();
+  await clock.advance(2_499);
+  expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 0]);
+  await clock.advance(1);
+  expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 1]);
+});
+
 test("replaces only the replicas that are missing, and says why it ends the slow one", async () => {
   const { peers, clock, run } = await setUp();
   peers[0]!.onPut = "hanging";
