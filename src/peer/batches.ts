@@ -10,6 +10,8 @@ export interface BatchesOptions<Item, Result> {
   readonly bytesOf: (item: Item) => number;
   /** Up to this many items are sent individually. */
   readonly fewCount: number;
+  /** Sends at the end of the event loop's turn. The busier this node is, the more items arrive in one turn. */
+  readonly waitsForTurn?: boolean;
 }
 
 const CROWD_KEPT = 0.75;
@@ -21,12 +23,13 @@ interface Waiting<Item, Result> {
   isGivenUp: boolean;
 }
 
-/** Combines small requests to one node. If few are running, each is sent alone and at once. */
+/** Combines small requests to one node. If few are running, the next does not wait for them. */
 export class Batches<Item, Result> {
   private readonly options: BatchesOptions<Item, Result>;
   private waiting: Waiting<Item, Result>[] = [];
   private waitingBytes = 0;
   private active = 0;
+  private isScheduled = false;
   /** Recent size of batches. A busy period starts each round with a single item. */
   private crowd = 0;
 
@@ -49,14 +52,23 @@ export class Batches<Item, Result> {
     const waiting = { item, resolve, reject, isGivenUp: false };
     this.waiting.push(waiting);
     this.waitingBytes += this.options.bytesOf(item);
-    this.goOn();
+    this.schedule();
     if (!signal) return promise;
     return abortable(promise, signal).finally(() => {
       waiting.isGivenUp = true; // an item that was not sent yet is dropped
     });
   }
 
+  private schedule(): void {
+    if (!this.options.waitsForTurn) this.goOn();
+    else if (!this.isScheduled && this.waiting.length > 0) {
+      this.isScheduled = true;
+      setImmediate(() => this.goOn());
+    }
+  }
+
   private goOn(): void {
+    this.isScheduled = false;
     while (this.mayGo()) {
       const items = this.take();
       if (items.length === 0) return;
@@ -88,7 +100,7 @@ export class Batches<Item, Result> {
       if (hasCode(error, "PEER_SLOW")) for (const { reject } of this.takeAll()) reject(error);
     } finally {
       this.active--;
-      this.goOn();
+      this.schedule();
     }
   }
 

@@ -104,6 +104,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     send: (items) => this.sendPuts(items),
     bytesOf: ({ bytes }) => bytes.length,
     fewCount: PUTS_ALONE_COUNT,
+    waitsForTurn: true,
   });
   private readonly gets = new Batches<Key, Buffer | null>({
     send: (keys) => this.sendGets(keys),

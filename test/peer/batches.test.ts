@@ -16,7 +16,7 @@ interface Sent {
   readonly fail: (error: Error) => void;
 }
 
-function setUp(fewCount = FEW) {
+function setUp(fewCount = FEW, waitsForTurn = false) {
   const sent: Sent[] = [];
   const send = (items: readonly BatchItem[]) => {
     const { promise, resolve, reject } = Promise.withResolvers<readonly Receipt[]>();
@@ -24,7 +24,12 @@ function setUp(fewCount = FEW) {
     sent.push({ items, answer: (receipts = stored) => resolve(receipts), fail: reject });
     return promise;
   };
-  const batches = new Batches<BatchItem, PutReceipt>({ send, bytesOf: ({ bytes }) => bytes.length, fewCount });
+  const batches = new Batches<BatchItem, PutReceipt>({
+    send,
+    bytesOf: ({ bytes }) => bytes.length,
+    fewCount,
+    waitsForTurn,
+  });
   const put = (text: string, signal?: AbortSignal) => {
     const bytes = Buffer.from(text);
     const receipt = batches.add({ key: keyOfBytes(bytes), bytes }, signal);
@@ -46,6 +51,15 @@ test("sends a few items separately and in parallel, and batches those that arriv
   expect(sizes().at(-1)).toBe(5);
   for (const each of sent) each.answer();
   expect((await Promise.all(receipts)).map(({ store }) => store)).toEqual(receipts.map((_, i) => `blob ${i}`));
+});
+
+test("can join the items of one turn of the event loop, without waiting for running batches", async () => {
+  const { put, sizes } = setUp(FEW, true);
+  for (const count of [3, 1, 2]) {
+    for (let i = 0; i < count; i++) put("small");
+    await turns();
+  }
+  expect(sizes()).toEqual([3, 1, 2]);
 });
 
 test("sends fewer items separately if fewer batches may be pending", async () => {

@@ -175,7 +175,14 @@ describe("small blobs in memory", () => {
       yield bytes;
     },
   });
-  const putAll = (at: HttpPeer) => Promise.allSettled(blobs.map((bytes) => at.put(keyOfBytes(bytes), inMemory(bytes))));
+  /** The first ones arrive in separate turns of the event loop, and the rest together. */
+  const putAll = (at: HttpPeer) =>
+    Promise.allSettled(
+      blobs.map(async (bytes, i) => {
+        for (let turns = 2 * Math.min(i, PUTS_ALONE_COUNT); turns > 0; turns--) await new Promise(setImmediate);
+        return at.put(keyOfBytes(bytes), inMemory(bytes));
+      }),
+    );
   const stored = { "x-cask-store": "s", "x-cask-outcome": "stored" };
   const isBatch = (req: IncomingMessage) => req.url === "/local/batch/";
 

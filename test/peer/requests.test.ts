@@ -124,9 +124,9 @@ test("blobs of 16 KiB share a request, which gets more time for their bytes", as
   const clock = new ManualClock();
   const peer = other.peer(clock);
   other.handler = (req, res) => void (req.method === "PUT" && answer(res, 201, {}, "{}"));
-  const puts = Array.from({ length: 8 }, () => peer.put(KEY, sourceOfBytes(Buffer.alloc(16_384))));
-  await Promise.all(puts.splice(0, 4));
+  const puts = Array.from({ length: 4 }, () => peer.put(KEY, sourceOfBytes(Buffer.alloc(16_384))));
   const batch = Promise.all(puts);
+  await until(() => other.requests.length > 0);
   await clock.advance(3_003);
   expect(await isPending(batch)).toBe(true);
   await clock.advance(1);
