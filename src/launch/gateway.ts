@@ -14,7 +14,7 @@ const OPEN_WITHIN_MS = 10_000;
 const WAITING_MAX_COUNT = 1_000;
 
 /** A node batches what its own clients send, so further nodes help only if there are cores for them. */
-const SERVING_MAX_COUNT = Math.ceil(availableParallelism() / 2);
+export const SERVING_MAX_COUNT = Math.ceil(availableParallelism() / 2);
 
 const FLAGS = { s3: "--address", main: "--console-address" } as const;
 

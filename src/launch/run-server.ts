@@ -11,7 +11,7 @@ import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
 import { SUPERVISED, send } from "../node/supervised.ts";
 import { logBanner } from "./banner.ts";
-import { Gateway } from "./gateway.ts";
+import { Gateway, SERVING_MAX_COUNT } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
@@ -24,8 +24,14 @@ interface Assignment {
   readonly address: Pick<MachineAddress, "port" | "isOwn">;
 }
 
-/** By default, each node would size its heap as if it had the machine to itself. */
-const SMALL_HEAP = ["--max-semi-space-size=4", "--heap-growing-percent=100"];
+/** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
+function smallHeapFlags(index: number): string[] {
+  const growth = index < SERVING_MAX_COUNT ? 100 : 30;
+  return ["--max-semi-space-size=4", `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
+}
+
+/** Otherwise glibc keeps freed memory for each thread. */
+const FEW_ARENAS = { MALLOC_ARENA_MAX: "2" };
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
@@ -85,8 +91,15 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
       async command() {
         const { words, env, drive } = await machine.prepare(index);
         const assignment: Assignment = { drive, address: { port, isOwn: index === 0 } };
-        const args = [...SMALL_HEAP, ...process.execArgv, process.argv[1] as string, "server", SUPERVISED, ...words];
-        return { args, env: { ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
+        const args = [
+          ...smallHeapFlags(index),
+          ...process.execArgv,
+          process.argv[1] as string,
+          "server",
+          SUPERVISED,
+          ...words,
+        ];
+        return { args, env: { ...FEW_ARENAS, ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
       },
     }),
   );
