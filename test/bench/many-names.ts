@@ -275,6 +275,7 @@ try {
   execFileSync("sync"); // or the nodes would wait for these writes
   for (const node of nodes) node.start(node === first ? { CASK_S3_API_PORT: String(s3Port) } : {});
   await measure(`start with ${count} names`, [], () => cluster.untilMet());
+  console.log(`files.sqlite takes ${Math.round(statSync(listOf(first)).size / count)} bytes per object`);
   await measure("with max_bytes", ["PUT", "GET", "list", "dashboard"], () => sleep(20_000));
   for (const isCached of [false, true]) await measureRequests(isCached);
   await setCached(!values.cold);

@@ -27,8 +27,8 @@ export function report(heading: string, all: readonly Measured[]): string {
   return ["", heading, "", ...head, ...rows].join("\n");
 }
 
-function medianOf({ rounds }: Measured, what: keyof Round): number {
-  const sorted = rounds.map((round) => round[what]).sort((a, b) => a - b);
+export function medianOf({ rounds }: Pick<Measured, "rounds">, what: keyof Round): number {
+  const sorted = rounds.map((round) => round[what] ?? 0).sort((a, b) => a - b);
   return sorted[Math.floor(sorted.length / 2)] as number;
 }
 

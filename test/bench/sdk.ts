@@ -12,6 +12,7 @@ import { promisify } from "node:util";
 import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts";
 import { until } from "../support/processes/processes.ts";
 import { sendSigned } from "../support/s3/signed-request.ts";
+import { medianOf } from "./report.ts";
 import { type Server, serverOf } from "./servers.ts";
 import { buildsIn, isChosen, takeTurns } from "./turns.ts";
 import { cpuSeconds, type Round } from "./wrk.ts";
@@ -99,6 +100,8 @@ async function load(
     clients: CLIENTS_COUNT,
     addresses: servers.map(({ url }) => new URL(url).host),
   };
+  const mainThreadNs = () => Number.parseInt(readFileSync(`/proc/${servers[0]?.pids[0]}/schedstat`, "utf8"), 10);
+  const mainThreadBeforeNs = mainThreadNs();
   const before = cpuSeconds(pidsOf(servers));
   const { stdout } = await promisify(execFile)(client, [JSON.stringify(job)], { env: ENV, maxBuffer: 2 ** 28 });
   const { seconds, us } = JSON.parse(stdout);
@@ -112,7 +115,14 @@ async function load(
     p99Us,
     p999Us,
     cpuUs: (1e6 * (cpuSeconds(pidsOf(servers)) - before)) / sorted.length,
+    mainThreadUs: (mainThreadNs() - mainThreadBeforeNs) / 1_000 / sorted.length,
   };
+}
+
+/** With more cores than this, a MinIO that scales perfectly overtakes one node. */
+function printCeiling(cask: readonly Round[] = [], minio: readonly Round[] = []): void {
+  const cores = medianOf({ rounds: minio }, "cpuUs") / medianOf({ rounds: cask }, "mainThreadUs");
+  console.log(`computed ceiling: cask's main thread equals ${cores.toFixed(1)} cores of MinIO`);
 }
 
 async function measure(layout: string, where: string, size: Size): Promise<void> {
@@ -147,11 +157,13 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
     }
     const idle = sides.map(({ servers }) => memoryOf(servers, "VmRSS"));
     for (const { servers } of sides) await load(servers, ["fill"], size);
-    for (const row of rows)
-      await takeTurns(
+    for (const row of rows) {
+      const rounds = await takeTurns(
         row,
         sides.map(({ name, servers }) => ({ name, turn: (seconds) => load(servers, row.steps, size, seconds) })),
       );
+      if (layout === "sdk" && sides.at(-1)?.name === "MinIO") printCeiling(rounds[0], rounds.at(-1));
+    }
     console.log(
       `\nmemory at the start: ${idle.join(", ")}; peak: ${sides.map(({ servers }) => memoryOf(servers, "VmHWM")).join(", ")}`,
     );

@@ -37,7 +37,7 @@ export function buildsIn(folder: string): NodeOptions[] {
 }
 
 /** Measures the servers one after the other in each round, and prints a table. */
-export async function takeTurns({ name, what, connections }: Row, lanes: readonly Turn[]): Promise<void> {
+export async function takeTurns({ name, what, connections }: Row, lanes: readonly Turn[]): Promise<Round[][]> {
   const measured = lanes.map((lane) => ({ ...lane, rounds: [] as Round[] }));
   for (const lane of lanes) await lane.turn(Number(options["warm-up"]));
   for (let round = 0; round < Number(options.rounds); round++) {
@@ -45,4 +45,5 @@ export async function takeTurns({ name, what, connections }: Row, lanes: readonl
   }
   const heading = `${name}: ${what}, ${connections} connections, ${options.rounds} rounds of ${options.seconds} s`;
   console.log(report(heading, measured));
+  return measured.map(({ rounds }) => rounds);
 }

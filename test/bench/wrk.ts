@@ -13,6 +13,8 @@ export interface Round {
   readonly p99Us: number;
   readonly p999Us: number;
   readonly cpuUs: number;
+  /** The part of `cpuUs` on the main thread of the first process. */
+  readonly mainThreadUs?: number;
 }
 
 /** A request without its body. */
