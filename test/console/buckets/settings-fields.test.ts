@@ -45,7 +45,7 @@ test.each<[Topic, string, object]>([
   ],
 ])("the form for %s saves and shows %j", (topic, form, settings) => {
   expect(changes(topic, form)).toEqual(settings);
-  // The choice of public access follows from the effective access, which effective-access.test.ts checks.
+  // The choice of public access follows from the effective access, which effective-access.slow.test.ts checks.
   if (topic !== "access") expect(String(fieldsOf({ ...DEFAULTS, ...settings }))).toContain(form);
 });
 
