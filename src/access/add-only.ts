@@ -156,7 +156,7 @@ async function add(
       : typeof requested === "object" || (requested && !existing.details.encryption)
   )
     throw refusal("this key has an object with another encryption already");
-  if (!(await isEqual(existing))) throw refusal("this name has other bytes already");
+  if (!(await isEqual(existing))) throw refusal("this object exists with other bytes");
   if (!hasLock(existing.details, asked)) throw refusal("this key has an object without that lock already");
   if (!lasts(objects, existing, asked)) throw refusal("this key has an object that expires earlier already");
   return { version: existing, isNew: false };

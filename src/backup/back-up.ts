@@ -115,7 +115,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     }
     await writeSnapshot(target, snapshot, whileLocked(), header);
     if (lost > 0) {
-      const what = `WARNING: the cluster can't read ${formatCount(lost, "file")}; "cask lost" lists them`;
+      const what = `WARNING: the cluster can't read ${formatCount(lost, "object")}; "cask lost" lists them`;
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
     }
     if (header.encryptionKeys?.length) {

@@ -181,7 +181,7 @@ export class Restore {
     if (place === undefined && this.lost.count > this.lostSeen.size) {
       const count = this.lost.count - this.lostSeen.size;
       this.counts.problems += count;
-      onProblem(`the snapshot lacks ${formatCount(count, "lost or unavailable file")}; "cask lost" lists them`);
+      onProblem(`the snapshot lacks ${formatCount(count, "lost or unavailable object")}; "cask lost" lists them`);
     }
     return this.counts;
   }

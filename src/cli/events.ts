@@ -29,7 +29,7 @@ const SINCE = ["--since <time>", "begin at a time, such as '2 hours ago' or 2026
 export function addEventCommands(cask: Command, { terminal, client, admin }: Parts): void {
   cask
     .command("watch <place>")
-    .description("print each creation and deletion in <bucket>/<beginning of the name>")
+    .description("print each creation and deletion in <bucket>/<prefix>")
     .option(...SINCE)
     .option("--cursor-file <file>", "go on where the last run with this file has stopped")
     .option("--suffix <text>", "only object keys that end with this text")

@@ -53,7 +53,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const at = await pastIn(cask, terminal, place, options.to);
   const files = cask.bucket(bucket);
   if ((await files.versions({ prefix }).next()).done) {
-    throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the name`);
+    throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the bucket and key`);
   }
   const { now } = await files.times(prefix);
   const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
@@ -64,7 +64,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
     leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");
   if (items.length === 0 && unknown.length + spared.length > 0) return;
   if (items.length === 0)
-    return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a folder ends with a slash`}`);
+    return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a prefix ends with a slash`}`);
   if (options.dryRun) {
     for (const item of items) await terminal.result(item, `${VERBS[item.change].padEnd(10)}  ${bucket}/${item.name}`);
     return terminal.note(`would ${plan}`);

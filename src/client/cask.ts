@@ -303,7 +303,7 @@ export class Bucket {
     }
     const groups = Object.groupBy(changes, (each) => (each.spared ? "spared" : each.change));
     const { deleted = [], replaced = [], added = [], unknown = [], spared = [] } = groups;
-    const [back, other, gone] = [deleted, replaced, added].map(({ length }) => formatCount(length, "file"));
+    const [back, other, gone] = [deleted, replaced, added].map(({ length }) => formatCount(length, "object"));
     const steps = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
     return { steps, unknown, spared, summary: `bring back ${back}, replace ${other} and delete ${gone}` };
   }
@@ -368,7 +368,7 @@ export class Bucket {
 
   /** `fetch` resolves `.` and `..` between slashes, so slashes beside them are encoded. */
   private path(file: string): string {
-    if ([this.name, file].some(isDots)) throw new CaskError("BAD_REQUEST", "a name must not be . or ..");
+    if ([this.name, file].some(isDots)) throw new CaskError("BAD_REQUEST", "a bucket name or key must not be . or ..");
     const parts = file.split("/");
     const encoded = parts.some(isDots) ? encodeURIComponent(file) : parts.map(encodeURIComponent).join("/");
     return `/files/${encodeURIComponent(this.name)}/${encoded}`;

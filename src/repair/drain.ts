@@ -85,7 +85,7 @@ export class Drain {
     const { vouched, lacking } = this;
     if (since === null) return { state: "no", since: null, keys, vouched: 0, lacking: 0, text: "not draining" };
     const text = this.done
-      ? `all blobs have enough replicas on other nodes. Shut this node down. After "cask retire", the cluster removes it. Otherwise run "cask remove ${this.options.view().self}"`
+      ? `all blobs have enough replicas on other nodes. Shut this node down. If you ran "cask retire", the cluster then removes it. Otherwise run "cask remove ${this.options.view().self}"`
       : `${vouched} of ${keys} blobs have ${this.options.view().replication} confirmed replicas on other nodes${this.waitingFor()}`;
     const state = this.done ? "done" : "draining";
     return { state, since: new Date(since).toISOString(), keys, vouched, lacking, text };

@@ -67,7 +67,7 @@ test("rolls a folder back after a question, a second time without effect, and un
     "delete      rolled/a/added",
     "replace     rolled/a/replaced",
     "bring back  rolled/a/deleted",
-    "would bring back 1 file, replace 1 file and delete 1 file",
+    "would bring back 1 object, replace 1 object and delete 1 object",
   ]);
   await expect(cask(`rollback rolled/a/ --to ${at}`)).rejects.toThrow("--yes");
   expect(await contents()).toEqual(junk);

@@ -43,7 +43,7 @@ export function checkedBlob(body: Upload, expected: string): Upload {
 }
 
 function mismatch(): CaskError {
-  return new CaskError("KEY_MISMATCH", "the body does not have the hash in its name");
+  return new CaskError("KEY_MISMATCH", "the body does not have the hash in its key");
 }
 
 /** Of the first bytes: the rest is cask's own. */

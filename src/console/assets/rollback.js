@@ -50,7 +50,7 @@ async function ask(time) {
   const confirm = button("Roll back", run);
   const guard = steps.some(({ change }) => change === "added") && (await wasEmpty(time)) ? guardFor(confirm) : "";
   say(
-    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary.replaceAll("file", "object")}.${old}`,
+    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old}`,
     listOf(steps),
     guard,
     cancel,

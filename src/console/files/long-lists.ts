@@ -73,10 +73,7 @@ export async function sortedPage(
   if (isComplete)
     return { entries: first.slice(0, limit), last: first.length > limit ? (first[limit - 1] ?? null) : null };
   const count = formatNumber(SCANNED_MAX_COUNT);
-  throw new CaskError(
-    "TOO_LARGE",
-    `more than ${count} entries can't be sorted: search for the beginning of a name first`,
-  );
+  throw new CaskError("TOO_LARGE", `more than ${count} entries can't be sorted: search for a prefix first`);
 }
 
 /** Lower ones come first. Names decide among equal ones. */

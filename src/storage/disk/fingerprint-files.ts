@@ -83,7 +83,7 @@ export class FingerprintFiles {
     this.isFailing = true;
     this.onNotice(
       `cannot ${verb} fingerprints in ${this.layout.fingerprints}: ${messageOf(error)}. No data is lost, but the ` +
-        "first read of a large file may be slower. Check the disk and the permissions",
+        "first read of a large blob may be slower. Check the disk and the permissions",
     );
   }
 }
