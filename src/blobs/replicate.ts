@@ -8,6 +8,9 @@ import type { StagedUpload } from "../replica/staged-upload.ts";
 /** If a replica is not durable after this time, plus the time that its size may take, another one is started. */
 const PUT_HEDGE_MS = 1_500;
 
+/** Limits the time for the size, so that a disk that hangs in its last sync does not outlast the client's timeout. */
+const TRANSFER_MAX_MS = 5_000;
+
 export interface Copy {
   readonly node: string;
   readonly store: string;
@@ -214,7 +217,7 @@ class Copying {
   private watchForSlow(): void {
     const { clock, upload } = this.options;
     const transferMs = Math.floor(upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
-    this.cancelHedge = clock.timer(PUT_HEDGE_MS + transferMs, () => {
+    this.cancelHedge = clock.timer(PUT_HEDGE_MS + Math.min(transferMs, TRANSFER_MAX_MS), () => {
       if (this.isSettled()) return;
       const slow = Math.max(1, this.wanted - this.copies.size);
       for (let i = 0; i < slow; i++) this.startNext(true);

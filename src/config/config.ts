@@ -28,13 +28,13 @@ export interface GivenSettings {
 
 const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 
-/** A sync occupies a thread, so with libuv's default of four, a few uploads would block all reads and writes. */
-const DISK_THREADS_COUNT = 16;
+/** Each sync occupies a thread, so libuv's four are too few for concurrent uploads. Sixteen slow downloads down. */
+const DISK_THREADS_COUNT = 8;
 
 /** Must be called before the first asynchronous file access, when libuv reads the variable. */
 export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">): void {
   const variables = processVariables();
-  variables["UV_THREADPOOL_SIZE"] = String(threads ?? variables["UV_THREADPOOL_SIZE"] ?? DISK_THREADS_COUNT);
+  variables["UV_THREADPOOL_SIZE"] = String(threads || variables["UV_THREADPOOL_SIZE"] || DISK_THREADS_COUNT);
 }
 
 /** Throws BAD_CONFIG if a file of `node --env-file` has unclear lines. */

@@ -8,7 +8,7 @@ export interface BatchesOptions<Item, Result> {
   /** Sends items together. Resolves with a result or error for each, or rejects for all. */
   readonly send: (items: readonly Item[]) => Promise<ReadonlyArray<Result | CaskError>>;
   readonly bytesOf: (item: Item) => number;
-  /** Up to this many items are sent individually. */
+  /** While batches have at most this many items, as many may run at once. */
   readonly fewCount: number;
   /** Sends at the end of the event loop's turn. The busier this node is, the more items arrive in one turn. */
   readonly waitsForTurn?: boolean;

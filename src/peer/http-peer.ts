@@ -86,7 +86,7 @@ export const BATCH_OFFER_RETRY_MS = 60_000;
 export const GETS_ALONE_COUNT = 4;
 export const GETS_WAITING_MAX_COUNT = 1_024;
 
-/** Up to this many concurrent uploads are sent alone, which halves their latency. */
+/** Up to this many small requests run at once, which halves the latency for a few clients. */
 export const PUTS_ALONE_COUNT = 4;
 
 export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers"> {

@@ -221,15 +221,18 @@ test("tries one more node for each slow one every 1.5 s, and then waits as long 
   expect([await ended, getEventListeners(signal, "abort")]).toEqual([[6_100, 5], []]);
 });
 
-test("gives a large blob time for its transfer before it tries more nodes", async () => {
+test.each([
+  [20e6, 2_500],
+  [5e9, 6_500],
+])("gives a replica of %i bytes %i ms before it tries another node", async (sizeBytes, ms) => {
   const { peers, clock, run, upload } = await setUp(4);
-  await upload.stage.write(Buffer.alloc(20_000_000));
-  for (const peer of peers) peer.onPut = "hanging";
-  void run();
-  await clock.advance(2_499);
+  Object.defineProperty(upload.stage, "sizeBytes", { value: sizeBytes });
+  peers[1]!.onPut = "hanging";
+  const result = run();
+  await clock.advance(ms - 1);
   expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 0]);
   await clock.advance(1);
-  expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 1]);
+  expect((await result).copies.map(({ node }) => node)).toEqual(["n0", "n2", "n3"]);
 });
 
 test("replaces only the replicas that are missing, and says why it ends the slow one", async () => {

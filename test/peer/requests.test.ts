@@ -123,7 +123,7 @@ test("a replica that the node had already is reported as known", async () => {
 test("blobs of 16 KiB share a request, which gets more time for their bytes", async () => {
   const clock = new ManualClock();
   const peer = other.peer(clock);
-  other.handler = (req, res) => void (req.method === "PUT" && answer(res, 201, {}, "{}"));
+  other.handler = () => undefined;
   const puts = Array.from({ length: 4 }, () => peer.put(KEY, sourceOfBytes(Buffer.alloc(16_384))));
   const batch = Promise.all(puts);
   await until(() => other.requests.length > 0);

@@ -303,11 +303,30 @@ describe("a staged upload", () => {
     };
   }
 
-  test("checks every 8 MiB that 64 MiB are free, and syncs every 16 MiB", async () => {
+  test("starts a sync after 4 MiB, and waits for it only after 16 MiB more", async () => {
+    const sync = Promise.withResolvers<void>();
+    const handle = {
+      write: async (_: Buffer, _at: number, bytesWritten: number) => ({ bytesWritten }),
+      datasync: jest.fn(() => sync.promise),
+    };
+    const files = { open: async () => handle };
+    const stage = new DiskStage(
+      stub({ ...setUp().options, files, layout: new Layout("/data"), large: true, freeBytes: async () => 2 ** 40 }),
+    );
+    const syncsAfter = (bytes: number) =>
+      stage.write(Buffer.alloc(bytes)).then(() => handle.datasync.mock.calls.length);
+    expect([await syncsAfter(2 ** 22 - 1), await syncsAfter(1), await syncsAfter(2 ** 24 - 1)]).toEqual([0, 1, 1]);
+    const waiting = syncsAfter(1);
+    expect(await Promise.race([waiting, settle()])).toBeUndefined();
+    sync.resolve();
+    expect(await waiting).toBe(2);
+  });
+
+  test("checks every 8 MiB that 64 MiB are free", async () => {
     const { steps, stage, write } = stageOf(true);
     const calls: string[] = [];
     for (let i = 0; i < 4; i++) calls.push(await write(8_388_607), await write(1));
-    const round = "write, freeBytes write, write, freeBytes write datasync";
+    const round = "write datasync, freeBytes write, write datasync, freeBytes write";
     expect(calls.join(", ")).toBe(`open ${round}, ${round}`);
     expect(steps.args["open"]).toEqual([expect.stringMatching(/^\/data\/stage\/\w{32}$/), expect.any(Number), 0o644]);
     steps.answer("freeBytes", 67_108_863);

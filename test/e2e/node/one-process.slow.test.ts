@@ -34,7 +34,7 @@ const onLinux = process.platform === "linux" ? test : test.skip;
 
 onLinux.each([
   [{ CASK_MAX_PROCS: "7" }, 7],
-  [{}, 16],
+  [{}, 8],
 ])("with %j, %i threads access files", async (settings, count) => {
   const { node } = await start(settings);
   const tasks = `/proc/${node.pid}/task`;
