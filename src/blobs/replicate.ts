@@ -5,10 +5,10 @@ import { PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
 import type { PutReceipt } from "../peer/peer.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 
-/** If a replica is not durable after this time, plus the time that its size may take, another one is started. */
+/** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
 const PUT_HEDGE_MS = 1_500;
 
-/** Limits the time for the size, so that a disk that hangs in its last sync does not outlast the client's timeout. */
+/** Caps that allowance. Otherwise the client could time out while a disk hangs in its last sync. */
 const TRANSFER_MAX_MS = 5_000;
 
 export interface Copy {
