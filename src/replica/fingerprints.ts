@@ -2,7 +2,7 @@ import { type CipherGCM, createCipheriv, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { inOwnMemory, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { ByteRange } from "../peer/peer.ts";
 import type { Generation } from "../storage/backend.ts";
@@ -40,7 +40,8 @@ export class Fingerprints {
 
   /** `blocks` must be of bytes that were hashed and matched the key. */
   set(key: Key, generation: Generation, blocks: Buffer): void {
-    this.replicas.set(key, { generation, blocks }, { size: blocks.length + FINGERPRINTS_ENTRY_BYTES });
+    const size = blocks.length + FINGERPRINTS_ENTRY_BYTES;
+    this.replicas.set(key, { generation, blocks: inOwnMemory(blocks) }, { size });
   }
 }
 

@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
-import { isAlone, isPooled } from "../core/memory/buffer-pool.ts";
+import { inOwnMemory, isPooled } from "../core/memory/buffer-pool.ts";
 
 /** Memory of a cached blob besides its bytes: key, index entry, and objects. */
 export const CACHE_ENTRY_BYTES = 400;
@@ -49,7 +49,7 @@ export class BlobCache {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
     const isFull = this.entries.calculatedSize + costOf(bytes.length) > this.maxBytes;
     if ((isFull || isPooled(bytes)) && !this.wasSeen(key, bytes.length)) return;
-    this.entries.set(key, alone(bytes), { size: costOf(bytes.length) });
+    this.entries.set(key, inOwnMemory(bytes), { size: costOf(bytes.length) });
   }
 
   delete(key: Key): void {
@@ -70,12 +70,4 @@ export class BlobCache {
 
 function costOf(sizeBytes: number): number {
   return sizeBytes + CACHE_ENTRY_BYTES;
-}
-
-/** Copies a part of a larger buffer, which would otherwise stay in memory as a whole. */
-function alone(bytes: Buffer): Buffer {
-  if (isAlone(bytes)) return bytes;
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
-  bytes.copy(copy);
-  return copy;
 }

@@ -76,6 +76,13 @@ describe("Fingerprints", () => {
     expect(replicas.get(OTHER_KEY, generation)).toBeNull();
   });
 
+  test("do not keep the larger buffer alive that they are a slice of", () => {
+    const replicas = new Fingerprints();
+    replicas.set(KEY, generation, Buffer.concat([pieces]));
+    const kept = replicas.get(KEY, generation);
+    expect([kept, kept?.buffer.byteLength]).toEqual([pieces, FINGERPRINT_BYTES]);
+  });
+
   test("are removed for the least recently fetched replicas first, and never stored for blobs that are too large", () => {
     const replicas = new Fingerprints();
     const count = Math.floor(FINGERPRINTS_MAX_BYTES / (FINGERPRINT_BYTES + FINGERPRINTS_ENTRY_BYTES));

@@ -35,7 +35,9 @@ export class LocalHash implements RunningHash {
   }
 
   async digest(): Promise<string> {
-    return Buffer.from(await this.hasher.digest()).toString("hex");
+    // A copy would use up Node's buffer pool, whose slabs only a full collection frees. A hash thread seldom has one.
+    const { buffer, byteOffset, length } = await this.hasher.digest();
+    return Buffer.from(buffer, byteOffset, length).toString("hex");
   }
 
   async digestSoFar(): Promise<string> {

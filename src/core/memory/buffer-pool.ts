@@ -125,6 +125,14 @@ export function isAlone(bytes: Uint8Array): boolean {
   return bytes.length === bytes.buffer.byteLength && !types.isSharedArrayBuffer(bytes.buffer);
 }
 
+/** For caches: copies a slice, which would keep its whole buffer alive. Node.js allocates small buffers as slices. */
+export function inOwnMemory(bytes: Buffer): Buffer {
+  if (isAlone(bytes)) return bytes;
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  bytes.copy(copy);
+  return copy;
+}
+
 /** The garbage collector would scan the whole heap for it. Ignores shared buffers. */
 export function freeAlone(bytes: Uint8Array): void {
   if (isAlone(bytes)) (bytes.buffer as ArrayBuffer).transfer(0);
