@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
-import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { KIB, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { inOwnMemory, isPooled } from "../core/memory/buffer-pool.ts";
 
 /** Memory of a cached blob besides its bytes: key, index entry, and objects. */
@@ -8,6 +8,13 @@ export const CACHE_ENTRY_BYTES = 400;
 
 /** A single blob may take at most this fraction of the cache. */
 const LARGEST_PART = 8;
+
+/**
+ * A full cache admits only one in this many large blobs. If the working set does not fit, replacing them gains no hits,
+ * but causes a full garbage collection for each 64 MiB. A frequently read blob soon gets its turn.
+ */
+const ADMIT_ONE_IN = 8;
+const LARGE_BYTES = 256 * KIB;
 
 /** A least-recently-used cache of small blobs that were verified when they were added. */
 export class BlobCache {
@@ -17,6 +24,7 @@ export class BlobCache {
   private readonly maxBytes: number;
   private hits = 0;
   private misses = 0;
+  private largeCandidates = 0;
 
   /** `maxBytes`: 0 disables the cache. */
   constructor(maxBytes: number) {
@@ -49,6 +57,7 @@ export class BlobCache {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
     const isFull = this.entries.calculatedSize + costOf(bytes.length) > this.maxBytes;
     if ((isFull || isPooled(bytes)) && !this.wasSeen(key, bytes.length)) return;
+    if (isFull && bytes.length > LARGE_BYTES && ++this.largeCandidates % ADMIT_ONE_IN !== 0) return;
     this.entries.set(key, inOwnMemory(bytes), { size: costOf(bytes.length) });
   }
 

@@ -31,6 +31,20 @@ test("keeps its blobs while many others are requested once", () => {
   expect(blobs.filter(({ key }) => cache.get(key))).toEqual(blobs.slice(0, 10));
 });
 
+describe("a cache that is full of large blobs", () => {
+  const blobs = Array.from({ length: 16 }, (_, i) => blob(i, 257 * KIB));
+  const [cached, others] = [blobs.slice(0, 8), blobs.slice(8)];
+
+  test.each([
+    ["admits one of eight others that are read twice", 2, 1],
+    ["admits all of a new working set that is read often", 50, 8],
+  ])("%s", (_name, passes, admitted) => {
+    const cache = new BlobCache(8 * (257 * KIB + CACHE_ENTRY_BYTES));
+    for (const { key, bytes } of [cached, ...Array(passes).fill(others)].flat()) cache.put(key, bytes);
+    expect(others.filter(({ key }) => cache.get(key))).toHaveLength(admitted);
+  });
+});
+
 test("does not let one blob evict all others, and keeps nothing if its size limit is 0", () => {
   const cache = new BlobCache(16 * KIB);
   expect([cache.takes(KIB), cache.takes(2 * KIB)]).toEqual([true, false]);
