@@ -32,6 +32,7 @@ export interface Machine {
 
 interface PeerParts {
   readonly config: Config;
+  readonly machine: Pick<Machine, "drive">;
   readonly nodeSecret: () => string;
   readonly authorities: string[] | undefined;
   readonly clock: Clock;
@@ -64,9 +65,11 @@ async function bindGossipPort(config: Config) {
   }
 }
 
-function makePeer(info: NodeInfo, { config, nodeSecret, authorities, clock, random }: PeerParts): RemotePeer {
+function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
+  const { config, machine, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
-  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });
+  const isOnThisMachine = machine.drive !== undefined && info.machine === machine.drive.attributes.machine;
+  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock, isOnThisMachine });
   // the secret itself is sent only if all members have proved that they know it
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
   return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });

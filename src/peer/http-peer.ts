@@ -94,6 +94,8 @@ export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers"> 
   readonly nodeSecret: () => string;
   /** With false, each blob has a request of its own. */
   readonly batches?: boolean;
+  /** No network lies between the nodes, so blocks that the peer has verified need not be hashed again. */
+  readonly isOnThisMachine?: boolean;
 }
 
 /** Another node, accessed over HTTP. A node with another UUID responds with WRONG_NODE. */
@@ -112,14 +114,16 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     fewCount: 0, // single requests are not sent through here
   });
   private getsAlone = 0;
+  private readonly isOnThisMachine: boolean;
   /** When batches of each kind may be tried (again). */
   private readonly offeredFromMs: Record<string, number>;
 
-  constructor({ nodeSecret, batches = true, ...options }: HttpPeerOptions) {
+  constructor({ nodeSecret, batches = true, isOnThisMachine = false, ...options }: HttpPeerOptions) {
     super({
       ...options,
       headers: () => ({ accept: "application/json", [HEADER.secret]: nodeSecret(), [HEADER.node]: options.uuid }),
     });
+    this.isOnThisMachine = isOnThisMachine;
     const fromMs = batches ? 0 : Number.POSITIVE_INFINITY;
     this.offeredFromMs = { [PATH.batch]: fromMs, [PATH.fetch]: fromMs };
   }
@@ -157,7 +161,8 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
         const answer = await this.request({ method: "GET", path: PATH.localBlob(key), headers }, place.stall);
         if (answer.statusCode === (range ? 206 : 200)) {
           const isOfFile = async () => header(answer, HEADER.ofFile) === "true";
-          return { ...this.bodyOf(answer, this.sizeIn(answer, range), place), isOfFile };
+          const isVerified = this.isOnThisMachine && header(answer, HEADER.blocksVerified) === "true";
+          return { ...this.bodyOf(answer, this.sizeIn(answer, range), place), isOfFile, isVerified };
         }
         const text = await this.readSmall(answer, place.stall);
         if (answer.statusCode === 404) return null;

@@ -34,7 +34,7 @@ export interface BlobBody {
   close(): void;
   /** Must be called after the whole blob was hashed. A corrupt local replica is quarantined. */
   hashed(result: "verified" | "corrupt"): Promise<void>;
-  /** True if `chunks` verifies the bytes itself. */
+  /** True if each byte is verified before `chunks` yields it. */
   readonly isVerified?: boolean;
   /** Whether a large blob belongs to a named file. Must be called before `close`. */
   readonly isOfFile?: (() => Promise<boolean>) | undefined;

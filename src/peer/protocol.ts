@@ -16,6 +16,8 @@ export const HEADER = {
   store: "x-cask-store",
   /** In the response to a GET: "true" if the blob belongs to a named file, and is large. */
   ofFile: "x-cask-of-file",
+  /** In the response to a GET: "true" if each block is verified before it is sent. */
+  blocksVerified: "x-cask-blocks-verified",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
   /** In a request of a client: the expected hash of the body, 40 hexadecimal digits. */

@@ -111,8 +111,7 @@ async function readJson(req: Request, context: PeerContext): Promise<Json> {
 export function getLocal(context: PeerContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
   // as Go nodes do
   const headers = { [HEADER.store]: context.backend.store, "content-type": "application/octet" };
-  const onOfFile = () => void res.setHeader(HEADER.ofFile, "true");
-  const content = localContent(context, key, onOfFile);
+  const content = localContent(context, key, (name) => void res.setHeader(name, "true"));
   return serveBlob(req, res, { key, content, stallMs: context.writeTimeoutMs, headers });
 }
 
@@ -192,12 +191,13 @@ async function withStaged(
   }
 }
 
-function localContent({ localPeer }: PeerContext, key: Key, onOfFile: () => void): Content {
+function localContent({ localPeer }: PeerContext, key: Key, setFlag: (header: string) => void): Content {
   const get = async (range: ByteRange | undefined, signal: AbortSignal) => {
     const body = await localPeer.get(key, range, signal);
     if (!body) throw absent(key);
     try {
-      if (await body.isOfFile?.()) onOfFile();
+      if (await body.isOfFile?.()) setFlag(HEADER.ofFile);
+      if (body.isVerified) setFlag(HEADER.blocksVerified);
       return body;
     } catch (error) {
       body.close();

@@ -1,0 +1,94 @@
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import express from "express";
+import { SecretCheck } from "../../../src/access/secret-check.ts";
+import { localRoutes } from "../../../src/api/nodes/routes.ts";
+import { continuedBody } from "../../../src/blobs/continued-body.ts";
+import { SystemClock } from "../../../src/core/async/clock.ts";
+import { keyOfBytes } from "../../../src/core/key.ts";
+import { MIB } from "../../../src/core/limits.ts";
+import { silentLogger } from "../../../src/core/log.ts";
+import { sendError } from "../../../src/http/transfer/responses.ts";
+import { thisMachine } from "../../../src/node/machine.ts";
+import { type BlobBody, type RemotePeer, sourceOfBytes } from "../../../src/peer/peer.ts";
+import { parseNodeInfo } from "../../../src/peer/protocol.ts";
+import { LocalPeer } from "../../../src/replica/local-peer.ts";
+import { readVerified } from "../../../src/replica/verify.ts";
+import { Inventory } from "../../../src/storage/inventory.ts";
+import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
+import { streamOf, stub } from "../../support/fakes/stub.ts";
+import { type DiskUnderTest, openDisk } from "../../support/storage/disk-under-test.ts";
+import { bytesOf } from "../../support/storage/store-blob.ts";
+
+const BYTES = bytesOf(32 * MIB);
+const KEY = keyOfBytes(BYTES);
+const SECRET = "known to all of them";
+const services = { clock: new SystemClock(), log: silentLogger() };
+
+let root: string;
+let disk: DiskUnderTest;
+let server: Server;
+let peer: RemotePeer;
+
+/** Starts a node with a replica, and connects `peer` to it. `from` and `to` are machine ids, empty without `cask server`. */
+async function connect({ from = "a", to = "a" } = {}): Promise<void> {
+  root = mkdtempSync(join(tmpdir(), "cask-same-machine-"));
+  disk = await openDisk(root);
+  const backend = new Inventory({ inner: disk.backend, known: disk.backend.known });
+  const parts = { ...services, backend, writes: { ...HEALTHY_WRITES, reason: null } };
+  const localPeer = new LocalPeer({ ...parts, uuid: "n", isIncomplete: () => false, onQuarantined: () => undefined });
+  const context = { ...parts, localPeer, cluster: { uuid: "n" }, secrets: new SecretCheck([SECRET]) };
+  const app = express().use(localRoutes(stub({ ...context, readTimeoutMs: 10_000, writeTimeoutMs: 10_000 })));
+  app.use(((error, req, res, _next) => sendError(req, res, error, services)) as express.ErrorRequestHandler);
+  server = createServer(app).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const info = parseNodeInfo({ uuid: "n", base_url, version: "1", machine: to || undefined });
+  const machine = from ? { drive: { attributes: { machine: from } } } : {};
+  peer = thisMachine.makePeer(info, stub({ ...services, machine, nodeSecret: () => SECRET }));
+  await peer.put(KEY, sourceOfBytes(BYTES));
+}
+
+afterEach(async () => {
+  await peer.close();
+  server.closeAllConnections();
+  server.close();
+  await disk.backend.close();
+  rmSync(root, { recursive: true });
+});
+
+const get = async () => (await peer.get(KEY)) as BlobBody;
+
+test.each([
+  ["is not hashed again on the same machine", {}, true],
+  ["is hashed on another machine", { to: "b" }, false],
+  ["is hashed if the nodes have no machine ids", { from: "", to: "" }, false],
+])("a download that its sender verifies by fingerprints %s", async (_name, machines, isVerified) => {
+  await connect(machines);
+  const body = await get();
+  expect([body.isVerified, await readVerified(body, KEY)]).toEqual([isVerified, BYTES]);
+});
+
+describe("if the replica on another drive is corrupt, and a third node sends the rest", () => {
+  beforeEach(async () => {
+    await connect();
+    const corrupt = Buffer.from(BYTES);
+    corrupt[16 * MIB]! ^= 1;
+    writeFileSync(disk.layout.blob(KEY), corrupt);
+  });
+  const rest = async (from: number) => ({ chunks: streamOf(BYTES.subarray(from)), close: () => undefined });
+  const download = async () => readVerified(continuedBody(await get(), 0, rest), KEY);
+
+  test("the download is correct, because the corrupt block was not sent", async () => {
+    expect(await download()).toEqual(BYTES);
+  });
+
+  test("the download fails if the replica has no fingerprints, because the damage showed only at its end", async () => {
+    rmSync(disk.layout.fingerprintsOf(KEY));
+    await expect(download()).rejects.toMatchObject({ code: "CORRUPT" });
+  });
+});
