@@ -2,9 +2,7 @@ import { type CipherGCM, createCipheriv, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
-import { inOwnMemory, releaseBuffer } from "../core/memory/buffer-pool.ts";
-import type { ByteBudget } from "../core/memory/byte-budget.ts";
-import type { ByteRange } from "../peer/peer.ts";
+import { inOwnMemory } from "../core/memory/buffer-pool.ts";
 import type { Generation } from "../storage/backend.ts";
 
 /** Hashing a smaller blob takes no longer than comparing fingerprints. */
@@ -45,7 +43,7 @@ export class Fingerprints {
   }
 }
 
-interface Block {
+export interface Block {
   readonly index: number;
   readonly start: number;
   readonly end: number;
@@ -55,7 +53,7 @@ interface Block {
 export const [BLOCK_BYTES, FORMER_BLOCK_BYTES] = [256 * KIB, MIB];
 
 /** Blocks end where the reads of a large file end, so that each is complete in one buffer. */
-function blockAt(at: number, sizeBytes: number, blockBytes: number): Block {
+export function blockAt(at: number, sizeBytes: number, blockBytes: number): Block {
   if (sizeBytes <= WHOLE_BLOB_MAX_BYTES) return { index: 0, start: 0, end: sizeBytes };
   if (at < READ_CHUNK_BYTES) return { index: 0, start: 0, end: READ_CHUNK_BYTES };
   const before = Math.floor((at - READ_CHUNK_BYTES) / blockBytes);
@@ -123,72 +121,6 @@ export class BlockFingerprints {
   end(): Buffer {
     return Buffer.concat(this.under ? [...this.done, this.under.digest()] : this.done);
   }
-}
-
-interface Held {
-  readonly part: Uint8Array;
-  /** The position after the chunk that contains the part. */
-  readonly end: number;
-}
-
-export interface MatchingOptions {
-  readonly sizeBytes: number;
-  readonly known: Buffer;
-  readonly range: ByteRange;
-  /** Reads the bytes from `start` to `end`, inclusive. */
-  readonly read: (start: number, end: number) => AsyncIterable<Uint8Array>;
-  readonly onCorrupt: () => Promise<never>;
-  /** Memory for readers that collect a block from small chunks. */
-  readonly budget: ByteBudget;
-}
-
-/**
- * Yields no byte before its block has matched, because another node may send the rest. If chunks are small, a reader
- * collects each block. When the budget is used up, it reads each block twice instead, and holds one chunk.
- */
-export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<Uint8Array> {
-  const { sizeBytes, known, range, read, onCorrupt, budget } = options;
-  const blockBytes = blockBytesOf(sizeBytes, known);
-  const first = blockAt(range.start, sizeBytes, blockBytes);
-  let at = first.start;
-  let compared = first.index * FINGERPRINT_BYTES;
-  let matchedBytes = 0;
-  let isCollecting = false;
-  const blocks = new BlockFingerprints(sizeBytes, at, blockBytes);
-  const held: Held[] = [];
-  try {
-    for await (const chunk of read(at, blockAt(range.end, sizeBytes, blockBytes).end - 1)) {
-      blocks.add(chunk);
-      const part = chunk.subarray(Math.max(range.start - at, 0), Math.max(range.end + 1 - at, 0));
-      at += chunk.length;
-      if (part.length > 0) held.push({ part, end: at });
-      else releaseBuffer(chunk);
-      const found = Buffer.concat(blocks.done.splice(0));
-      if (!found.equals(known.subarray(compared, compared + found.length))) await onCorrupt();
-      compared += found.length;
-      matchedBytes = Math.max(matchedBytes, blocks.completeBytes);
-      if (held.filter(({ end }) => end > matchedBytes).length > 1) {
-        isCollecting ||= budget.tryTake(blockBytes);
-        if (!isCollecting) matchedBytes = await checkAhead(blockAt(matchedBytes, sizeBytes, blockBytes), options);
-      }
-      while (held[0] && held[0].end <= matchedBytes) yield (held.shift() as Held).part;
-    }
-    if (blocks.completeBytes <= range.end) await onCorrupt(); // the replica became shorter
-  } finally {
-    if (isCollecting) budget.give(blockBytes);
-    for (const { part } of held) releaseBuffer(part);
-  }
-}
-
-/** Returns the end of the block. */
-async function checkAhead({ index, start, end }: Block, { known, read, onCorrupt }: MatchingOptions): Promise<number> {
-  const fingerprinter = new Fingerprinter();
-  for await (const chunk of read(start, end - 1)) {
-    fingerprinter.update(chunk);
-    releaseBuffer(chunk);
-  }
-  const expected = known.subarray(index * FINGERPRINT_BYTES, (index + 1) * FINGERPRINT_BYTES);
-  return fingerprinter.digest().equals(expected) ? end : onCorrupt();
 }
 
 export const FINGERPRINT_BYTES = 16;

@@ -5,7 +5,8 @@ import type { Logger } from "../core/log.ts";
 import { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { BlobBody, ByteRange } from "../peer/peer.ts";
 import type { Generation, StoredBlob } from "../storage/backend.ts";
-import { BlockFingerprints, FINGERPRINTED_BLOB_MIN_BYTES, type Fingerprints, matchingChunks } from "./fingerprints.ts";
+import { BlockFingerprints, FINGERPRINTED_BLOB_MIN_BYTES, type Fingerprints } from "./fingerprints.ts";
+import { matchingChunks } from "./matching-chunks.ts";
 import { decodeFingerprints, encodeFingerprints, storedLength } from "./stored-fingerprints.ts";
 import { verify } from "./verify.ts";
 

@@ -1,3 +1,4 @@
+import fc from "fast-check";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
@@ -11,8 +12,8 @@ import {
   FINGERPRINTS_MAX_BYTES,
   Fingerprints,
   FORMER_BLOCK_BYTES,
-  matchingChunks,
 } from "../../src/replica/fingerprints.ts";
+import { matchingChunks } from "../../src/replica/matching-chunks.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { streamOf } from "../support/fakes/stub.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
@@ -168,6 +169,24 @@ describe.each([
     const range = { start: 1_500_000, end: 1_600_000 };
     expect(await yieldedBytes(matching(flipped(1_400_000), range, [5_000]))).toBe(0);
     expect(await yieldedBytes(matching(flipped(1_500_000), { start: 1_500_000, end: 1_500_000 }, [5_000]))).toBe(0);
+  });
+
+  test("yields no wrong byte if only the first read of a block is corrupt", async () => {
+    const position = fc.noBias(fc.nat(LARGE.length - 1));
+    const sizes = fc.array(fc.constantFrom(5_000, 30_001, READ_CHUNK_BYTES, 100_003), { minLength: 1 });
+    const property = fc.asyncProperty(fc.tuple(position, position, position), sizes, async (positions, chunkSizes) => {
+      const [start, at, end] = positions.sort((a, b) => a - b);
+      const reads = [flipped(at)];
+      const read = (from: number, to: number) =>
+        streamOf(...cut((reads.pop() ?? LARGE).subarray(from, to + 1), chunkSizes));
+      const onCorrupt = () => Promise.reject(new Error("corrupt"));
+      const chunks = matchingChunks({ sizeBytes: LARGE.length, known, range: { start, end }, read, onCorrupt, budget });
+      const reached = start + (await yieldedBytes(chunks));
+      expect(reached).toBeLessThanOrEqual(at);
+      expect(reached).toBeGreaterThan(at - blockBytes - 100_003);
+      expect(await collect(matching(LARGE, { start, end }, chunkSizes))).toEqual(LARGE.subarray(start, end + 1));
+    });
+    await fc.assert(property, { seed: 1, numRuns: 30 });
   });
 
   test("does not read sections outside the range", async () => {
