@@ -2,13 +2,14 @@ import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
 import { PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
-import type { PutReceipt } from "../peer/peer.ts";
+import type { BlobSource, PutReceipt } from "../peer/peer.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
+import { isSmall } from "../replica/verify.ts";
 
 /** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
 const PUT_HEDGE_MS = 1_500;
 
-/** Caps that allowance. Otherwise the client could time out while a disk hangs in its last sync. */
+/** Caps that allowance for a transfer that makes no progress, so that the client does not time out while a disk hangs. */
 const TRANSFER_MAX_MS = 5_000;
 
 export interface Copy {
@@ -86,6 +87,8 @@ class Copying {
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
   private readonly controller = new AbortController();
   private readonly running = new Map<Promise<void>, ViewNode>();
+  /** When each node last took a chunk of the upload. */
+  private readonly progressMs = new Map<ViewNode, number>();
   private refusal: CaskError | undefined;
   private readonly begunMs: number;
   private isWaitOver = false;
@@ -185,9 +188,9 @@ class Copying {
   }
 
   private async send(node: ViewNode): Promise<void> {
-    const { key, stage } = this.options.upload;
+    const { key } = this.options.upload;
     try {
-      const { store, outcome } = await node.peer.put(key, stage, this.controller.signal);
+      const { store, outcome } = await node.peer.put(key, this.sourceFor(node), this.controller.signal);
       const same = this.copies.get(store);
       if (same) throw new Error(`has a copy of the data folder of ${same.node}, which counts as the same replica`);
       const wasEnough = this.isEnough;
@@ -198,6 +201,21 @@ class Copying {
       if (hasCode(error, "KEY_COLLISION") || hasCode(error, "DELETED")) this.refusal = error;
       this.failures.push({ node, error });
     }
+  }
+
+  /** Records the progress of a transfer. This node's own peer commits the stage itself. */
+  private sourceFor(node: ViewNode): BlobSource {
+    const [{ upload, view, clock }, { progressMs }] = [this.options, this];
+    if (node.uuid === view.self || isSmall(upload.stage.sizeBytes)) return upload.stage;
+    return {
+      sizeBytes: upload.stage.sizeBytes,
+      async *read() {
+        for await (const chunk of upload.stage.read()) {
+          yield chunk;
+          progressMs.set(node, clock.nowMs());
+        }
+      },
+    };
   }
 
   /** The upload has succeeded, so a slow node may delay the response only briefly. */
@@ -219,7 +237,10 @@ class Copying {
     const transferMs = Math.floor(upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
     this.cancelHedge = clock.timer(PUT_HEDGE_MS + Math.min(transferMs, TRANSFER_MAX_MS), () => {
       if (this.isSettled()) return;
-      const slow = Math.max(1, this.wanted - this.copies.size);
+      const sinceMs = clock.nowMs() - PUT_HEDGE_MS;
+      const moving = [...this.running.values()].filter((node) => (this.progressMs.get(node) ?? sinceMs) > sinceMs);
+      const onTime = sinceMs < this.begunMs + transferMs ? moving.length : 0;
+      const slow = Math.max(1, this.wanted - this.copies.size) - onTime;
       for (let i = 0; i < slow; i++) this.startNext(true);
       this.watchForSlow();
     });

@@ -235,6 +235,25 @@ test.each([
   expect((await result).copies.map(({ node }) => node)).toEqual(["n0", "n2", "n3"]);
 });
 
+test.each([
+  ["no other node while both transfers move", 20, 20, [1, 1, 1, 0, 0]],
+  ["one other node if one transfer stalls", 8, 20, [1, 1, 1, 1, 0]],
+  ["other nodes if the transfers move, but at less than 20 MB/s", 60, 53, [1, 1, 1, 1, 1]],
+])("an upload of 1 GB tries %s", async (_name, stallsAfter, seconds, puts) => {
+  const { peers, clock, run, upload } = await setUp(5, { self: "n0" });
+  Object.defineProperty(upload.stage, "sizeBytes", { value: 1e9 });
+  const chunkCounts = [0, stallsAfter];
+  upload.stage.read = async function* () {
+    const count = chunkCounts.shift() ?? 100;
+    for (let i = 0; i < count; i++) yield clock.sleep(1_000).then(() => BYTES);
+    if (count > 0) await clock.sleep(1e6);
+  };
+  void run();
+  await settle();
+  await clock.advance(seconds * 1_000);
+  expect(peers.map((peer) => peer.puts)).toEqual(puts);
+});
+
 test("replaces only the replicas that are missing, and says why it ends the slow one", async () => {
   const { peers, clock, run } = await setUp();
   peers[0]!.onPut = "hanging";
