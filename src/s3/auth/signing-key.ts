@@ -1,4 +1,5 @@
 import { createHmac, hash } from "node:crypto";
+import { inOwnMemory } from "../../core/memory/buffer-pool.ts";
 
 const KEYS_MAX_COUNT = 1_000;
 
@@ -43,7 +44,7 @@ export class SigningKeys {
 /** HMAC (RFC 2104) with a key of at most one block. For a short text, `createHmac` takes twice as long. */
 export function hmacWith(key: Buffer): Sign {
   const padded = (pad: number, restBytes: number) =>
-    Buffer.from(Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad));
+    inOwnMemory(Buffer.from(Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad)));
   const [inner, outer] = [padded(0x36, 3 * SHORT_CHARS), padded(0x5c, DIGEST_BYTES)];
   return (text) => {
     if (text.length > SHORT_CHARS) return createHmac("sha256", key).update(text).digest("hex");
