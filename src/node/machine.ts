@@ -68,7 +68,10 @@ async function bindGossipPort(config: Config) {
 function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
   const { config, machine, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
-  const isOnThisMachine = machine.drive !== undefined && info.machine === machine.drive.attributes.machine;
+  // Drives that were moved or cloned may keep their machine id.
+  const isSameHost = URL.parse(baseUrl)?.hostname === new URL(config.CASK_BASE_URL).hostname;
+  const isOnThisMachine =
+    isSameHost && info.machine !== undefined && info.machine === machine.drive?.attributes.machine;
   if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock, isOnThisMachine });
   // the secret itself is sent only if all members have proved that they know it
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;

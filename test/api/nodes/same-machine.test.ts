@@ -35,7 +35,7 @@ let server: Server;
 let peer: RemotePeer;
 
 /** Starts a node with a replica, and connects `peer` to it. `from` and `to` are machine ids, empty without `cask server`. */
-async function connect({ from = "a", to = "a" } = {}): Promise<void> {
+async function connect({ from = "a", to = "a", ownHost = "127.0.0.1" } = {}): Promise<void> {
   root = mkdtempSync(join(tmpdir(), "cask-same-machine-"));
   disk = await openDisk(root);
   const backend = new Inventory({ inner: disk.backend, known: disk.backend.known });
@@ -49,7 +49,8 @@ async function connect({ from = "a", to = "a" } = {}): Promise<void> {
   const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const info = parseNodeInfo({ uuid: "n", base_url, version: "1", machine: to || undefined });
   const machine = from ? { drive: { attributes: { machine: from } } } : {};
-  peer = thisMachine.makePeer(info, stub({ ...services, machine, nodeSecret: () => SECRET }));
+  const config = { CASK_BASE_URL: `http://${ownHost}:9001` };
+  peer = thisMachine.makePeer(info, stub({ ...services, config, machine, nodeSecret: () => SECRET }));
   await peer.put(KEY, sourceOfBytes(BYTES));
 }
 
@@ -66,6 +67,7 @@ const get = async () => (await peer.get(KEY)) as BlobBody;
 test.each([
   ["is not hashed again on the same machine", {}, true],
   ["is hashed on another machine", { to: "b" }, false],
+  ["is hashed on another host with the same machine id", { ownHost: "clone.test" }, false],
   ["is hashed if the nodes have no machine ids", { from: "", to: "" }, false],
 ])("a download that its sender verifies by fingerprints %s", async (_name, machines, isVerified) => {
   await connect(machines);
