@@ -66,14 +66,24 @@ async function bindGossipPort(config: Config) {
 }
 
 function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
-  const { config, machine, nodeSecret, authorities, clock, random } = parts;
+  const { config, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
-  // Drives that were moved or cloned may keep their machine id.
-  const isSameHost = URL.parse(baseUrl)?.hostname === new URL(config.CASK_BASE_URL).hostname;
-  const isOnThisMachine =
-    isSameHost && info.machine !== undefined && info.machine === machine.drive?.attributes.machine;
-  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock, isOnThisMachine });
+  if (!isGoNode(info))
+    return new HttpPeer({
+      uuid,
+      baseUrl,
+      nodeSecret,
+      authorities,
+      clock,
+      isOnThisMachine: isOnThisMachine(info, parts),
+    });
   // the secret itself is sent only if all members have proved that they know it
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
   return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });
+}
+
+/** Compares host names too, because drives that were moved or cloned may keep their machine id. */
+function isOnThisMachine(info: NodeInfo, { config, machine }: PeerParts): boolean {
+  if (info.machine === undefined || info.machine !== machine.drive?.attributes.machine) return false;
+  return new URL(info.base_url).hostname === new URL(config.CASK_BASE_URL).hostname;
 }

@@ -189,6 +189,19 @@ describe.each([
     await fc.assert(property, { seed: 1, numRuns: 30 });
   });
 
+  test("yields no wrong byte of a blob with a single fingerprint if only its first read is corrupt", async () => {
+    const [bytes, reads] = [LARGE.subarray(0, 400_000), [flipped(200_000)]];
+    const chunks = matchingChunks({
+      sizeBytes: bytes.length,
+      known: fingerprintsOf(bytes, [1_000]),
+      range: { start: 0, end: bytes.length - 1 },
+      read: (from, to) => streamOf(...cut((reads.pop() ?? bytes).subarray(from, to + 1), [5_000])),
+      onCorrupt: () => Promise.reject(new Error("corrupt")),
+      budget,
+    });
+    expect(await yieldedBytes(chunks)).toBeLessThanOrEqual(200_000);
+  });
+
   test("does not read sections outside the range", async () => {
     const range = { start: 0, end: READ_CHUNK_BYTES - 1 };
     expect(
