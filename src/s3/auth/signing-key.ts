@@ -1,5 +1,4 @@
 import { createHmac, hash } from "node:crypto";
-import { inOwnMemory } from "../../core/memory/buffer-pool.ts";
 
 const KEYS_MAX_COUNT = 1_000;
 
@@ -43,8 +42,9 @@ export class SigningKeys {
 
 /** HMAC (RFC 2104) with a key of at most one block. For a short text, `createHmac` takes twice as long. */
 export function hmacWith(key: Buffer): Sign {
+  // The result is cached. A copy by `Buffer.from` would keep a slab of Node's buffer pool alive.
   const padded = (pad: number, restBytes: number) =>
-    inOwnMemory(Buffer.from(Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad)));
+    Buffer.from(Uint8Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad).buffer);
   const [inner, outer] = [padded(0x36, 3 * SHORT_CHARS), padded(0x5c, DIGEST_BYTES)];
   return (text) => {
     if (text.length > SHORT_CHARS) return createHmac("sha256", key).update(text).digest("hex");
