@@ -232,6 +232,7 @@ class Copying {
     });
   }
 
+  /** Starts another replica for each slow one. A transfer is not slow while it moves and is within its uncapped allowance. */
   private watchForSlow(): void {
     const { clock, upload } = this.options;
     const transferMs = Math.floor(upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
