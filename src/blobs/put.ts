@@ -82,7 +82,7 @@ export class Put {
 
   /** The second half of `put`: makes the replicas. */
   async store(upload: StagedUpload, how: Omit<ReplicateOptions, "upload" | "view" | "clock">): Promise<PutResult> {
-    const { view, clock, onUnderReplicated } = this.options;
+    const { view, clock, writes, onUnderReplicated } = this.options;
     const replicated = await replicate({ upload, view: view(), clock, ...how });
     const { success, copies, wanted, failures } = replicated;
     if (success && copies.length < wanted) onUnderReplicated(upload.key, copies.length);
@@ -93,7 +93,8 @@ export class Put {
         failures.join("; ") || "too few nodes accept uploads",
         2 * copies.length >= wanted || this.isClusterShort(),
       );
-    return { ...replicated, key: upload.key };
+    const noSpace = replicated.noSpace || (copies.length + failures.length === 0 && writes.isLow);
+    return { ...replicated, noSpace, key: upload.key };
   }
 
   /** Counts an upload that ended with this error, unless its client is at fault. */

@@ -4,7 +4,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { keyAfter } from "../core/key-range.ts";
 import type { Services } from "../core/services.ts";
-import type { Peer } from "../peer/peer.ts";
+import type { LocalPeer } from "../replica/local-peer.ts";
 import { verify } from "../replica/verify.ts";
 import { type Backend, IncompleteListing } from "../storage/backend.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
@@ -32,7 +32,7 @@ export interface ScrubPlace {
 
 export interface ScrubOptions extends Services {
   readonly backend: Pick<Backend, "keys">;
-  readonly own: Pick<Peer, "get">;
+  readonly own: Pick<LocalPeer, "getForScrub">;
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
   readonly rate: Pick<RateLimit, "take">;
@@ -138,7 +138,7 @@ export class Scrub {
   private async visit(key: Key, signal: AbortSignal): Promise<void> {
     const { own, rate, onVerified, log } = this.options;
     try {
-      const body = await own.get(key, undefined, signal);
+      const body = await own.getForScrub(key, signal);
       if (!body) return; // deleted in the meantime
       await rate.take(body.sizeBytes, signal).catch((error: unknown) => {
         body.close();

@@ -39,7 +39,7 @@ export interface LocalPeerOptions {
   readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere">;
   /** True after a disk was replaced: a missing blob may have been stored here. */
   readonly isIncomplete: () => boolean;
-  readonly writes: Pick<WriteState, "isWriteable" | "isDraining" | "begun" | "durable" | "charge">;
+  readonly writes: Pick<WriteState, "isWriteable" | "isLow" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
   /** Whether the blob was deleted, so that no replica of it may be stored. */
   readonly isDeleted?: (key: Key) => boolean;
@@ -90,9 +90,10 @@ export class LocalPeer implements Peer {
 
   async put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
     signal?.throwIfAborted();
-    if (!this.options.writes.isWriteable) throw new CaskError("READ_ONLY", `node ${this.uuid} accepts no new blobs`);
-    const checking = this.options.writes.charge(source.sizeBytes, isStage(source));
-    if (checking) await checking;
+    const { writes } = this.options;
+    if (!writes.isWriteable)
+      throw new CaskError(writes.isLow ? "NO_SPACE" : "READ_ONLY", `node ${this.uuid} accepts no new blobs`);
+    if (!isStage(source) && !isSmall(source.sizeBytes)) await writes.charge(source.sizeBytes); // before the transfer, too
     const outcome = await this.commit(key, source);
     this.verifiedTimes.set(key, this.options.clock.wallMs());
     return { store: this.store, outcome };
@@ -106,6 +107,13 @@ export class LocalPeer implements Peer {
     if (isSmall(blob.sizeBytes)) return body;
     const read = (start: number) => this.inTimeChunks(blob.chunks(start));
     return { ...body, isOfFile: () => this.footers.has(key, blob.sizeBytes, read) };
+  }
+
+  /** Like `get`, but reads no byte of the replica in advance, so that the caller can limit the rate. */
+  async getForScrub(key: Key, signal?: AbortSignal): Promise<BlobBody | null> {
+    signal?.throwIfAborted();
+    const blob = await this.open(key);
+    return blob ? this.reader.inOnePass(key, blob) : this.absent(key);
   }
 
   /**
@@ -158,9 +166,12 @@ export class LocalPeer implements Peer {
    * Cancels a trim of the key, or waits for it if its delete has begun. Rejects with READ_ONLY if
    * the node is draining, even if the drain began during the upload.
    */
-  commitStage(key: Key, stage: Pick<Stage, "commit">): Promise<CommitOutcome> {
+  commitStage(key: Key, stage: Pick<Stage, "commit" | "sizeBytes">): Promise<CommitOutcome> {
     return this.mutex.run(key, async () => {
       await this.resolve(key);
+      // Nothing else may wait between this and the commit, or a check of the free space would miss these bytes.
+      const checking = this.options.writes.charge(stage.sizeBytes);
+      if (checking) await checking;
       this.checkDeleted(key);
       if (this.options.writes.isDraining) throw new CaskError("READ_ONLY", `node ${this.uuid} is draining`);
       this.marks.takeBack(key);

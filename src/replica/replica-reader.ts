@@ -8,13 +8,16 @@ import type { Generation, StoredBlob } from "../storage/backend.ts";
 import { BlockFingerprints, FINGERPRINTED_BLOB_MIN_BYTES, type Fingerprints } from "./fingerprints.ts";
 import { matchingChunks } from "./matching-chunks.ts";
 import { decodeFingerprints, encodeFingerprints, storedLength } from "./stored-fingerprints.ts";
-import { verify } from "./verify.ts";
+import { isSmall, verify } from "./verify.ts";
 
 /** A reader that has found a wrong block waits this long for the hash of the replica. The hashing continues. */
 const JUDGEMENT_WAIT_MS = 1_000;
 
 /** Memory for blocks that arrive in small chunks: those from S3, and from a disk with many readers. */
 const COLLECTED_BLOCKS_MAX_BYTES = 16 * MIB;
+
+/** Hashing a larger replica before its first byte is sent could exceed a client's timeout. */
+export const HASHED_FIRST_MAX_BYTES = 256 * MIB;
 
 export interface ReplicaReaderOptions {
   readonly uuid: string;
@@ -37,7 +40,15 @@ export class ReplicaReader {
     this.options = options;
   }
 
+  /** Hashes a streamed replica first if it has no fingerprints: clients that resume a failed download keep what they got. */
   async whole(key: Key, blob: StoredBlob): Promise<BlobBody> {
+    const { sizeBytes } = blob;
+    if (isSmall(sizeBytes) || sizeBytes > HASHED_FIRST_MAX_BYTES) return this.inOnePass(key, blob);
+    return this.range(key, blob, { start: 0, end: sizeBytes - 1 });
+  }
+
+  /** Without fingerprints, the caller must hash the body, and learns of corruption only at its end. */
+  async inOnePass(key: Key, blob: StoredBlob): Promise<BlobBody> {
     const { sizeBytes, generation } = blob;
     const known = await this.fingerprintsOf(key, blob);
     if (!known) {

@@ -26,6 +26,9 @@ const LACK_REMEMBERED_MS = 60_000;
 /** A node that became read-only accepts blobs again with this many times CASK_KEEP_FREE. */
 const HYSTERESIS = 1.1;
 
+/** The last replica may take this share of CASK_KEEP_FREE, so that a full node becomes read-only and its peers know. */
+const OVERSHOOT = 0.1;
+
 export interface WriteStateOptions extends Services {
   readonly backend: Pick<Backend, "space" | "probe">;
   readonly keepFreeBytes: number;
@@ -114,20 +117,33 @@ export class WriteState {
   }
 
   /**
-   * Must be called before a replica is stored. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
-   * rejects with NO_SPACE if less is free. Fast uploads would otherwise go far below that between two checks.
+   * Must be called before a replica is committed. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
+   * rejects with NO_SPACE if it does not fit. Fast uploads would otherwise go far below that between two checks.
    */
-  charge(sizeBytes: number, isStaged = false): Promise<void> | undefined {
-    const [{ freeBytes }, { keepFreeBytes }] = [this.space, this.options];
+  charge(sizeBytes: number): Promise<void> | undefined {
+    if (this.unchargedBytes - sizeBytes < this.options.keepFreeBytes) return this.chargeNearLimit(sizeBytes);
     this.chargedBytes += sizeBytes;
-    if (freeBytes === null || freeBytes - (this.chargedBytes - this.seenBytes) >= keepFreeBytes) return undefined;
-    // This leaves `isLow` alone: refused uploads give their staged bytes back.
-    return this.readSpace().then(() => {
-      const stagedBytes = isStaged && sizeBytes > WHOLE_BLOB_MAX_BYTES ? sizeBytes : 0;
-      if ((this.freeBytes ?? keepFreeBytes) + stagedBytes < keepFreeBytes)
-        throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
-      this.chargedBytes += sizeBytes - stagedBytes;
-    });
+    return undefined;
+  }
+
+  private async chargeNearLimit(sizeBytes: number): Promise<void> {
+    const { keepFreeBytes } = this.options;
+    await this.readSpace();
+    const roomBytes = this.unchargedBytes - keepFreeBytes;
+    if (roomBytes < 0 || sizeBytes - roomBytes > Math.max(keepFreeBytes * OVERSHOOT, WHOLE_BLOB_MAX_BYTES)) {
+      const lack = `storing ${sizeBytes} bytes would leave less than CASK_KEEP_FREE (${keepFreeBytes})`;
+      throw new CaskError("NO_SPACE", `${lack}; ${SPACE_ADVICE}`);
+    }
+    this.chargedBytes += sizeBytes;
+  }
+
+  /** Staged uploads count as free space, or concurrent ones would get each other refused although some fit. */
+  private get freeOrStagedBytes(): number {
+    return (this.space.freeBytes ?? Number.POSITIVE_INFINITY) + (this.space.stagedBytes ?? 0);
+  }
+
+  private get unchargedBytes(): number {
+    return this.freeOrStagedBytes - (this.chargedBytes - this.seenBytes);
   }
 
   /** Must be called when a blob is about to be written. */
@@ -171,7 +187,7 @@ export class WriteState {
     await this.readSpace();
     const free = this.space.freeBytes;
     const wasLow = this.isLow;
-    this.isLow = free !== null && free < keepFreeBytes * (wasLow ? HYSTERESIS : 1);
+    this.isLow = this.freeOrStagedBytes < keepFreeBytes * (wasLow ? HYSTERESIS : 1);
     if (this.isLow === wasLow) return;
     const advice = `${SPACE_ADVICE}, or lower CASK_KEEP_FREE`;
     if (this.isLow)

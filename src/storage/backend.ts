@@ -100,6 +100,8 @@ export class DamagedReplica extends CaskError {
 export interface Space {
   readonly freeBytes: number | null;
   readonly totalBytes: number | null;
+  /** Taken by uploads whose commit had not begun when the space was requested. */
+  readonly stagedBytes?: number;
 }
 
 /**

@@ -12,8 +12,8 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import type { Peer } from "../../src/peer/peer.ts";
 import { Scrub, type ScrubPlace } from "../../src/repair/scrub.ts";
+import type { LocalPeer } from "../../src/replica/local-peer.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 
 const COUNT = Number(process.argv[2] ?? 300);
@@ -48,8 +48,8 @@ try {
 
 function scrubOf(place: { kept: ScrubPlace | null }): Scrub {
   // Reads without timeouts, otherwise like the local peer.
-  const own: Pick<Peer, "get"> = {
-    async get(key) {
+  const own: Pick<LocalPeer, "getForScrub"> = {
+    async getForScrub(key) {
       const blob = await backend.get(key);
       if (!blob) return null;
       const { sizeBytes } = blob;

@@ -249,6 +249,7 @@ describe("with parts that do nothing", () => {
     const { stepsIn, service, own, steps, queue } = workersOf("scrub", "repair");
     const take = jest.spyOn(RateLimit.prototype, "take");
     own.blobs.set(KEY, BYTES);
+    Object.assign(own, { getForScrub: () => own.get(KEY) });
     service.changeRates({ repair: 1e6, scrub: 2e6 });
     await stepsIn(0);
     expect([take.mock.calls.length, steps.args["load"]]).toEqual([1, [expect.any(AbortSignal)]]);

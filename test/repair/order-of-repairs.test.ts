@@ -154,6 +154,7 @@ test("a scrub waits for clients and the rate, and saves a pass also if its audit
   const scrub = new Scrub(
     stub({
       ...parts,
+      own: { getForScrub: parts.own.get },
       backend: { keys: () => streamOf(KEY) },
       count: () => 3,
       intervalMs: 0,

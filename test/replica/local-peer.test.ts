@@ -5,6 +5,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { type BlobBody, type BlobSource, sourceOfBytes } from "../../src/peer/peer.ts";
 import { Fingerprints } from "../../src/replica/fingerprints.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
+import { HASHED_FIRST_MAX_BYTES } from "../../src/replica/replica-reader.ts";
 import { verifiedChunks, verify } from "../../src/replica/verify.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import type { Generation, StoredBlob } from "../../src/storage/backend.ts";
@@ -83,7 +84,7 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
     clock,
     log: silentLogger(),
   });
-  return { backend, clock, store, quarantined };
+  return { backend, clock, store, quarantined, writes };
 }
 
 function sourceOf(bytes: Buffer): BlobSource {
@@ -136,11 +137,17 @@ describe("put", () => {
     await expect(store.put(KEY, sourceOf(SMALL))).rejects.toMatchObject({ code: "READ_ONLY" });
   });
 
+  test("is rejected for lack of space below CASK_KEEP_FREE", async () => {
+    const { store, writes } = setUp();
+    writes.isLow = true;
+    await expect(store.put(KEY, sourceOf(SMALL))).rejects.toMatchObject({ code: "NO_SPACE" });
+  });
+
   test("counts as active until it has succeeded or failed", async () => {
     const { store } = setUp();
     for (const end of ["resolve", "reject"] as const) {
       const { promise, ...ends } = Promise.withResolvers<"stored">();
-      const committing = store.commitStage(KEY, { commit: () => promise });
+      const committing = store.commitStage(KEY, { sizeBytes: 1, commit: () => promise });
       await new Promise((later) => setImmediate(later));
       expect(store.activeCommits).toBe(1);
       if (end === "resolve") ends.resolve("stored");
@@ -179,7 +186,7 @@ describe("present, absent, unknown:", () => {
     const { backend, clock, store } = setUp();
     const { done, value } = { done: false as const, value: LARGE };
     const chunks = { next: async () => ({ done, value }), return: () => new Promise<never>(() => undefined) };
-    const blob = { sizeBytes: 2 * LARGE.length, generation: "1" as Generation, close: async () => undefined };
+    const blob = { sizeBytes: HASHED_FIRST_MAX_BYTES + 1, generation: "1" as Generation, close: async () => undefined };
     backend.get = async () => ({ ...blob, chunks: () => ({ [Symbol.asyncIterator]: () => chunks }) });
     const reader = (await store.get(KEY))?.chunks[Symbol.asyncIterator]();
     await reader?.next();
@@ -242,10 +249,23 @@ describe.each([
   test("is sent until it rots; then the download is rejected and the replica goes to quarantine", async () => {
     const { backend, store } = await stored();
     for (let i = 0; i < 2; i++) expect((await fetched(store)).equals(LARGE)).toBe(true);
-    expect((await store.get(LARGE_KEY))?.isVerified ?? false).toBe(isCached);
+    expect(backend.reads).toBe(isCached ? 3 : 4);
     backend.rot(LARGE_KEY);
     await expect(fetched(store)).rejects.toMatchObject({ code: "CORRUPT" });
     expect(await backend.isQuarantined(LARGE_KEY)).toBe(true);
+  });
+
+  test("yields no byte if it rots before its first download, because a client may resume after it", async () => {
+    const { backend, store, quarantined } = await stored();
+    backend.rot(LARGE_KEY);
+    await expect(store.get(LARGE_KEY)).rejects.toMatchObject({ code: "CORRUPT" });
+    expect(quarantined).toEqual([LARGE_KEY]);
+  });
+
+  test("is read only once for the scrub", async () => {
+    const { backend, store } = await stored();
+    const isRight = await verify((await store.getForScrub(LARGE_KEY)) as BlobBody, LARGE_KEY);
+    expect([isRight, backend.reads]).toEqual([true, 1]);
   });
 
   test("is hashed again after it was overwritten, and always for vouches", async () => {

@@ -62,7 +62,7 @@ afterEach(async () => {
 
 const put = (bytes = BYTES) => peer.put(keyOfBytes(bytes), { sizeBytes: bytes.length, read: () => streamOf(bytes) });
 const fileOf = (key = KEY) => disk.layout.fingerprintsOf(key);
-const scrub = async () => verify((await peer.get(KEY)) as BlobBody, KEY);
+const scrub = async () => verify((await peer.getForScrub(KEY)) as BlobBody, KEY);
 
 async function fetched(range?: ByteRange, key: Key = KEY): Promise<Buffer> {
   const parts: Buffer[] = [];
@@ -219,7 +219,7 @@ test("fingerprints go with their replica, also if an earlier version has deleted
 
 test("no fingerprints are written for a replica that was deleted during its first read", async () => {
   await storeBlob(inventory, BYTES);
-  const body = (await peer.get(KEY)) as BlobBody;
+  const body = (await peer.getForScrub(KEY)) as BlobBody;
   await peer.remove(KEY);
   expect(await verify(body, KEY)).toBe(true);
   await restart();

@@ -10,13 +10,13 @@ const KEEP = 1_000_000_000;
 
 function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = {}) {
   const clock = new ManualClock();
-  const disk = { freeBytes, fails: false, looks: 0, probe: async (): Promise<void> => undefined };
+  const disk = { freeBytes, stagedBytes: 0, fails: false, looks: 0, probe: async (): Promise<void> => undefined };
   const backend = {
     probe: () => disk.probe(),
     space: async () => {
       disk.looks++;
       if (disk.fails) throw new Error("the disk is gone");
-      return { freeBytes: disk.freeBytes, totalBytes: null };
+      return { freeBytes: disk.freeBytes, stagedBytes: disk.stagedBytes, totalBytes: null };
     },
   };
   const log = silentLogger();
@@ -67,14 +67,26 @@ describe("free space", () => {
     await expect(watch.charge(200)).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
-  test("staged uploads don't make the node read-only when one of them is refused", async () => {
+  test("staged uploads don't make the node read-only, and those that fit are stored", async () => {
     const { watch, look, disk } = setUp();
     const sizeBytes = 30 * 2 ** 20;
-    await look(KEEP + 1);
-    disk.freeBytes = KEEP + 1 - sizeBytes;
-    await watch.charge(sizeBytes, true);
-    await expect(watch.charge(1)).rejects.toMatchObject({ code: "NO_SPACE" });
-    expect(await look(KEEP + 1)).toBe(true);
+    disk.stagedBytes = 4 * sizeBytes;
+    expect(await look(KEEP + 1 - 3 * sizeBytes)).toBe(true);
+    const results = await Promise.allSettled([1, 2, 3, 4].map(() => chargeStaged()));
+    expect(results.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected", "rejected"]);
+
+    async function chargeStaged() {
+      const checking = watch.charge(sizeBytes);
+      if (checking) await checking;
+      disk.stagedBytes -= sizeBytes;
+    }
+  });
+
+  test("the last replica may take a tenth of CASK_KEEP_FREE", async () => {
+    const { watch, look } = setUp();
+    await look(2 * KEEP);
+    await expect(watch.charge(KEEP + KEEP / 10 + 1)).rejects.toMatchObject({ code: "NO_SPACE" });
+    await watch.charge(KEEP + KEEP / 10);
   });
 
   test("a large replica that is yet to be fetched is refused below CASK_KEEP_FREE", async () => {

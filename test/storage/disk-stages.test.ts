@@ -220,7 +220,7 @@ describe("a staged write in a pooled buffer", () => {
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();
     const backend = await openTiers(await folders.make(), "files", { random, onNotice: () => undefined, files });
-    expect(await backend.space()).toEqual({ freeBytes: 2_800, totalBytes: 3_200 });
+    expect(await backend.space()).toEqual({ freeBytes: 2_800, totalBytes: 3_200, stagedBytes: 0 });
     await backend.close();
   });
 
@@ -315,4 +315,17 @@ test("every staged file is where the layout expects it", async () => {
   const opened = disk.watched.calls.filter(({ name }) => name === "open").map(({ path }) => dirname(path));
   expect(opened).toEqual([disk.layout.stage]);
   await stage.abort();
+});
+
+test("staged bytes are those on the disk whose commit had not begun, unless they were discarded during the check", async () => {
+  const [earlier, later, discarded] = [await stageOf(LARGE), await stageOf(LARGE), await stageOf(LARGE)];
+  await stageOf(bytesOf(10));
+  const key = keyOfBytes(LARGE);
+  const [, space] = await Promise.all([
+    earlier.commit(key),
+    disk.backend.space(),
+    later.commit(key),
+    discarded.abort(),
+  ]);
+  expect(space.stagedBytes).toBe(LARGE.length);
 });

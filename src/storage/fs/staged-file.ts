@@ -87,6 +87,15 @@ export class DiskStage implements Stage, StagedBytes {
     return this.size;
   }
 
+  /** The disk space that an abort would free. */
+  get uncommittedBytes(): number {
+    return this.handle && this.state === "open" ? this.size : 0;
+  }
+
+  get isAborted(): boolean {
+    return this.state === "aborted";
+  }
+
   async write(chunk: Uint8Array, isGiven = false): Promise<void> {
     this.assertOpen();
     await this.track(this.append(chunk, isGiven));

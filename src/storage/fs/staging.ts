@@ -1,6 +1,6 @@
 import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
 import { SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
-import type { Stage } from "../backend.ts";
+import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
 
@@ -19,7 +19,7 @@ export class Staging {
   async begin(commit: DiskStageOptions["commit"], sizeHint?: number): Promise<Stage> {
     const large = sizeHint !== undefined && sizeHint > WHOLE_BLOB_MAX_BYTES;
     if (sizeHint !== undefined) await this.mustFit(sizeHint, large ? STAGE_RESERVE_BYTES : 0);
-    const freeBytes = async () => (await this.space()).freeBytes;
+    const freeBytes = async () => (await this.diskSpace()).freeBytes;
     const onEnd = (ended: DiskStage) => this.stages.delete(ended);
     const stage = new DiskStage({ ...this.options, large, freeBytes, commit, onEnd });
     this.stages.add(stage);
@@ -30,7 +30,14 @@ export class Staging {
     await Promise.all([...this.stages].map((stage) => stage.abort()));
   }
 
-  async space(): Promise<{ freeBytes: number; totalBytes: number }> {
+  async space(): Promise<Space> {
+    const staged = [...this.stages].map((stage) => ({ stage, bytes: stage.uncommittedBytes }));
+    const space = await this.diskSpace();
+    // The bytes of a stage that was aborted meanwhile may already count as free.
+    return { ...space, stagedBytes: staged.reduce((sum, { stage, bytes }) => sum + (stage.isAborted ? 0 : bytes), 0) };
+  }
+
+  private async diskSpace(): Promise<{ freeBytes: number; totalBytes: number }> {
     const { files, layout } = this.options;
     try {
       const { bavail, bfree, blocks, bsize } = await files.statfs(layout.root);
@@ -45,7 +52,7 @@ export class Staging {
   private async mustFit(bytes: number, reserveBytes: number): Promise<void> {
     this.uncheckedBytes -= bytes;
     if (this.uncheckedBytes >= 0 && bytes <= WHOLE_BLOB_MAX_BYTES) return;
-    const { freeBytes } = await this.space();
+    const { freeBytes } = await this.diskSpace();
     const roomy = freeBytes - reserveBytes - bytes > STAGE_RESERVE_BYTES;
     this.uncheckedBytes = roomy ? SPACE_CHECK_EVERY_BYTES : 0;
     if (bytes <= freeBytes - reserveBytes) return;

@@ -17,6 +17,7 @@ import { thisMachine } from "../../../src/node/machine.ts";
 import { type BlobBody, type RemotePeer, sourceOfBytes } from "../../../src/peer/peer.ts";
 import { parseNodeInfo } from "../../../src/peer/protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
+import { ReplicaReader } from "../../../src/replica/replica-reader.ts";
 import { readVerified } from "../../../src/replica/verify.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
@@ -89,7 +90,13 @@ describe("if the replica on another drive is corrupt, and a third node sends the
     expect(await download()).toEqual(BYTES);
   });
 
-  test("the download fails if the replica has no fingerprints, because the damage showed only at its end", async () => {
+  test("no byte is sent if the replica has no fingerprints", async () => {
+    rmSync(disk.layout.fingerprintsOf(KEY));
+    await expect(get()).rejects.toThrow("corrupt");
+  });
+
+  test("the download fails at its end if the replica is also too large to be hashed first", async () => {
+    jest.spyOn(ReplicaReader.prototype, "whole").mockImplementationOnce(ReplicaReader.prototype.inOnePass);
     rmSync(disk.layout.fingerprintsOf(KEY));
     await expect(download()).rejects.toMatchObject({ code: "CORRUPT" });
   });

@@ -124,3 +124,31 @@ async function fill(file: string): Promise<void> {
   },
   60_000,
 );
+
+(reason ? test.skip : test)(
+  "concurrent uploads fill the disk up to CASK_KEEP_FREE, and the others get 507",
+  async () => {
+    const folder = await folders.make();
+    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    await makeImage(image, 500 * 2 ** 20);
+    await whileMounted(image, mounted, async () => {
+      await chmod(mounted, 0o755);
+      const { bavail, bsize } = await statfs(mounted);
+      const sizeBytes = 20_000_000;
+      const cluster = await ProcessCluster.prepare(1, {
+        CASK_DISK_BACKEND_ROOT: join(mounted, "root"),
+        CASK_KEEP_FREE: String(bavail * bsize - 3.9 * sizeBytes),
+      });
+      const node = cluster.node(0);
+      try {
+        node.start();
+        await until("the node is ready", async () => (await fetch(`${node.url}/readyz`)).ok);
+        const answers = await Promise.all(Array.from({ length: 10 }, (_, i) => post(node, Buffer.alloc(sizeBytes, i))));
+        expect(answers.map(({ status }) => status).sort()).toEqual([...Array(4).fill(200), ...Array(6).fill(507)]);
+      } finally {
+        await cluster.stop();
+      }
+    });
+  },
+  60_000,
+);

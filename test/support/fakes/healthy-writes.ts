@@ -3,6 +3,7 @@ import type { LocalPeerOptions } from "../../../src/replica/local-peer.ts";
 /** A write state without any failure. */
 export const HEALTHY_WRITES: LocalPeerOptions["writes"] = {
   isWriteable: true,
+  isLow: false,
   isDraining: false,
   charge: () => undefined,
   begun: () => undefined,
