@@ -26,9 +26,6 @@ const LACK_REMEMBERED_MS = 60_000;
 /** A node that became read-only accepts blobs again with this many times CASK_KEEP_FREE. */
 const HYSTERESIS = 1.1;
 
-/** The last replica may take this share of CASK_KEEP_FREE, so that a full node becomes read-only and its peers know. */
-const OVERSHOOT = 0.1;
-
 export interface WriteStateOptions extends Services {
   readonly backend: Pick<Backend, "space" | "probe">;
   readonly keepFreeBytes: number;
@@ -45,6 +42,8 @@ export class WriteState {
   makeRoom?: (sizeBytes: number) => Promise<void>;
   private readonly options: WriteStateOptions;
   private space: Space = { freeBytes: null, totalBytes: null };
+  /** Space was low without any staged upload. One that is being discarded counts as used for a moment. */
+  private isSurelyLow = false;
   private lookedAtMs = Number.NEGATIVE_INFINITY;
   /** All bytes that were charged, and those of them that `space` includes. */
   private chargedBytes = 0;
@@ -118,7 +117,7 @@ export class WriteState {
 
   /**
    * Must be called before a replica is committed. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
-   * rejects with NO_SPACE if it does not fit. Fast uploads would otherwise go far below that between two checks.
+   * rejects with NO_SPACE if less is free. Fast uploads would otherwise go far below that between two checks.
    */
   charge(sizeBytes: number): Promise<void> | undefined {
     if (this.unchargedBytes - sizeBytes < this.options.keepFreeBytes) return this.chargeNearLimit(sizeBytes);
@@ -127,13 +126,9 @@ export class WriteState {
   }
 
   private async chargeNearLimit(sizeBytes: number): Promise<void> {
-    const { keepFreeBytes } = this.options;
     await this.readSpace();
-    const roomBytes = this.unchargedBytes - keepFreeBytes;
-    if (roomBytes < 0 || sizeBytes - roomBytes > Math.max(keepFreeBytes * OVERSHOOT, WHOLE_BLOB_MAX_BYTES)) {
-      const lack = `storing ${sizeBytes} bytes would leave less than CASK_KEEP_FREE (${keepFreeBytes})`;
-      throw new CaskError("NO_SPACE", `${lack}; ${SPACE_ADVICE}`);
-    }
+    // The last replica may cross the limit. A node that refused it would stay writeable, and repair would keep trying it.
+    if (this.unchargedBytes < this.options.keepFreeBytes) throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
     this.chargedBytes += sizeBytes;
   }
 
@@ -187,7 +182,8 @@ export class WriteState {
     await this.readSpace();
     const free = this.space.freeBytes;
     const wasLow = this.isLow;
-    this.isLow = this.freeOrStagedBytes < keepFreeBytes * (wasLow ? HYSTERESIS : 1);
+    this.isLow = this.freeOrStagedBytes < keepFreeBytes * (this.isSurelyLow ? HYSTERESIS : 1);
+    this.isSurelyLow = this.isLow && (this.isSurelyLow || !this.space.hasStages);
     if (this.isLow === wasLow) return;
     const advice = `${SPACE_ADVICE}, or lower CASK_KEEP_FREE`;
     if (this.isLow)

@@ -102,6 +102,8 @@ export interface Space {
   readonly totalBytes: number | null;
   /** Taken by uploads whose commit had not begun when the space was requested. */
   readonly stagedBytes?: number;
+  /** Includes those that were being committed or discarded. */
+  readonly hasStages?: boolean;
 }
 
 /**

@@ -73,6 +73,13 @@ test("returns the key and the number of replicas, and releases the staged write"
   expect(stages.open).toBe(0);
 });
 
+test("reports a lack of space if the last disks filled up during the upload", async () => {
+  const readOnly = ["n0"];
+  const { put } = setUp({ readOnly, isLow: true });
+  const complete = async () => void readOnly.push("n1", "n2");
+  expect(await put.put(upload(BYTES, { complete }))).toMatchObject({ success: false, noSpace: true });
+});
+
 describe("rejects an upload before it reads the body", () => {
   test.each([
     ["if the headers announce too many bytes", {}, MAX_BYTES + 1, "TOO_LARGE"],

@@ -10,13 +10,13 @@ const KEEP = 1_000_000_000;
 
 function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = {}) {
   const clock = new ManualClock();
-  const disk = { freeBytes, stagedBytes: 0, fails: false, looks: 0, probe: async (): Promise<void> => undefined };
+  const disk = { freeBytes, stagedBytes: 0, hasStages: false, fails: false, looks: 0, probe: async (): Promise<void> => undefined };
   const backend = {
     probe: () => disk.probe(),
     space: async () => {
       disk.looks++;
       if (disk.fails) throw new Error("the disk is gone");
-      return { freeBytes: disk.freeBytes, stagedBytes: disk.stagedBytes, totalBytes: null };
+      return { freeBytes: disk.freeBytes, stagedBytes: disk.stagedBytes, hasStages: disk.hasStages, totalBytes: null };
     },
   };
   const log = silentLogger();
@@ -82,11 +82,12 @@ describe("free space", () => {
     }
   });
 
-  test("the last replica may take a tenth of CASK_KEEP_FREE", async () => {
-    const { watch, look } = setUp();
-    await look(2 * KEEP);
-    await expect(watch.charge(KEEP + KEEP / 10 + 1)).rejects.toMatchObject({ code: "NO_SPACE" });
-    await watch.charge(KEEP + KEEP / 10);
+  test("needs no margin after a shortage that a discarded upload may have caused", async () => {
+    const { look, disk } = setUp();
+    disk.hasStages = true;
+    expect(await look(KEEP / 2)).toBe(false);
+    disk.hasStages = false;
+    expect(await look(KEEP)).toBe(true);
   });
 
   test("a large replica that is yet to be fetched is refused below CASK_KEEP_FREE", async () => {

@@ -220,7 +220,7 @@ describe("a staged write in a pooled buffer", () => {
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();
     const backend = await openTiers(await folders.make(), "files", { random, onNotice: () => undefined, files });
-    expect(await backend.space()).toEqual({ freeBytes: 2_800, totalBytes: 3_200, stagedBytes: 0 });
+    expect(await backend.space()).toEqual({ freeBytes: 2_800, totalBytes: 3_200, stagedBytes: 0, hasStages: false });
     await backend.close();
   });
 
@@ -328,4 +328,10 @@ test("staged bytes are those on the disk whose commit had not begun, unless they
     discarded.abort(),
   ]);
   expect(space.stagedBytes).toBe(LARGE.length);
+});
+
+test("a stage is reported until its file is removed", async () => {
+  const stage = await stageOf(LARGE);
+  const [, during] = await Promise.all([stage.abort(), disk.backend.space()]);
+  expect([during.hasStages, (await disk.backend.space()).hasStages]).toEqual([true, false]);
 });

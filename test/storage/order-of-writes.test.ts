@@ -179,7 +179,7 @@ describe("a staged upload", () => {
   test("counts the space that only root may use as neither free nor there", async () => {
     const { steps, staging } = setUp();
     steps.answer("statfs", { bavail: 2, bfree: 3, blocks: 10, bsize: 100 });
-    expect(await staging.space()).toEqual({ freeBytes: 200, totalBytes: 900, stagedBytes: 0 });
+    expect(await staging.space()).toEqual({ freeBytes: 200, totalBytes: 900, stagedBytes: 0, hasStages: false });
   });
 
   test("takes memory as it grows, gives it back for a file, and reports what it can't clean up", async () => {

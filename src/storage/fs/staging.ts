@@ -34,7 +34,8 @@ export class Staging {
     const staged = [...this.stages].map((stage) => ({ stage, bytes: stage.uncommittedBytes }));
     const space = await this.diskSpace();
     // The bytes of a stage that was aborted meanwhile may already count as free.
-    return { ...space, stagedBytes: staged.reduce((sum, { stage, bytes }) => sum + (stage.isAborted ? 0 : bytes), 0) };
+    const stagedBytes = staged.reduce((sum, { stage, bytes }) => sum + (stage.isAborted ? 0 : bytes), 0);
+    return { ...space, stagedBytes, hasStages: staged.length > 0 };
   }
 
   private async diskSpace(): Promise<{ freeBytes: number; totalBytes: number }> {
