@@ -128,7 +128,8 @@ export class WriteState {
   private async chargeNearLimit(sizeBytes: number): Promise<void> {
     await this.readSpace();
     // The last replica may cross the limit. A node that refused it would stay writeable, and repair would keep trying it.
-    if (this.unchargedBytes < this.options.keepFreeBytes) throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
+    if (this.unchargedBytes < this.options.keepFreeBytes)
+      throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
     this.chargedBytes += sizeBytes;
   }
 

@@ -10,7 +10,14 @@ const KEEP = 1_000_000_000;
 
 function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = {}) {
   const clock = new ManualClock();
-  const disk = { freeBytes, stagedBytes: 0, hasStages: false, fails: false, looks: 0, probe: async (): Promise<void> => undefined };
+  const disk = {
+    freeBytes,
+    stagedBytes: 0,
+    hasStages: false,
+    fails: false,
+    looks: 0,
+    probe: async (): Promise<void> => undefined,
+  };
   const backend = {
     probe: () => disk.probe(),
     space: async () => {

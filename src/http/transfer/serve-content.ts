@@ -65,7 +65,7 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
     const range = rangeOrExplain(req, res, size);
     if (range) {
       const length = range.end - range.start + 1;
-      // The whole content is verified while it is sent, a range before.
+      // Unlike a range, the whole content can be verified by its hash while it is sent.
       const opened = await (length === size ? content.open(signal) : content.openRange(size, range, signal));
       const headers = { ...withLength(options, length), "content-range": `bytes ${range.start}-${range.end}/${size}` };
       return send(res, { opened, status: 206, headers, stallMs });
