@@ -93,7 +93,8 @@ export class LocalPeer implements Peer {
     const { writes } = this.options;
     if (!writes.isWriteable)
       throw new CaskError(writes.isLow ? "NO_SPACE" : "READ_ONLY", `node ${this.uuid} accepts no new blobs`);
-    if (!isStage(source) && !isSmall(source.sizeBytes)) await writes.charge(source.sizeBytes); // before the transfer, too
+    // Refuses a large replica before it is transferred. The commit checks the space again.
+    if (!isStage(source) && !isSmall(source.sizeBytes)) await writes.charge(source.sizeBytes);
     const outcome = await this.commit(key, source);
     this.verifiedTimes.set(key, this.options.clock.wallMs());
     return { store: this.store, outcome };

@@ -42,7 +42,7 @@ export class WriteState {
   makeRoom?: (sizeBytes: number) => Promise<void>;
   private readonly options: WriteStateOptions;
   private space: Space = { freeBytes: null, totalBytes: null };
-  /** Space was low without any staged upload. One that is being discarded counts as used for a moment. */
+  /** Space was low while nothing was staged. Only then does HYSTERESIS apply: a discarded upload can cause a brief dip. */
   private isSurelyLow = false;
   private lookedAtMs = Number.NEGATIVE_INFINITY;
   /** All bytes that were charged, and those of them that `space` includes. */

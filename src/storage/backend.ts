@@ -102,7 +102,7 @@ export interface Space {
   readonly totalBytes: number | null;
   /** Taken by uploads whose commit had not begun when the space was requested. */
   readonly stagedBytes?: number;
-  /** Includes those that were being committed or discarded. */
+  /** Whether any upload was staged at that time, even one that was being committed or discarded. */
   readonly hasStages?: boolean;
 }
 
