@@ -22,6 +22,16 @@ test("only storage, replicas, transfers and hash threads know pooled buffers", (
   ).toEqual([]);
 });
 
+test("only the pool makes a view that is longer than the bytes it was given, or a writer for existing memory", () => {
+  const sameBytes = /\((\w+)\.buffer, \1\.byteOffset, \1\.(length|byteLength)\)/g;
+  const otherView = /(Buffer\.from|new \w+Array|new DataView)\([\w.]+\.buffer\b|new BufferWriter\(/;
+  const making = sourceFiles("src").filter(({ text }) => otherView.test(text.replaceAll(sameBytes, "()")));
+  expect(making.map(({ path }) => path).sort()).toEqual([
+    "src/core/memory/buffer-pool.ts",
+    "src/core/memory/buffer-writer.ts",
+  ]);
+});
+
 test.each([
   ["the system bucket", /\bSYSTEM_BUCKET\b|\b(table|metastore)\.\w+\(("\w+", )?""/],
   [

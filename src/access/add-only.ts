@@ -9,7 +9,7 @@ import type { NewObject } from "../objects/new-object.ts";
 import type { Objects } from "../objects/objects.ts";
 import type { StoredObject } from "../objects/uploads.ts";
 import type { Cipher } from "../replica/cipher.ts";
-import { closeOpened } from "../replica/opened.ts";
+import { chunksOf, closeOpened, copiesOf } from "../replica/opened.ts";
 import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
 import type { Caller } from "./caller.ts";
@@ -190,7 +190,7 @@ async function sha1Of({ context, signal, requested }: Uploader, pieces: readonly
       .content(piece, hasCustomerKey(piece) ? (requested as Cipher) : undefined)
       .open(signal);
     try {
-      for await (const chunk of opened.kind === "whole" ? [opened.bytes] : opened.chunks) hash.update(chunk);
+      for await (const chunk of copiesOf(chunksOf(opened))) hash.update(chunk);
     } finally {
       closeOpened(opened);
     }

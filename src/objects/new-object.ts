@@ -4,7 +4,7 @@ import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart, ObjectVersion }
 import { type ImportedFields, importedFieldsOf } from "../metadata/object-version.ts";
 import type { NewVersion } from "../metadata/store/schema.ts";
 import { encodeFooter } from "../replica/footer.ts";
-import { copiesOf, type Opened } from "../replica/opened.ts";
+import { chunksOf, type Opened } from "../replica/opened.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
 
 /** The details that an upload brings along, whether it is multipart or not. */
@@ -102,7 +102,7 @@ export interface ContentObserver {
 export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const md5 = createHash("md5");
   const observers = [...(observer?.md5 ? [] : [md5]), ...(observer ? [observer] : [])];
-  const chunks = observed(opened.kind === "whole" ? copiesOf([opened.bytes]) : opened.chunks, observers);
+  const chunks = observed(chunksOf(opened), observers);
   const complete = async () => ({ etag: observer?.md5 ?? md5.digest("hex"), ...(await observer?.end()) });
   return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
 }

@@ -10,7 +10,7 @@ import {
   SEGMENT_BYTES,
   segmentsOf,
 } from "../replica/cipher.ts";
-import { bytesOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
+import { bytesOf, chunksOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
 import { joinedPieces } from "../replica/upload-buffers.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;
@@ -88,7 +88,7 @@ export class ObjectContent {
 
 function decrypted(opened: Opened, cipher: Cipher, what: Decrypting): Opened {
   const sizeBytes = what.range ? what.range.end - what.range.start + 1 : what.plainBytes;
-  const chunks = cipher.decryptChunks(opened.kind === "whole" ? [opened.bytes] : opened.chunks, what);
+  const chunks = cipher.decryptChunks(chunksOf(opened), what);
   return { kind: "stream", sizeBytes, chunks: joinedPieces(chunks, "download"), close: () => closeOpened(opened) };
 }
 
@@ -122,9 +122,8 @@ async function joined(places: readonly Place[], open: (place: Place) => Promise<
   async function* chunks() {
     for (const place of [null, ...rest]) {
       if (place) current = await open(place);
-      if (current?.kind === "whole") yield current.bytes;
-      else if (current) yield* current.chunks;
-      current = undefined;
+      if (current) yield* chunksOf(current);
+      close();
     }
   }
   const close = () => {

@@ -9,7 +9,7 @@ import type { ListedVersion } from "../metadata/store/versions/versions.ts";
 import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
 import { encodeFooter } from "../replica/footer.ts";
-import { closeOpened, copiesOf } from "../replica/opened.ts";
+import { chunksOf, closeOpened } from "../replica/opened.ts";
 import { receiveEncrypted } from "./encrypted-upload.ts";
 import { encryptedContent } from "./multipart/joined-parts.ts";
 import { footerFieldsOf } from "./new-object.ts";
@@ -116,7 +116,7 @@ export class Reencryption {
     );
     const opened = await content.open(signal);
     try {
-      yield* opened.kind === "whole" ? copiesOf([opened.bytes]) : opened.chunks;
+      yield* chunksOf(opened);
     } finally {
       closeOpened(opened);
     }

@@ -1,7 +1,7 @@
 /** The format "AES-GCM-HKDF Streaming" of Google's Tink, with SHA-256, keys of 32 bytes and segments of 64 KiB. */
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from "node:crypto";
 import { CaskError } from "../core/errors.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { assertNotReleased, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { Random } from "../core/random.ts";
 import type { ByteRange } from "../peer/peer.ts";
 
@@ -191,6 +191,7 @@ class Cutter {
 
   /** Copies what it still needs of the last chunk. */
   release(chunk: Uint8Array): void {
+    assertNotReleased(chunk);
     if (chunk.length > 0) this.rest.push(Buffer.from(this.rest.pop() as Uint8Array));
     releaseBuffer(chunk);
   }

@@ -1,6 +1,8 @@
 /** The bytes of a blob on their way to a reader. They may be in pooled buffers, which higher layers need not know. */
+
 import type { Key } from "../core/key.ts";
-import { copyInto, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
+import { assertNotReleased, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
+import { BufferWriter } from "../core/memory/buffer-writer.ts";
 import type { BlobBody } from "../peer/peer.ts";
 import { verifiedChunks } from "./verify.ts";
 
@@ -56,18 +58,25 @@ export function closeOpened(result: Opened): void {
   else result.close();
 }
 
+/**
+ * Reads either kind as a stream. The reader releases each chunk, and `opened` must be closed as well. Neither depends on
+ * the other, so a chunk stays valid if `opened` is closed first.
+ */
+export async function* chunksOf(opened: Opened): AsyncGenerator<Uint8Array> {
+  if (opened.kind === "whole") yield retainBuffer(opened.bytes);
+  else yield* opened.chunks;
+}
+
 /** Reads everything into a buffer that need not be released. */
 export async function bytesOf(opened: Opened): Promise<Buffer> {
   try {
     if (opened.kind === "whole") return Buffer.from(opened.bytes);
-    const bytes = Buffer.allocUnsafe(opened.sizeBytes);
-    let at = 0;
+    const writer = BufferWriter.allocate(opened.sizeBytes);
     for await (const chunk of opened.chunks) {
-      copyInto(bytes, chunk, at);
-      at += chunk.length;
+      writer.append(chunk);
       releaseBuffer(chunk);
     }
-    return bytes;
+    return writer.seal();
   } finally {
     closeOpened(opened);
   }
@@ -81,6 +90,7 @@ export function sharedWhole(opened: OpenedWhole): OpenedWhole {
 /** Yields copies, which the reader may keep. */
 export async function* copiesOf(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for await (const chunk of chunks) {
+    assertNotReleased(chunk);
     const copy = new Uint8Array(chunk);
     releaseBuffer(chunk);
     yield copy;

@@ -5,7 +5,7 @@ import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import type { RunningHash } from "../core/hashing/running-hash.ts";
 import { hexOf, type Key, keyOfBytes, keyOfHex } from "../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../core/limits.ts";
-import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { assertNotReleased, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import type { Backend, Stage } from "../storage/backend.ts";
 import { BlockFingerprints } from "./fingerprints.ts";
@@ -22,10 +22,7 @@ export interface StagedUpload {
   readonly stage: Stage;
 }
 
-/**
- * A stream, which may contain pooled buffers that must be released, or the whole of a small file,
- * which never changes and need not be copied.
- */
+/** A stream, which may contain pooled buffers that must be released, or the whole of a small body, which is not pooled. */
 export type UploadBody = { readonly chunks: AsyncIterable<Uint8Array> } | { readonly whole: () => Promise<Uint8Array> };
 
 export type ReceivedUpload = UploadBody & {
@@ -87,7 +84,7 @@ async function receiveWhole(
     digests,
     async seal(footer) {
       const blob = footer ? Buffer.concat([bytes, footer]) : bytes;
-      staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, { backend, areGiven: true });
+      staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, backend);
       return staged;
     },
     release: () => void staged?.stage.abort(),
@@ -123,14 +120,10 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
   return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => void release() };
 }
 
-async function stageBytes(
-  key: Key,
-  bytes: Uint8Array,
-  { backend, areGiven }: { readonly backend: BesidesBody["backend"]; readonly areGiven: boolean },
-): Promise<StagedUpload> {
+async function stageBytes(key: Key, bytes: Uint8Array, backend: BesidesBody["backend"]): Promise<StagedUpload> {
   const stage = await backend.stage(bytes.length);
   try {
-    await stage.write(bytes, areGiven);
+    await stage.write(bytes);
     return { key, hasFooter: endsWithFooter(bytes), stage };
   } catch (error) {
     await stage.abort();
@@ -181,6 +174,7 @@ async function fill(
 async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {
   try {
     await stage.write(chunk);
+    assertNotReleased(chunk); // after the write, to catch a release during it too
   } finally {
     releaseBuffer(chunk);
   }
@@ -232,7 +226,7 @@ async function stageSource(
   const bytes = source.inMemory?.();
   if (bytes) {
     assertKey(key, keyOfBytes(bytes));
-    return stageBytes(key, bytes, { backend, areGiven: false }); // the caller may reuse the memory
+    return stageBytes(key, bytes, backend);
   }
   async function* timed(): AsyncGenerator<Uint8Array> {
     stall.pause();

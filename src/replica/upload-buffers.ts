@@ -1,8 +1,8 @@
 import { KIB, UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
-import { BufferPool, copyInto, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { BufferPool, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import type { BufferWriter } from "../core/memory/buffer-writer.ts";
 
-/** Reused, because each byte is overwritten before it is read. Aligned for direct writes. */
-export const UPLOAD_BUFFERS = new BufferPool(UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT, { aligned: true });
+export const UPLOAD_BUFFERS = new BufferPool(UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT);
 
 /** A stream needs two or three buffers at a time, so these are smaller and more. */
 const STREAM_BUFFERS = new BufferPool(512 * KIB, 64);
@@ -13,18 +13,12 @@ export function poolFor(sizeBytes: number): BufferPool {
 
 /** Yields `otherwise` if no buffer is free: waiting would let slow clients block others. */
 export async function* inOneBuffer(
-  readInto: (buffer: Buffer) => Promise<Buffer>,
+  readInto: (writer: BufferWriter) => Promise<Buffer>,
   otherwise: () => AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const buffer = UPLOAD_BUFFERS.take();
-  if (!buffer) return yield* otherwise();
-  let bytes: Buffer | undefined;
-  try {
-    bytes = await readInto(buffer);
-  } finally {
-    if (bytes?.buffer !== buffer.buffer) releaseBuffer(buffer);
-  }
-  yield bytes;
+  const writer = UPLOAD_BUFFERS.take();
+  if (!writer) return yield* otherwise();
+  yield await readInto(writer).finally(() => writer.discard());
 }
 
 /**
@@ -61,23 +55,18 @@ export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
   { chunksAreOwn = false, decode = (chunk) => [chunk], pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
 ): AsyncGenerator<Uint8Array> {
-  let buffer = null as Buffer | null;
-  let filled = 0;
-  const handOver = (): Buffer => {
-    const bytes = (buffer as Buffer).subarray(0, filled);
-    [buffer, filled] = [null, 0];
-    return bytes;
-  };
+  let writer = null as BufferWriter | null;
   /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
   function* collect(piece: Uint8Array): Generator<Uint8Array> {
     for (let at = 0; at < piece.length; ) {
-      buffer ??= pool.take();
-      if (!buffer) return yield piece.subarray(at);
-      const part = piece.subarray(at, at + buffer.length - filled);
-      copyInto(buffer, part, filled);
+      writer ??= pool.take();
+      if (!writer) return yield piece.subarray(at);
+      const part = piece.subarray(at, at + writer.freeBytes);
+      writer.append(part);
       at += part.length;
-      filled += part.length;
-      if (filled === buffer.length) yield handOver();
+      if (writer.freeBytes > 0) continue;
+      yield writer.seal();
+      writer = null;
     }
   }
   try {
@@ -91,9 +80,9 @@ export async function* inBuffers(
       }
       if (chunksAreOwn && !isPassedOn) freeAlone(chunk);
     }
-    if (buffer) yield handOver();
+    if (writer) yield writer.seal();
   } finally {
-    if (buffer) releaseBuffer(buffer);
+    writer?.discard();
   }
 }
 

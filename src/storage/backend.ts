@@ -41,13 +41,12 @@ export interface Stage {
   readonly sizeBytes: number;
   /**
    * Appends a chunk. Calls must not overlap. After a rejection (NO_SPACE, STORAGE_FAILED) only
-   * `abort` is allowed. `isGiven`: the caller never changes the chunk afterwards, so it need not be
-   * copied.
+   * `abort` is allowed. The stage neither changes the chunk nor keeps it after the call has ended.
    */
-  write(chunk: Uint8Array, isGiven?: boolean): Promise<void>;
+  write(chunk: Uint8Array): Promise<void>;
   /** Reads from the start. Must be called after the last `write`. Several readers are allowed. */
   read(): AsyncIterable<Uint8Array>;
-  /** Returns all bytes if they are still in memory. Must not be modified; valid until `abort`. */
+  /** Returns all bytes if they are still in memory. Must not be modified or released; valid until `abort`. */
   inMemory?(): Uint8Array | undefined;
   /** `commit` then keeps these bytes as the `StoredFingerprints` of a new replica. */
   setFingerprints?(bytes: Uint8Array): void;

@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { KIB, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
-import { inOwnMemory, isPooled } from "../core/memory/buffer-pool.ts";
+import { assertNotReleased, inOwnMemory, isPooled } from "../core/memory/buffer-pool.ts";
 
 /** Memory of a cached blob besides its bytes: key, index entry, and objects. */
 export const CACHE_ENTRY_BYTES = 400;
@@ -58,6 +58,7 @@ export class BlobCache {
     const isFull = this.entries.calculatedSize + costOf(bytes.length) > this.maxBytes;
     if ((isFull || isPooled(bytes)) && !this.wasSeen(key, bytes.length)) return;
     if (isFull && bytes.length > LARGE_BYTES && ++this.largeCandidates % ADMIT_ONE_IN !== 0) return;
+    assertNotReleased(bytes);
     this.entries.set(key, inOwnMemory(bytes), { size: costOf(bytes.length) });
   }
 

@@ -1,6 +1,7 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { BlobCache, CACHE_ENTRY_BYTES } from "../../src/storage/blob-cache.ts";
+import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const KIB = 1024;
 const blob = (i: number, size = KIB) => {
@@ -76,15 +77,15 @@ test("does not keep the larger buffer alive that a blob is a slice of", () => {
 
 test("copies a blob from a pooled buffer only when it is requested again soon", () => {
   const cache = new BlobCache(10 * ENTRY);
-  const piece = new BufferPool(KIB, 1).take() as Buffer;
+  const pool = new BufferPool(KIB, 1);
   const put = (i: number) => {
     const { key, bytes } = blob(i);
-    bytes.copy(piece);
+    const piece = pooledBytes(pool, bytes);
     cache.put(key, piece);
+    releaseBuffer(piece);
     return key;
   };
   for (const i of [0, 1, 0, 0]) put(i);
-  piece.fill(99);
   expect(cache.get(blob(0).key)).toEqual(blob(0).bytes);
   expect(cache.get(blob(1).key)).toBeUndefined();
   expect(cache.figures()).toMatchObject({ blobs: 1, bytes: ENTRY });

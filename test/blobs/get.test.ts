@@ -12,6 +12,7 @@ import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const SMALL = Buffer.from("a small blob");
 const LARGE = randomBytes(3 * 1024 * 1024 + 17);
@@ -409,7 +410,7 @@ test.each<[string, (opened: Extract<Opened, { kind: "stream" }>) => Promise<unkn
 ])("a download that is aborted %s releases its buffers", async (_when, begin) => {
   const { get, peers } = setUp();
   const pool = new BufferPool(2 ** 20, 1);
-  const piece = pool.take() as Buffer;
+  const piece = pooledBytes(pool, LARGE.subarray(0, 2 ** 20));
   let hasEnded = false;
   peers[0].get = async () => ({
     sizeBytes: LARGE.length,
@@ -430,7 +431,8 @@ test.each<[string, (opened: Extract<Opened, { kind: "stream" }>) => Promise<unkn
   if (read) releaseBuffer(read.value); // the reader must release it
   opened.close();
   await settle();
-  expect([hasEnded, pool.take()]).toEqual([true, piece]);
+  expect(hasEnded).toBe(true);
+  expect(freeCount(pool)).toBe(1);
 });
 
 describe("the pooled buffer of a small blob is released exactly once", () => {

@@ -4,6 +4,7 @@ import { type Key, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import type { Backend, Stat } from "../../src/storage/backend.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf, collect, fetchBlob, listKeys, readAndClose, storeBlob } from "../support/storage/store-blob.ts";
 
 export interface BackendUnderTest {
@@ -83,19 +84,22 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         expect(await listKeys(backend)).toEqual([key]);
       });
 
-      test("accepts chunks that need no copy: one, several, slices of a larger buffer, and an empty one", async () => {
+      test("keeps its own copy of chunks: one, several, slices of a larger buffer, and an empty one", async () => {
         const bytes = bytesOf(40_000, 4);
         const alone = (from: number, to: number) => Uint8Array.from(bytes.subarray(from, to));
         const ways = [
           [alone(0, 40_000)],
           [alone(0, 10_000), alone(10_000, 40_000)],
-          [bytes.subarray(0, 30_000), alone(30_000, 40_000)],
+          [alone(0, 40_000).subarray(0, 30_000), alone(30_000, 40_000)],
           [new Uint8Array(0), alone(0, 40_000)],
         ];
         const key = keyOfBytes(bytes);
         for (const chunks of ways) {
           const stage = await backend.stage();
-          for (const chunk of chunks) await stage.write(chunk, true);
+          for (const chunk of chunks) {
+            await stage.write(chunk);
+            chunk.fill(0);
+          }
           expect(stage.sizeBytes).toBe(bytes.length);
           await stage.commit(key);
           await stage.abort();
@@ -103,6 +107,22 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
           await backend.delete(key, ((await backend.stat(key)) as Stat).generation);
         }
       });
+
+      test.each([5_000, 300_001, 1_000_000])(
+        "never writes into a buffer of which it was handed %i bytes",
+        async (size) => {
+          const original = bytesOf(2 ** 20, 6);
+          const shared = pooledBytes(new BufferPool(2 ** 20, 1, { aligned: true }), original);
+          const blob = Buffer.concat([original.subarray(0, size), Buffer.from("footer")]);
+          const stage = await backend.stage();
+          await stage.write(shared.subarray(0, size));
+          await stage.write(Buffer.from("footer"));
+          await stage.commit(keyOfBytes(blob));
+          await stage.abort();
+          expect(shared.equals(original)).toBe(true);
+          expect((await fetchBlob(backend, keyOfBytes(blob)))?.equals(blob)).toBe(true);
+        },
+      );
 
       test("accepts pooled buffers and releases them: one, several, a small one, and more than fit in memory", async () => {
         const pool = new BufferPool(2 ** 20, 2, { aligned: true });
@@ -114,20 +134,14 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
           const key = keyOfBytes(bytes);
           const stage = await backend.stage();
           for (const size of sizes) {
-            const piece = pool.take() as Buffer;
-            piece.set(bytes.subarray(stage.sizeBytes, stage.sizeBytes + size));
-            await stage.write(piece.subarray(0, size));
+            const piece = pooledBytes(pool, bytes.subarray(stage.sizeBytes, stage.sizeBytes + size));
+            await stage.write(piece);
             releaseBuffer(piece);
           }
           await stage.commit(key);
           expect((await collect(stage.read())).equals(bytes)).toBe(true);
           await stage.abort();
-          const free = [pool.take(), pool.take()];
-          for (const piece of free) {
-            piece?.fill(0);
-            releaseBuffer(piece as Buffer);
-          }
-          expect(free).not.toContain(null);
+          expect(freeCount(pool)).toBe(2);
           expect((await fetchBlob(backend, key))?.equals(bytes)).toBe(true);
           await backend.delete(key, ((await backend.stat(key)) as Stat).generation);
         }

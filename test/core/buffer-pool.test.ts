@@ -1,39 +1,40 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import {
+  assertNotReleased,
   BufferPool,
-  copyInto,
   freeAlone,
-  isPageAligned,
   isPooled,
+  paddedForDirectIo,
   releaseBuffer,
   retainBuffer,
-  retainWhole,
 } from "../../src/core/memory/buffer-pool.ts";
 import { until } from "../support/processes/processes.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
-beforeEach(() => {
-  BufferPool.erasesReleased = false; // some tests recognise memory by its content
-});
-
-function poolOf(maxCount: number): { take: () => Buffer; takeOrNull: () => Buffer | null } {
+function poolOf(maxCount: number) {
   const pool = new BufferPool(1_000, maxCount);
-  return { take: () => pool.take() as Buffer, takeOrNull: () => pool.take() };
+  return {
+    take: (pattern: string | number = 0) => pooledBytes(pool, Buffer.alloc(1_000, pattern)),
+    takeOrNull: () => pool.take()?.seal() ?? null,
+  };
 }
+
+const isPageAligned = (bytes: Uint8Array) => paddedForDirectIo(bytes) !== null;
 
 test("reuses a buffer only after it was released", () => {
   const pool = poolOf(2);
-  const [one, two] = [pool.take().fill(1), pool.take().fill(2)];
+  const [one, two] = [pool.take(1), pool.take(2)];
   expect(pool.takeOrNull()).toBeNull();
   releaseBuffer(one);
-  expect(pool.take()[0]).toBe(1);
+  pool.take(3);
+  expect(one[0]).toBe(3); // the same memory
   expect(pool.takeOrNull()).toBeNull();
   expect(two[0]).toBe(2);
 });
 
 test("overwrites released memory in tests, once its last user is done", () => {
-  BufferPool.erasesReleased = true;
-  const one = poolOf(1).take().fill("abc");
+  const one = poolOf(1).take("abc");
   const other = retainBuffer(one.subarray(0, 3));
   releaseBuffer(one);
   expect(other.toString()).toBe("abc");
@@ -55,7 +56,7 @@ test("ignores a second release, even if the memory has another user by then", ()
 
 test("reuses a buffer with two users only after each of them released it, or a part of it", () => {
   const pool = poolOf(1);
-  const one = pool.take().fill("abc");
+  const one = pool.take("abc");
   const other = retainBuffer(one.subarray(1, 3));
   expect(other.toString()).toBe("bc");
   releaseBuffer(one.subarray(0, 5));
@@ -82,7 +83,6 @@ test("recovers buffers that were garbage-collected without a release, and stays 
   const lose = () => {
     const piece = pool.takeOrNull();
     if (!piece) return false;
-    piece.fill(7);
     elsewhere.add(structuredClone(piece.buffer as unknown as SharedArrayBuffer));
     return true;
   };
@@ -91,20 +91,65 @@ test("recovers buffers that were garbage-collected without a release, and stays 
     collect();
     const piece = pool.takeOrNull();
     if (!piece) return false;
-    expect(piece[0]).toBe(7); // the same memory
     releaseBuffer(piece);
+    pool.take(7);
+    expect([...elsewhere].map((memory) => new Uint8Array(memory).at(-1))).toContain(7); // the same memory
     return true;
   });
 });
 
-test("copies bytes to the given position of a buffer and nowhere else", () => {
-  const piece = poolOf(1).take().fill(7);
-  copyInto(piece, Buffer.from("abc"), 10);
-  copyInto(piece, new Uint8Array(0), 20);
-  copyInto(piece, Buffer.from("abcdef").subarray(2, 5), 997);
-  expect(piece.subarray(9, 14).toString("latin1")).toBe("\x07abc\x07");
-  expect(piece.subarray(996).toString("latin1")).toBe("\x07cde");
-  expect(piece.filter((byte) => byte !== 7)).toHaveLength(6);
+describe("a writer", () => {
+  test("seals exactly the bytes that were appended, and refuses what does not fit", () => {
+    const writer = new BufferPool(8, 1).take()!;
+    writer.append(Buffer.from("abc"));
+    writer.append(new Uint8Array(0));
+    writer.append(Buffer.from("abcdef").subarray(2, 5));
+    expect(() => writer.append(Buffer.from("xyz"))).toThrow("don't fit");
+    expect(writer.seal().toString()).toBe("abccde");
+  });
+
+  test.each(["seal", "discard"] as const)("can't write or seal after %s", async (end) => {
+    const writer = new BufferPool(8, 1).take()!;
+    writer[end]();
+    expect(() => writer.append(Buffer.of(1))).toThrow("can't be written");
+    expect(() => writer.seal()).toThrow("can't be written");
+    await expect(writer.fillAndSeal(1, async (into) => into)).rejects.toThrow("can't be written");
+  });
+
+  test("can't discard memory that the system is filling, or that it has sealed", async () => {
+    const pool = new BufferPool(8, 1);
+    const writer = pool.take()!;
+    const filling = writer.fillAndSeal(4, async (into) => into.fill("a").subarray(0, 3));
+    writer.discard();
+    const bytes = await filling;
+    writer.discard();
+    expect(freeCount(pool)).toBe(0);
+    expect(bytes.toString()).toBe("aaa");
+  });
+
+  test("returns its memory if it can't be filled", async () => {
+    const pool = new BufferPool(8, 1);
+    await expect(pool.take()!.fillAndSeal(4, () => Promise.reject("broken"))).rejects.toBe("broken");
+    expect(freeCount(pool)).toBe(1);
+  });
+});
+
+test.each([
+  ["its bytes", 1],
+  ["the memory behind its bytes", 500],
+])("in tests, the last release fails if a reader has changed %s", (_what, position) => {
+  const bytes = pooledBytes(new BufferPool(1_000, 1), "abc");
+  new Uint8Array(bytes.buffer, bytes.byteOffset)[position]! ^= 1;
+  expect(() => releaseBuffer(bytes)).toThrow("changed after it was sealed");
+});
+
+test("a released reference is refused, even while another reader has the buffer", () => {
+  const one = poolOf(1).take();
+  const other = retainBuffer(one);
+  releaseBuffer(one);
+  expect(() => retainBuffer(one)).toThrow("after its release");
+  expect(() => assertNotReleased(one.subarray(1))).toThrow("after its release");
+  expect(() => assertNotReleased(other)).not.toThrow();
 });
 
 test("recognises buffers in use, and slices of them, as its own", () => {
@@ -120,13 +165,13 @@ describe("page-aligned buffers", () => {
 
   test("start at a memory page if the pool was created that way", () => {
     const pool = new BufferPool(PAGES_BYTES, 1, { aligned: true });
-    const piece = pool.take() as Buffer;
+    const piece = pooledBytes(pool, Buffer.alloc(PAGES_BYTES));
     expect(piece).toHaveLength(PAGES_BYTES);
-    expect([isPooled(piece), isPageAligned(piece), isPageAligned(piece.subarray(0, 10))]).toEqual([true, true, true]);
+    expect([isPooled(piece), isPageAligned(piece), isPageAligned(piece.subarray(0, 10))]).toEqual([true, true, false]);
     expect([isPageAligned(piece.subarray(16)), isPageAligned(poolOf(1).take())]).toEqual([false, false]);
     releaseBuffer(piece);
     expect(isPageAligned(piece)).toBe(false); // it may have another user by now
-    expect(isPageAligned(pool.take() as Buffer)).toBe(true);
+    expect(isPageAligned(pooledBytes(pool, Buffer.alloc(PAGES_BYTES)))).toBe(true);
   });
 
   test("are replaced by unaligned ones where the address cannot be determined", () => {
@@ -137,7 +182,7 @@ describe("page-aligned buffers", () => {
     Reflect.set(globalThis, "WebAssembly", { Memory });
     try {
       const pool = new BufferPool(PAGES_BYTES, 2, { aligned: true });
-      const pieces = [pool.take() as Buffer, pool.take() as Buffer];
+      const pieces = [pooledBytes(pool, Buffer.alloc(PAGES_BYTES)), pooledBytes(pool, Buffer.alloc(PAGES_BYTES))];
       expect(pieces.map((piece) => [piece.length, isPooled(piece), isPageAligned(piece)])).toEqual([
         [PAGES_BYTES, true, false],
         [PAGES_BYTES, true, false],
@@ -154,16 +199,7 @@ test("frees only memory that nothing else uses", () => {
   expect(buffers.map(({ length }) => length)).toEqual([0, 7, 1_000]);
 });
 
-test("retains a part alone, or with the rest of its buffer", () => {
-  const part = poolOf(1).take().subarray(10, 20);
-  copyInto(part, Buffer.of(7), 0);
-  expect([retainBuffer(part), retainWhole(part)].map((bytes) => [bytes[0], bytes.length])).toEqual([
-    [7, 10],
-    [7, 990],
-  ]);
-});
-
 test("a buffer has its full size, and skips the address at which reads are slow", () => {
-  const piece = new BufferPool(1_000, 1).take()!;
+  const piece = poolOf(1).take();
   expect([piece.byteOffset, piece.length]).toEqual([48, 1_000]);
 });

@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { Cipher, encryptedSize, plainSize, segmentsOf } from "../../src/replica/cipher.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
 const SECRET = bytesOf(32, 1);
@@ -17,10 +18,9 @@ const encrypted = (plain: Buffer) => cipher.encrypt(plain, "cask content", rando
 /** They are erased at their release, and the pool runs out without one. */
 function* chunksOf(bytes: Buffer) {
   for (let at = 0; at < bytes.length; ) {
-    const chunk = pool.take() as Buffer;
-    const length = bytes.copy(chunk, 0, at, at + ([0, 7, 65_480, 65_536][below(6)] ?? below(150_000)));
-    at += length;
-    yield chunk.subarray(0, length);
+    const chunk = bytes.subarray(at, at + ([0, 7, 65_480, 65_536][below(6)] ?? below(150_000)));
+    at += chunk.length;
+    yield pooledBytes(pool, chunk);
   }
 }
 

@@ -16,6 +16,7 @@ import {
 import { matchingChunks } from "../../src/replica/matching-chunks.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { streamOf } from "../support/fakes/stub.ts";
+import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
 const LARGE = bytesOf(READ_CHUNK_BYTES + 2 * READ_LARGE_CHUNK_BYTES + 12_345);
@@ -245,7 +246,7 @@ test.each([
     sizeBytes: 4,
     known: fingerprintsOf(Buffer.from("abcd"), [4]),
     range: { start: 1, end: 2 },
-    read: () => streamOf(...[...text].map((each) => pool.take()!.fill(each))),
+    read: () => streamOf(...[...text].map((each) => pooledBytes(pool, each))),
     onCorrupt: () => Promise.reject("corrupt"),
     budget: new ByteBudget(READ_LARGE_CHUNK_BYTES),
   });

@@ -356,21 +356,10 @@ describe("a replica from memory", () => {
   test("is stored as a copy of the given bytes", async () => {
     const { store, backend } = setUp();
     const bytes = Buffer.from(SMALL);
-    const given: unknown[] = [];
-    backend.stage = async () => {
-      const stage = await MemoryBackend.prototype.stage.call(backend);
-      const write = stage.write.bind(stage);
-      stage.write = async (chunk, isGiven) => {
-        given.push(isGiven);
-        return write(chunk, isGiven);
-      };
-      return stage;
-    };
     expect(await store.put(KEY, sourceOfBytes(bytes))).toMatchObject({ outcome: "stored" });
     bytes.fill(0);
     const stored = await backend.get(KEY);
     expect(stored && (await collect(stored.chunks())).equals(SMALL)).toBe(true);
-    expect(given).toEqual([false]); // a backend that kept the given memory would see the zeros
   });
 
   test("is hashed, and leaves nothing behind if it does not match its key", async () => {

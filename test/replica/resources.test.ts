@@ -15,6 +15,7 @@ import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const BYTES = Buffer.from("abcd");
 const KEY = keyOfBytes(BYTES);
@@ -64,14 +65,14 @@ describe("staging", () => {
         ),
       ).toBe("stage write abort");
     }
-    expect(steps.args["write"]).toEqual([BYTES, false]);
+    expect(steps.args["write"]).toEqual([BYTES]);
   });
 });
 
 describe("pooled buffers return", () => {
   function pooled(...texts: string[]) {
     const [steps, pool] = [new Steps(), new BufferPool(2, 2)];
-    const pieces = texts.map((each) => pool.take()!.fill(each));
+    const pieces = texts.map((each) => pooledBytes(pool, Buffer.alloc(2, each)));
     const body = stub<BlobBody>({
       sizeBytes: 4,
       chunks: streamOf(...pieces),

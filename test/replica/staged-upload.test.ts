@@ -3,6 +3,7 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { type StageUploadOptions, stageUpload } from "../../src/replica/staged-upload.ts";
 import type { Stage } from "../../src/storage/backend.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 /** A staged write whose writes complete when the test releases them. */
 class SlowStage implements Pick<Stage, "write" | "abort" | "sizeBytes"> {
@@ -10,8 +11,8 @@ class SlowStage implements Pick<Stage, "write" | "abort" | "sizeBytes"> {
   calls: string[] = [];
   private readonly waiting: Array<{ readonly resolve: () => void; readonly reject: (error: Error) => void }> = [];
 
-  write(chunk: Uint8Array, isGiven = false): Promise<void> {
-    this.calls.push(`${isGiven ? "take" : "write"} ${Buffer.from(chunk).toString()}`);
+  write(chunk: Uint8Array): Promise<void> {
+    this.calls.push(`write ${Buffer.from(chunk).toString()}`);
     return new Promise((resolve, reject) => this.waiting.push({ resolve, reject }));
   }
 
@@ -81,16 +82,23 @@ test("aborts an interrupted upload after the current write has ended", async () 
 
 test("releases a buffer after it was written, not before", async () => {
   const pieces = new BufferPool(1, 1);
-  const piece = pieces.take() as Buffer;
-  piece.write("a");
+  const piece = pooledBytes(pieces, "a");
   const { stage, staging } = setUp([piece]);
   await setImmediate();
   expect(pieces.take()).toBeNull();
   await stage.finishOne();
   await staging;
-  const again = pieces.take() as Buffer;
-  expect(again).toEqual(piece);
-  releaseBuffer(again);
+  expect(freeCount(pieces)).toBe(1);
+});
+
+test("fails if a buffer is released while it is written", async () => {
+  const piece = pooledBytes(new BufferPool(1, 1), "a");
+  const { stage, staging } = setUp([piece]);
+  const failing = expect(staging).rejects.toThrow("used after its release");
+  await setImmediate();
+  releaseBuffer(piece);
+  await stage.finishOne();
+  await failing;
 });
 
 describe("a body that arrives as a whole", () => {
@@ -117,11 +125,11 @@ describe("a body that arrives as a whole", () => {
     return { stage, staging };
   }
 
-  test("is written without a copy after the complete request was checked", async () => {
+  test("is written after the complete request was checked", async () => {
     const { stage, staging } = whole({ expected: keyOfBytes(BYTES) });
     await stage.finishOne();
     expect((await staging).key).toBe(keyOfBytes(BYTES));
-    expect(stage.calls).toEqual(["complete", "stage 9", "take all of it", "written"]);
+    expect(stage.calls).toEqual(["complete", "stage 9", "write all of it", "written"]);
   });
 
   test.each<[string, Options, object]>([

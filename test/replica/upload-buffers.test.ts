@@ -1,7 +1,9 @@
 import { randomBytes } from "node:crypto";
-import { BufferPool, isPageAligned, isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool, isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import type { BufferWriter } from "../../src/core/memory/buffer-writer.ts";
 import { type InBuffersOptions, inBuffers, inOneBuffer } from "../../src/replica/upload-buffers.ts";
 import { listOf } from "../conformance/steps.ts";
+import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 async function* each(chunks: readonly Uint8Array[], error?: Error): AsyncGenerator<Uint8Array> {
   yield* chunks;
@@ -38,7 +40,7 @@ test.each([
 
 test("passes chunks on unchanged while no pooled buffer is free", async () => {
   const pool = new BufferPool(1_000, 1);
-  const taken = pool.take() as Buffer;
+  const taken = pooledBytes(pool, "");
   const chunks = [randomBytes(300), randomBytes(400), randomBytes(500)];
   const all = Buffer.concat(chunks);
   const got: Buffer[] = [];
@@ -80,13 +82,14 @@ test("releases all buffers if the source or the reader stops early", async () =>
   expect(pool.take()).not.toBeNull();
 });
 
-test("24 uploads get an aligned buffer each, which returns if it is not used", async () => {
+test("24 uploads get a pooled buffer each, which returns if it is not used", async () => {
   const other = Buffer.of(1);
-  const read = (readInto: (piece: Buffer) => Promise<Buffer>) => listOf(inOneBuffer(readInto, () => each([other])));
+  const read = (readInto: (writer: BufferWriter) => Promise<Buffer>) =>
+    listOf(inOneBuffer(readInto, () => each([other])));
   await expect(read(() => Promise.reject("broken"))).rejects.toBe("broken");
   expect(await read(async () => other)).toEqual([other]);
-  const all = (await Promise.all(Array.from({ length: 25 }, () => read(async (piece) => piece)))).flat();
-  expect(all.map(isPageAligned)).toEqual([...Array(24).fill(true), false]);
+  const all = (await Promise.all(Array.from({ length: 25 }, () => read(async (writer) => writer.seal())))).flat();
+  expect(all.map(isPooled)).toEqual([...Array(24).fill(true), false]);
   for (const piece of all) releaseBuffer(piece);
 });
 

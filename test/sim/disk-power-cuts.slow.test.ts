@@ -1,6 +1,6 @@
 import { crashAtRandomCalls, filesOnly } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
-import { PieceFiles } from "../support/sim/pieces.ts";
+import { pieceFiles } from "../support/sim/pieces.ts";
 
 /** `SIM_SEED=n npx jest test/sim/disk-power-cuts` replays one. */
 const only = process.env["SIM_SEED"];
@@ -39,11 +39,10 @@ describe("power cuts at random calls", () => {
   }, 120_000);
 
   test("lose no acknowledged blob when uploads are written to the disk from pooled buffers", async () => {
-    const pieces = new PieceFiles();
     const endedIn = new Set<string>();
     const faults: string[] = [];
     for (const seed of SEEDS.slice(0, 150)) {
-      const result = await crashAtRandomCalls(seed, pieces.storage());
+      const result = await crashAtRandomCalls(seed, pieceFiles());
       faults.push(...result.faults);
       for (const call of result.endedIn) endedIn.add(call);
     }
@@ -53,7 +52,7 @@ describe("power cuts at random calls", () => {
     let found = 0;
     for (let seed = 1; seed <= 50; seed++) {
       const defect = filesOnly(withoutSyncs((what) => what === "file"));
-      found += (await crashAtRandomCalls(seed, pieces.storage(defect))).faults.length;
+      found += (await crashAtRandomCalls(seed, pieceFiles(defect))).faults.length;
     }
     expect(found).toBeGreaterThan(0);
   }, 60_000);

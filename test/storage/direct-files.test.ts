@@ -6,6 +6,7 @@ import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts"
 import { DirectFiles } from "../../src/storage/fs/direct-io.ts";
 import { type FileSystem, systemFiles } from "../../src/storage/fs/file-system.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 import { systemError, WatchedFiles } from "../support/storage/watched-files.ts";
 
@@ -38,15 +39,12 @@ beforeEach(async () => {
 const pool = new BufferPool(PIECE_BYTES, 1, { aligned: true });
 
 function piece(bytes: Uint8Array): Buffer {
-  const taken = pool.take() as Buffer;
-  taken.fill(0xee).set(bytes);
-  return taken.subarray(0, bytes.length);
+  releaseBuffer(pooledBytes(pool, Buffer.alloc(PIECE_BYTES, 0xee)));
+  return pooledBytes(pool, bytes);
 }
 
 afterEach(() => {
-  const taken = pool.take();
-  if (taken) releaseBuffer(taken);
-  expect(taken).not.toBeNull();
+  expect(freeCount(pool)).toBe(1);
 });
 
 const withDirect = hasDirectFiles() ? test : test.skip;
@@ -87,7 +85,7 @@ describe("a file that is written with O_DIRECT", () => {
     expect(await direct.create(path, bytes.subarray(16))).toBeNull();
     expect(await direct.create(path, bytes.subarray(0, 0))).toBeNull();
     expect(await direct.create(path, Buffer.alloc(PIECE_BYTES))).toBeNull();
-    const shared = new BufferPool(PIECE_BYTES, 1).take() as Buffer;
+    const shared = pooledBytes(new BufferPool(PIECE_BYTES, 1), "a");
     expect(await direct.create(path, shared)).toBeNull();
     expect(openFlags).toEqual([]);
     releaseBuffer(bytes);

@@ -2,7 +2,7 @@ import { readdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { STAGE_RESERVE_BYTES, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
-import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { Stage } from "../../src/storage/backend.ts";
@@ -133,24 +133,6 @@ describe("a failed staged write", () => {
 
 describe("a staged write in a pooled buffer", () => {
   const BYTES = bytesOf(700_000);
-  const pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, 1, { aligned: true });
-
-  async function pieceStage(bytes: Uint8Array): Promise<Stage> {
-    const piece = pool.take() as Buffer;
-    piece.set(bytes);
-    const stage = await disk.backend.stage();
-    await stage.write(piece.subarray(0, bytes.length));
-    releaseBuffer(piece);
-    return stage;
-  }
-
-  function isFree(): boolean {
-    const piece = pool.take();
-    if (piece) releaseBuffer(piece);
-    return piece !== null;
-  }
-
-  afterEach(() => expect(isFree()).toBe(true));
 
   test.each([
     ["with O_DIRECT", () => undefined],
@@ -159,19 +141,19 @@ describe("a staged write in a pooled buffer", () => {
       ({ name }: Call) => (name === "truncate" ? systemError("EINVAL") : undefined),
     ],
   ])("is written to its file %s, and can be read from memory until it ends", async (_name, fail) => {
-    const stage = await pieceStage(BYTES);
+    const stage = await stageOf(BYTES);
     disk.watched.fail = fail;
     expect(await stage.commit(keyOfBytes(BYTES))).toBe("stored");
-    expect(isFree()).toBe(false); // it may be in use for sending the blob to another node
-    expect(stage.inMemory?.()).toEqual(BYTES);
+    const inMemory = stage.inMemory?.() as Uint8Array; // it may be in use for sending the blob to another node
+    expect(inMemory).toEqual(BYTES);
     for await (const chunk of stage.read()) {
       expect(BYTES.equals(chunk)).toBe(true);
       releaseBuffer(chunk); // readers may do this
     }
-    expect(isFree()).toBe(false);
+    expect(isPooled(inMemory)).toBe(true);
     await stage.abort();
     expect(stage.inMemory?.()).toBeUndefined();
-    expect(isFree()).toBe(true);
+    expect(isPooled(inMemory)).toBe(false);
     expect(await staged()).toEqual([]);
     expect((await fetchBlob(disk.backend, keyOfBytes(BYTES)))?.equals(BYTES)).toBe(true);
   });
@@ -182,24 +164,26 @@ describe("a staged write in a pooled buffer", () => {
     ["write", "EIO", "STORAGE_FAILED"],
     ["sync", "EIO", "STORAGE_FAILED"],
   ])("rejects if %s fails with %s, and leaves nothing behind", async (name, system, code) => {
-    const stage = await pieceStage(BYTES);
+    const stage = await stageOf(BYTES);
     disk.watched.fail = ({ name: called, path }) =>
       called === name && path.startsWith(disk.layout.stage) ? systemError(system) : undefined;
+    const inMemory = stage.inMemory?.() as Uint8Array;
     await expect(stage.commit(keyOfBytes(BYTES))).rejects.toMatchObject({ code });
     await stage.abort();
+    expect(isPooled(inMemory)).toBe(false);
     expect(await staged()).toEqual([]);
     expect(disk.notices).toEqual([]);
     expect(await listKeys(disk.backend)).toEqual([]);
   });
 
   test("uses no buffer if the blob is too small, or if memory is short", async () => {
-    const small = await pieceStage(bytesOf(100_000));
-    expect(isFree()).toBe(true);
+    const small = await stageOf(bytesOf(100_000));
+    expect(isPooled(small.inMemory?.() as Uint8Array)).toBe(false);
     await small.abort();
     await disk.backend.close();
     disk = await openDisk(disk.layout.root, { stageBudget: new ByteBudget(0) });
-    const stage = await pieceStage(BYTES);
-    expect(isFree()).toBe(true);
+    const stage = await stageOf(BYTES);
+    expect(stage.inMemory?.()).toBeUndefined();
     await stage.commit(keyOfBytes(BYTES));
     await stage.abort();
   });
@@ -263,17 +247,6 @@ describe("staged writes in memory share one limit:", () => {
     await Promise.all(stages.map((stage) => stage.abort()));
     expect(stageBudget.freeBytes).toBe(4 * PIECE.length);
     expect(await staged()).toEqual([]);
-  });
-
-  test("bytes that are not copied count too", async () => {
-    await disk.backend.close();
-    const stageBudget = new ByteBudget(PIECE.length);
-    disk = await openDisk(disk.layout.root, { stageBudget });
-    const stages = await Promise.all([disk.backend.stage(), disk.backend.stage()]);
-    for (const stage of stages) await stage.write(Uint8Array.from(PIECE), true);
-    expect([stageBudget.freeBytes, (await staged()).length]).toEqual([0, 1]);
-    await Promise.all(stages.map((stage) => stage.abort()));
-    expect(stageBudget.freeBytes).toBe(PIECE.length);
   });
 
   test("one that grows too large, or fails, releases its part", async () => {

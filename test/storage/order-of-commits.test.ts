@@ -1,6 +1,6 @@
 import { constants } from "node:fs";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
@@ -22,6 +22,7 @@ import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
+import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const BYTES = Buffer.from("abc");
 const KEY = keyOfBytes(BYTES);
@@ -273,7 +274,7 @@ test.each<[string, (files: FileSystem) => Promise<unknown>]>([
   ["segment", (files) => new SegmentFolder(files, "/").create(1, new SeededRandom(1), settle)],
   [
     "directly written file",
-    (files) => new DirectFiles(files).create("a", new BufferPool(65_536, 1, { aligned: true }).take()!),
+    (files) => new DirectFiles(files).create("a", pooledBytes(new BufferPool(65_536, 1, { aligned: true }), "a")),
   ],
 ])("only its owner may write to a new %s", async (_name, create) => {
   const open = jest.fn().mockRejectedValue(EIO);
@@ -286,11 +287,13 @@ describe("a staged upload", () => {
 
   function stageOf(large = false, budget = new ByteBudget(2 ** 21)) {
     const { steps, options } = setUp();
+    const pool = new BufferPool(1_114_112, 1);
     const stage = new DiskStage(
       stub({
         ...options,
         layout: new Layout("/data"),
         budget,
+        pool,
         large,
         ...steps.slow({ freeBytes: 67_108_864 }),
         ...steps.instant("onEnd"),
@@ -299,6 +302,7 @@ describe("a staged upload", () => {
     return {
       steps,
       stage,
+      pool,
       write: (bytes: number) => steps.of(() => stage.write(LARGE.subarray(0, bytes)).then(settle)),
     };
   }
@@ -311,7 +315,14 @@ describe("a staged upload", () => {
     };
     const files = { open: async () => handle };
     const stage = new DiskStage(
-      stub({ ...setUp().options, files, layout: new Layout("/data"), large: true, freeBytes: async () => 2 ** 40 }),
+      stub({
+        ...setUp().options,
+        files,
+        layout: new Layout("/data"),
+        budget: new ByteBudget(0),
+        large: true,
+        freeBytes: async () => 2 ** 40,
+      }),
     );
     const syncsAfter = (bytes: number) =>
       stage.write(Buffer.alloc(bytes)).then(() => handle.datasync.mock.calls.length);
@@ -349,19 +360,18 @@ describe("a staged upload", () => {
   });
 
   test.each([
-    [1, true, true],
-    [1, undefined, false],
-    [1_114_112, true, true],
-    [1_114_113, true, false],
-  ])("of %i bytes, given: %s, uses the caller's memory: %s", async (size, isGiven, isKept) => {
-    const [{ stage }, bytes] = [stageOf(), Buffer.alloc(size)];
-    await stage.write(bytes, isGiven);
-    expect(stage.inMemory()?.buffer === bytes.buffer).toBe(isKept);
+    [1, true],
+    [1_114_112, true],
+    [1_114_113, false],
+  ])("of %i bytes stays in memory: %s", async (size, isInMemory) => {
+    const { stage } = stageOf();
+    await stage.write(Buffer.alloc(size));
+    expect(stage.inMemory() !== undefined).toBe(isInMemory);
   });
 
-  test("appends a second given chunk to a single byte, and gives up its memory for the file", async () => {
+  test("appends a second chunk to a single byte, and gives up its memory for the file", async () => {
     const { stage } = stageOf();
-    for (const text of ["a", "b"]) await stage.write(Buffer.alloc(1, text), true);
+    for (const text of ["a", "b"]) await stage.write(Buffer.alloc(1, text));
     expect(String(stage.inMemory())).toBe("ab");
     await stage.toDurableFile();
     expect(stage.inMemory()).toBeUndefined();
@@ -370,12 +380,12 @@ describe("a staged upload", () => {
   test.each([
     [262_143, 1],
     [262_144, 0],
-  ])("of %i pooled bytes leaves %i buffers free, until it outgrows them", async (size, free) => {
-    const [{ stage, write }, pool] = [stageOf(), new BufferPool(262_144, 1)];
-    const bytes = pool.take()!;
-    await stage.write(bytes.subarray(0, size));
-    releaseBuffer(bytes);
-    expect([pool.free.length, await write(1), pool.free.length]).toEqual([free, "", 1]);
+  ])("of %i bytes leaves %i pooled buffers free, until it outgrows the memory", async (size, free) => {
+    const { stage, pool } = stageOf();
+    await stage.write(Buffer.alloc(size));
+    expect(freeCount(pool)).toBe(free);
+    await stage.write(Buffer.alloc(pool.bufferBytes));
+    expect(freeCount(pool)).toBe(1);
   });
 });
 

@@ -1,3 +1,4 @@
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 
 BufferPool.erasesReleased = true;
+BufferPool.detectsWrites = true;

@@ -9,7 +9,7 @@ import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
-import { closeOpened, copiesOf } from "../../replica/opened.ts";
+import { chunksOf, closeOpened, copiesOf } from "../../replica/opened.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { ArchivePaths, safePath } from "./archive-paths.ts";
@@ -130,7 +130,7 @@ async function* entriesOf(
     auditItem(req, { name, version: version.details.isVersioned ? version.id : undefined, status: 200 });
     const opened = await objects.content(version).open(signal);
     try {
-      yield { name: path, lastModified, input: copiesOf(opened.kind === "whole" ? [opened.bytes] : opened.chunks) };
+      yield { name: path, lastModified, input: copiesOf(chunksOf(opened)) };
     } finally {
       closeOpened(opened);
     }

@@ -1,4 +1,11 @@
+/**
+ * A buffer has either one writer or any number of readers, never both. A pool hands out only a `BufferWriter`, and the
+ * bytes that it seals are read-only from then on. Each reader releases its own reference, and the memory is reused after
+ * the last one.
+ */
 import { types } from "node:util";
+import { crc32 } from "node:zlib";
+import { BufferWriter } from "./buffer-writer.ts";
 
 declare const WebAssembly: {
   readonly Memory: new (pages: {
@@ -11,6 +18,9 @@ declare const WebAssembly: {
 const WEB_ASSEMBLY_PAGE_BYTES = 64 * 1024;
 const ERASED = 0xdb;
 
+/** Direct I/O writes whole blocks. This is a multiple of every disk's block size. */
+const DISK_BLOCK_BYTES = 4096;
+
 /**
  * Large allocations begin 16 bytes after a page boundary. A read into that address takes twice as long on some
  * AMD processors, so a buffer begins at the next cache line.
@@ -21,6 +31,10 @@ interface Loan {
   readonly pool: BufferPool;
   readonly memory: SharedArrayBuffer;
   users: number;
+  /** How many bytes were written. Undefined until they are sealed. */
+  sealedBytes?: number;
+  /** Of the whole memory when it was sealed, if `BufferPool.detectsWrites` is set. */
+  checksum?: number;
 }
 
 /** Each user has its own object for the same memory, so a second release can't free it. */
@@ -37,8 +51,22 @@ function addUser(loan: Loan): SharedArrayBuffer {
   return own;
 }
 
+function seal(loan: Loan, buffer: Buffer, length: number): void {
+  // Otherwise, direct I/O would write bytes of an earlier upload to the disk.
+  if (loan.pool.isAligned) buffer.fill(0, length, inWholeBlocks(length));
+  loan.sealedBytes = length;
+  if (BufferPool.detectsWrites) loan.checksum = crc32(new Uint8Array(loan.memory));
+}
+
+function inWholeBlocks(length: number): number {
+  return Math.ceil(length / DISK_BLOCK_BYTES) * DISK_BLOCK_BYTES;
+}
+
 function endUse(loan: Loan): void {
   if (--loan.users > 0) return;
+  if (loan.checksum !== undefined && loan.checksum !== crc32(new Uint8Array(loan.memory))) {
+    throw new Error("a pooled buffer was changed after it was sealed");
+  }
   if (BufferPool.erasesReleased) new Uint8Array(loan.memory).fill(ERASED);
   loan.pool.free.push(loan.memory);
 }
@@ -47,6 +75,8 @@ function endUse(loan: Loan): void {
 export class BufferPool {
   /** Set by tests: code that reads a buffer after its release then gets wrong bytes at once. */
   static erasesReleased = false;
+  /** Set by tests, because JavaScript has no read-only memory: the last release throws if a reader wrote to the buffer. */
+  static detectsWrites = false;
   readonly bufferBytes: number;
   readonly free: SharedArrayBuffer[] = [];
   isAligned: boolean;
@@ -60,10 +90,16 @@ export class BufferPool {
     this.isAligned = aligned;
   }
 
-  /** Returns a buffer with arbitrary content, or null if all are in use. */
-  take(): Buffer | null {
+  /** Returns null if all buffers are in use. The caller must seal or discard the writer. */
+  take(): BufferWriter | null {
     const memory = this.free.pop() ?? this.make();
-    return memory && Buffer.from(addUser({ pool: this, memory, users: 0 }), memory.byteLength - this.bufferBytes);
+    if (!memory) return null;
+    const loan: Loan = { pool: this, memory, users: 0 };
+    const buffer = Buffer.from(addUser(loan), memory.byteLength - this.bufferBytes);
+    return new BufferWriter(buffer, {
+      onSeal: (length) => seal(loan, buffer, length),
+      onDiscard: () => releaseBuffer(buffer),
+    });
   }
 
   private make(): SharedArrayBuffer | null {
@@ -85,16 +121,21 @@ export class BufferPool {
   }
 }
 
-/** The same bytes for another user, who must release them too. Other memory stays as it is. */
+/** Returns the same bytes for another reader, who must release them too. Throws if they were released already. */
 export function retainBuffer<T extends Uint8Array>(bytes: T): T | Buffer {
+  assertNotReleased(bytes);
   const loan = loans.get(bytes.buffer);
   return loan ? Buffer.from(addUser(loan), bytes.byteOffset, bytes.length) : bytes;
 }
 
-/** Like `retainBuffer`, with the rest of the pooled memory after the bytes: nobody else may use it. */
-export function retainWhole(bytes: Buffer): Buffer {
-  const loan = loans.get(bytes.buffer);
-  return loan ? Buffer.from(addUser(loan), bytes.byteOffset) : bytes;
+/**
+ * Throws if the bytes were released, and so may belong to another request by now. Code that stores or sends bytes calls
+ * it, so that such a mistake fails one request instead of corrupting data. Only pools hand out shared memory.
+ */
+export function assertNotReleased(bytes: Uint8Array): void {
+  if (!isPooled(bytes) && types.isSharedArrayBuffer(bytes.buffer)) {
+    throw new Error("a pooled buffer was used after its release");
+  }
 }
 
 /** Must be called by each user, with any part of the buffer. Ignores other memory. */
@@ -106,22 +147,19 @@ export function releaseBuffer(bytes: Uint8Array): void {
   endUse(loan);
 }
 
-/** Twice as fast as `into.set(bytes, at)`, which copies to shared memory word by word. */
-export function copyInto(into: Buffer, bytes: Uint8Array, at: number): void {
-  if (bytes.length > 0) into.fill(bytes, at, at + bytes.length);
-}
-
 export function isPooled(bytes: Uint8Array): boolean {
   return loans.has(bytes.buffer);
 }
 
-/** Whether the bytes start at a page boundary, as direct disk access requires. */
-export function isPageAligned(bytes: Uint8Array): boolean {
-  return bytes.byteOffset === 0 && loans.get(bytes.buffer)?.pool.isAligned === true;
+/** Returns the bytes padded with zeros to whole disk blocks, or null unless they are all of a page-aligned buffer. */
+export function paddedForDirectIo(bytes: Uint8Array): Buffer | null {
+  const loan = loans.get(bytes.buffer);
+  if (!loan?.pool.isAligned || bytes.byteOffset !== 0 || bytes.length !== loan.sealedBytes) return null;
+  return Buffer.from(bytes.buffer, 0, inWholeBlocks(bytes.length));
 }
 
 /** Whether the bytes fill their own memory, which is not pooled. */
-export function isAlone(bytes: Uint8Array): boolean {
+function isAlone(bytes: Uint8Array): boolean {
   return bytes.length === bytes.buffer.byteLength && !types.isSharedArrayBuffer(bytes.buffer);
 }
 
@@ -133,7 +171,10 @@ export function inOwnMemory(bytes: Buffer): Buffer {
   return copy;
 }
 
-/** The garbage collector would scan the whole heap for it. Ignores shared buffers. */
+/**
+ * Frees a chunk at once, which the garbage collector would do only after scanning the whole heap. Only for code that got
+ * the chunk straight from a socket or a cipher, and has not passed it on. Ignores slices and pooled buffers.
+ */
 export function freeAlone(bytes: Uint8Array): void {
   if (isAlone(bytes)) (bytes.buffer as ArrayBuffer).transfer(0);
 }

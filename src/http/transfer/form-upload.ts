@@ -6,7 +6,8 @@ import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { late } from "../../core/late.ts";
 import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
-import { copyInto, freeAlone } from "../../core/memory/buffer-pool.ts";
+import { freeAlone } from "../../core/memory/buffer-pool.ts";
+import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
 import { contentLength, type ReadTiming, readChunks, receivedChunks } from "./read-body.ts";
@@ -36,7 +37,7 @@ export async function formUpload(req: IncomingMessage, timing: ReadTiming): Prom
     await complete();
   }
   if (length <= UPLOAD_BUFFER_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, chunks: inOneBuffer((buffer) => wholeFile(req, length, timing, buffer), streamed) };
+    return { ...whole, chunks: inOneBuffer((writer) => wholeFile(req, length, timing, writer), streamed) };
   }
   const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, timing));
   return { sizeBytes: undefined, chunks: inBuffers(chunks), complete };
@@ -78,19 +79,20 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
 }
 
 /** `into`: where the file goes if it fits. */
-async function wholeFile(req: IncomingMessage, length: number, timing: ReadTiming, into?: Buffer): Promise<Buffer> {
+async function wholeFile(
+  req: IncomingMessage,
+  length: number,
+  timing: ReadTiming,
+  into?: BufferWriter,
+): Promise<Buffer> {
   const body = await readChunks(req, length, timing);
   const chunks = await fileIn(body, req.headers);
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-  const file = into && sizeBytes <= into.length ? into.subarray(0, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
-  let filled = 0;
-  for (const chunk of chunks) {
-    copyInto(file, chunk, filled);
-    filled += chunk.length;
-  }
+  const writer = into && sizeBytes <= into.capacity ? into : BufferWriter.allocate(sizeBytes);
+  for (const chunk of chunks) writer.append(chunk);
   // Left to the garbage collector, the memory of the form would cost more than the copy.
   for (const chunk of body) freeAlone(chunk);
-  return file;
+  return writer.seal();
 }
 
 /** For a form that has arrived as a whole: a pipeline would take longer than the rest of the upload. */

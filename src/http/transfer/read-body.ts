@@ -3,7 +3,8 @@ import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
-import { copyInto, freeAlone } from "../../core/memory/buffer-pool.ts";
+import { freeAlone } from "../../core/memory/buffer-pool.ts";
+import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { MemoryLimit } from "../../core/memory/memory-limit.ts";
 
 export interface ReadTiming {
@@ -32,20 +33,18 @@ export async function readBytes(req: IncomingMessage, maxBytes: number, timing: 
   return joined(await readChunks(req, maxBytes, timing));
 }
 
-/** Like `readBytes`, into a buffer of at least `maxBytes`. Frees the memory of the chunks. */
+/** Like `readBytes`, but fills and seals a buffer of at least `maxBytes`. Frees the memory of the chunks. */
 export async function readInto(
-  into: Buffer,
+  writer: BufferWriter,
   req: IncomingMessage,
   maxBytes: number,
   timing: ReadTiming,
 ): Promise<Buffer> {
-  let filled = 0;
   await receive(req, maxBytes, timing, (chunk) => {
-    copyInto(into, chunk, filled);
-    filled += chunk.length;
+    writer.append(chunk);
     freeAlone(chunk);
   });
-  return into.subarray(0, filled);
+  return writer.seal();
 }
 
 /** Like `readBytes`, but returns the chunks as they arrived. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
@@ -117,6 +117,7 @@ interface Sending {
 
 async function send(res: ServerResponse, { opened, status, headers, stallMs }: Sending): Promise<void> {
   if (opened.kind === "whole") {
+    assertNotReleased(opened.bytes);
     releaseWhenSent(res, opened.bytes);
     res.writeHead(status, headers);
     if (opened.bytes.length <= AS_TEXT_MAX_BYTES) res.end(opened.bytes.toString("latin1"), "latin1");
@@ -130,6 +131,7 @@ async function send(res: ServerResponse, { opened, status, headers, stallMs }: S
     res.writeHead(status, headers);
     for await (const chunk of opened.chunks) {
       if (res.destroyed) return releaseBuffer(chunk);
+      assertNotReleased(chunk);
       // The buffer may be reused only after the operating system has the bytes.
       if (!res.write(chunk, (error) => error || releaseBuffer(chunk))) await drainedOrClosed(res);
     }

@@ -3,6 +3,8 @@ import type { Upload } from "../../blobs/put.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, keyOfHex } from "../../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
+import { releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer, poolFor } from "../../replica/upload-buffers.ts";
@@ -78,7 +80,7 @@ function rawBody(req: IncomingMessage, length: number | undefined, timing: ReadT
   // The length is unknown and may be small, and the buffers below are for large uploads.
   if (!length) return { chunks: received() };
   if (length <= CACHED_UPLOAD_MAX_BYTES) return { whole: () => collected(req, length, timing) };
-  if (isSmall(length)) return { chunks: inOneBuffer((buffer) => collected(req, length, timing, buffer), received) };
+  if (isSmall(length)) return { chunks: inOneBuffer((writer) => collected(req, length, timing, writer), received) };
   return { chunks: inBuffers(received(), { chunksAreOwn: true, pool: poolFor(length) }) };
 }
 
@@ -99,10 +101,16 @@ export function observed(body: UploadBody, update: (bytes: Uint8Array) => void):
   return { whole };
 }
 
-async function collected(req: IncomingMessage, length: number, timing: ReadTiming, into?: Buffer): Promise<Buffer> {
+async function collected(
+  req: IncomingMessage,
+  length: number,
+  timing: ReadTiming,
+  into?: BufferWriter,
+): Promise<Buffer> {
   const bytes = await (into ? readInto(into, req, length, timing) : readBytes(req, length, timing));
-  if (bytes.length !== length) throw endedEarly(bytes.length, length);
-  return bytes;
+  if (bytes.length === length) return bytes;
+  releaseBuffer(bytes);
+  throw endedEarly(bytes.length, length);
 }
 
 function endedEarly(received: number, length: number): CaskError {

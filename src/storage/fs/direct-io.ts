@@ -1,10 +1,7 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import { isPageAligned } from "../../core/memory/buffer-pool.ts";
+import { paddedForDirectIo } from "../../core/memory/buffer-pool.ts";
 import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
-
-/** A multiple of every disk's block size. */
-export const DIRECT_BLOCK_BYTES = 4096;
 
 /** Writes past the page cache, because filling it can dominate the time of a large upload. */
 export class DirectFiles {
@@ -16,9 +13,10 @@ export class DirectFiles {
     this.files = files;
   }
 
-  /** Returns null if not possible. Zeroes the rest of the last block of memory. Does not sync. */
+  /** Returns null if not possible. Does not sync. */
   async create(path: string, bytes: Uint8Array): Promise<FileHandle | null> {
-    if (!this.areHad || bytes.length === 0 || !isPageAligned(bytes)) return null;
+    const blocks = paddedForDirectIo(bytes);
+    if (!this.areHad || bytes.length === 0 || !blocks) return null;
     let handle: FileHandle | undefined;
     try {
       handle = await this.files.open(
@@ -26,7 +24,6 @@ export class DirectFiles {
         constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_DIRECT,
         0o644,
       );
-      const blocks = inBlocks(bytes);
       await writeAll(handle, blocks, 0);
       if (blocks.length > bytes.length) await handle.truncate(bytes.length);
       return handle;
@@ -38,9 +35,4 @@ export class DirectFiles {
       return null;
     }
   }
-}
-
-function inBlocks({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  const blocks = Buffer.from(buffer, byteOffset, Math.ceil(length / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES);
-  return blocks.fill(0, length);
 }

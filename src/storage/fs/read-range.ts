@@ -2,6 +2,7 @@ import type { FileHandle } from "node:fs/promises";
 import { CaskError } from "../../core/errors.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
 import { READ_BATCH_BLOB_MAX_BYTES, readBytes, readFully } from "../../core/threads/read-thread.ts";
 import { storageFailure } from "./storage-error.ts";
@@ -63,25 +64,14 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
 
 /** Like `readBytes`, but the caller must release the result. New memory for each read causes full collections. */
 export async function readPooled(handle: FileHandle, length: number, position: number): Promise<Buffer> {
-  const buffer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? WHOLE_BUFFERS.take() : null;
-  if (!buffer) return readBytes(handle, length, position);
-  try {
-    return await readBytes(handle, length, position, buffer.subarray(0, length));
-  } catch (error) {
-    releaseBuffer(buffer);
-    throw error;
-  }
+  const writer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? WHOLE_BUFFERS.take() : null;
+  if (!writer) return readBytes(handle, length, position);
+  return writer.fillAndSeal(length, (into) => readBytes(handle, length, position, into));
 }
 
 /** Allocating memory for each read costs more than the read. */
-async function readWhole(options: ReadRangeOptions, start: number, length: number): Promise<Buffer> {
-  const buffer = length > READ_CHUNK_BYTES ? WHOLE_BUFFERS.take() : null;
-  try {
-    return await readChunk(options, start, buffer ? buffer.subarray(0, length) : Buffer.allocUnsafeSlow(length));
-  } catch (error) {
-    if (buffer) releaseBuffer(buffer);
-    throw error;
-  }
+function readWhole(options: ReadRangeOptions, start: number, length: number): Promise<Buffer> {
+  return readChunk(options, start, length, length > READ_CHUNK_BYTES ? WHOLE_BUFFERS : null);
 }
 
 /** Returns null for the first read, and if the budget is used up. */
@@ -90,22 +80,18 @@ function beginLarge(options: ReadRangeOptions, at: number): Chunk | null {
   if (at === start || !readBudget.tryTake(READ_LARGE_CHUNK_BYTES)) return null;
   const sizeBytes = Math.min(READ_LARGE_CHUNK_BYTES, end + 1 - at);
   const release = () => readBudget.give(READ_LARGE_CHUNK_BYTES);
-  return { sizeBytes, isLarge: true, bytes: begin(options, at, memoryOf(LARGE_BUFFERS, sizeBytes)), release };
+  return { sizeBytes, isLarge: true, bytes: begin(options, at, sizeBytes, LARGE_BUFFERS), release };
 }
 
 function beginSmall(options: ReadRangeOptions, at: number): Chunk {
   const sizeBytes = Math.min(READ_CHUNK_BYTES, options.end + 1 - at);
   const release = () => undefined;
-  const into = at === options.start ? memoryOf(FIRST_BUFFERS, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes);
-  return { sizeBytes, isLarge: false, bytes: begin(options, at, into), release };
+  const pool = at === options.start ? FIRST_BUFFERS : null;
+  return { sizeBytes, isLarge: false, bytes: begin(options, at, sizeBytes, pool), release };
 }
 
-function memoryOf(pool: BufferPool, sizeBytes: number): Buffer {
-  return pool.take()?.subarray(0, sizeBytes) ?? Buffer.allocUnsafeSlow(sizeBytes);
-}
-
-function begin(options: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {
-  const reading = readChunk(options, at, into);
+function begin(options: ReadRangeOptions, at: number, length: number, pool: BufferPool | null): Promise<Buffer> {
+  const reading = readChunk(options, at, length, pool);
   reading.catch(() => undefined); // the caller gets the rejection with the next chunk, if it asks for one
   return reading;
 }
@@ -115,10 +101,18 @@ function giveUp({ bytes, release }: Chunk): void {
   bytes.then(releaseBuffer, () => undefined).then(release);
 }
 
-async function readChunk({ handle, path }: ReadRangeOptions, at: number, into: Buffer): Promise<Buffer> {
-  const bytes = await readFully(handle, into, at).catch((error: unknown) =>
-    Promise.reject(storageFailure(error, `reading ${path}`)),
-  );
-  if (bytes.length === into.length) return into;
-  throw new CaskError("STORAGE_FAILED", `${path} has become shorter since it was opened`);
+function readChunk(
+  { handle, path }: ReadRangeOptions,
+  at: number,
+  length: number,
+  pool: BufferPool | null,
+): Promise<Buffer> {
+  const writer = pool?.take() ?? BufferWriter.allocate(length);
+  return writer.fillAndSeal(length, async (into) => {
+    const bytes = await readFully(handle, into, at).catch((error: unknown) =>
+      Promise.reject(storageFailure(error, `reading ${path}`)),
+    );
+    if (bytes.length === length) return bytes;
+    throw new CaskError("STORAGE_FAILED", `${path} has become shorter since it was opened`);
+  });
 }

@@ -2,8 +2,8 @@ import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { CaskError, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { KIB, MIB, SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
-import { isAlone, isPooled, releaseBuffer, retainWhole } from "../../core/memory/buffer-pool.ts";
+import { MIB, SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { type BufferPool, isPooled } from "../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
 import type { CommitOutcome, Stage } from "../backend.ts";
@@ -11,10 +11,8 @@ import type { DirectFiles } from "./direct-io.ts";
 import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
 import type { Layout } from "./layout.ts";
 import { readRange } from "./read-range.ts";
+import { StageMemory } from "./stage-memory.ts";
 import { storageFailure } from "./storage-error.ts";
-
-/** Larger pooled chunks are kept by their stage. Smaller ones are copied. */
-export const STAGED_CHUNK_MIN_BYTES = 256 * KIB;
 
 /** With this much unsynced, a stage starts a sync unless one is running. The disk then works while more bytes arrive. */
 export const EARLY_SYNC_BYTES = 4 * MIB;
@@ -24,8 +22,6 @@ export const SYNC_EVERY_BYTES = 16 * MIB;
 
 const STAGE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
 const NAME_BYTES = 16;
-const FIRST_BUFFER_BYTES = 4096;
-const NOTHING = new Uint8Array(0);
 
 /** What a commit needs from a staged upload. */
 export interface StagedBytes {
@@ -49,6 +45,7 @@ export interface DiskStageOptions {
   readonly layout: Layout;
   readonly random: Random;
   readonly budget: ByteBudget;
+  readonly pool: BufferPool;
   /** See readRange. */
   readonly readBudget: ByteBudget;
   /** The bytes are written to a file from the start. */
@@ -65,8 +62,8 @@ export class DiskStage implements Stage, StagedBytes {
   private readonly options: DiskStageOptions;
   private state: "open" | "failed" | "committed" | "aborted" = "open";
   private size = 0;
-  /** All bytes so far. Its capacity is counted against the budget. */
-  private buffer: Buffer | undefined;
+  /** Undefined once the bytes are only in the file, and after the end. */
+  private memory: StageMemory | undefined;
   private handle: FileHandle | undefined;
   private path: string | undefined;
   private unsyncedBytes = 0;
@@ -81,6 +78,7 @@ export class DiskStage implements Stage, StagedBytes {
 
   constructor(options: DiskStageOptions) {
     this.options = options;
+    this.memory = new StageMemory(options.budget, options.pool);
   }
 
   get sizeBytes(): number {
@@ -96,17 +94,17 @@ export class DiskStage implements Stage, StagedBytes {
     return this.state === "aborted";
   }
 
-  async write(chunk: Uint8Array, isGiven = false): Promise<void> {
+  async write(chunk: Uint8Array): Promise<void> {
     this.assertOpen();
-    await this.track(this.append(chunk, isGiven));
+    await this.track(this.append(chunk));
   }
 
   /** Also allowed during `abort`: a running commit reads to the end. */
   async *read(): AsyncGenerator<Uint8Array> {
     if (this.released) throw ended();
-    if (this.buffer) {
+    if (this.memory) {
       // Callers may release what they get, but a pooled buffer belongs to this stage.
-      const bytes = this.buffer.subarray(0, this.size);
+      const bytes = this.memory.bytes();
       if (this.size > 0) yield isPooled(bytes) ? Buffer.from(bytes) : bytes;
     } else if (this.handle) {
       const { readBudget } = this.options;
@@ -144,8 +142,7 @@ export class DiskStage implements Stage, StagedBytes {
   }
 
   inMemory(): Uint8Array | undefined {
-    if (this.released || (this.handle && !this.buffer)) return undefined;
-    return this.buffer?.subarray(0, this.size) ?? NOTHING;
+    return this.memory?.bytes();
   }
 
   async toDurableFile(): Promise<string> {
@@ -165,16 +162,14 @@ export class DiskStage implements Stage, StagedBytes {
     this.path = undefined;
   }
 
-  private async append(chunk: Uint8Array, isGiven: boolean): Promise<void> {
+  private async append(chunk: Uint8Array): Promise<void> {
     try {
       this.assertSyncable();
-      if (!this.keepFirst(chunk, isGiven)) {
-        if (!this.handle && !this.fitsInMemory(chunk.length)) {
-          await this.spill(this.newPath());
-          this.dropBuffer();
-        }
-        if (this.handle) await this.appendToFile(chunk);
-        else this.buffer?.set(chunk, this.size);
+      const isInMemory = !this.options.large && this.memory?.tryAppend(chunk);
+      if (!isInMemory) {
+        if (!this.handle) await this.spill(this.newPath());
+        this.dropMemory();
+        await this.appendToFile(chunk);
       }
       this.size += chunk.length;
     } catch (error) {
@@ -183,48 +178,18 @@ export class DiskStage implements Stage, StagedBytes {
     }
   }
 
-  /**
-   * Keeps a first chunk instead of copying it, because it may be the whole upload: much of a pooled
-   * buffer, or memory of its own. Part of a network buffer would keep the rest of it alive.
-   */
-  private keepFirst(chunk: Uint8Array, isGiven: boolean): boolean {
-    if (this.size > 0 || this.handle || this.options.large) return false;
-    const isLargePooled = isPooled(chunk) && chunk.length >= STAGED_CHUNK_MIN_BYTES;
-    const isOwn = isGiven && isAlone(chunk) && chunk.length > 0 && chunk.length <= WHOLE_BLOB_MAX_BYTES;
-    if (!(isLargePooled || isOwn)) return false;
-    const kept = isLargePooled ? retainWhole(chunk as Buffer) : Buffer.from(chunk.buffer); // a footer may follow
-    if (this.options.budget.tryTake(kept.length)) this.buffer = kept;
-    else releaseBuffer(kept);
-    return this.buffer !== undefined;
-  }
-
-  /** Memory grows by doubling, so that slow clients use little. */
-  private fitsInMemory(more: number): boolean {
-    const needed = this.size + more;
-    if (this.options.large || needed > WHOLE_BLOB_MAX_BYTES) return false;
-    const has = this.buffer?.length ?? 0;
-    if (needed <= has) return true;
-    let capacity = Math.max(has, FIRST_BUFFER_BYTES);
-    while (capacity < needed) capacity = Math.min(2 * capacity, WHOLE_BLOB_MAX_BYTES);
-    if (!this.options.budget.tryTake(capacity - has)) return false;
-    const grown = Buffer.allocUnsafeSlow(capacity);
-    if (this.buffer) {
-      this.buffer.copy(grown, 0, 0, this.size);
-      releaseBuffer(this.buffer);
-    }
-    this.buffer = grown;
-    return true;
-  }
-
+  /** A pooled buffer is kept for readers, because a file that was opened for direct I/O can't be read. */
   private async spillAll(): Promise<void> {
     const path = this.newPath();
     const { direct } = this.options;
-    if (direct && this.buffer && isPooled(this.buffer)) {
+    const bytes = this.memory?.bytes();
+    const isKept = bytes !== undefined && isPooled(bytes);
+    if (direct && isKept) {
       this.path = path;
-      this.handle = (await direct.create(path, this.buffer.subarray(0, this.size))) ?? undefined;
+      this.handle = (await direct.create(path, bytes)) ?? undefined;
     }
     if (!this.handle) await this.spill(path);
-    if (this.buffer && !isPooled(this.buffer)) this.dropBuffer();
+    if (!isKept) this.dropMemory();
   }
 
   /** Writes the bytes to a file. They stay in memory until then. */
@@ -233,7 +198,7 @@ export class DiskStage implements Stage, StagedBytes {
     const handle = await files.open(path, STAGE_FLAGS, 0o644);
     this.path = path;
     try {
-      if (this.buffer) await writeAll(handle, this.buffer.subarray(0, this.size), 0);
+      if (this.memory) await writeAll(handle, this.memory.bytes(), 0);
     } catch (error) {
       await handle.close();
       throw error;
@@ -277,7 +242,7 @@ export class DiskStage implements Stage, StagedBytes {
   private async release(): Promise<void> {
     const { path } = this;
     this.released = true;
-    this.dropBuffer();
+    this.dropMemory();
     await this.syncing;
     await this.orNotice("closed", this.handle?.close());
     if (path === undefined) return;
@@ -292,11 +257,9 @@ export class DiskStage implements Stage, StagedBytes {
     }
   }
 
-  private dropBuffer(): void {
-    if (!this.buffer) return;
-    this.options.budget.give(this.buffer.length);
-    releaseBuffer(this.buffer);
-    this.buffer = undefined;
+  private dropMemory(): void {
+    this.memory?.release();
+    this.memory = undefined;
   }
 
   private async track<T>(work: Promise<T>): Promise<T> {

@@ -1,18 +1,24 @@
 import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
 import { SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { BufferPool } from "../../core/memory/buffer-pool.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
 
+/** Further stages allocate their own memory, and go through the page cache. */
+const POOLED_STAGES_MAX_COUNT = 24;
+
 /** The staged uploads of a folder. They must leave some space on its disk. */
 export class Staging {
-  private readonly options: Omit<DiskStageOptions, "large" | "freeBytes" | "commit" | "onEnd">;
+  private readonly options: Omit<DiskStageOptions, "pool" | "large" | "freeBytes" | "commit" | "onEnd">;
+  private readonly pool: BufferPool;
   private readonly stages = new Set<DiskStage>();
   /** Bytes that may be accepted before free space is checked again. */
   private uncheckedBytes = 0;
 
   constructor(options: Staging["options"]) {
     this.options = options;
+    this.pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, POOLED_STAGES_MAX_COUNT, { aligned: options.direct !== null });
   }
 
   /** Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
@@ -21,7 +27,7 @@ export class Staging {
     if (sizeHint !== undefined) await this.mustFit(sizeHint, large ? STAGE_RESERVE_BYTES : 0);
     const freeBytes = async () => (await this.diskSpace()).freeBytes;
     const onEnd = (ended: DiskStage) => this.stages.delete(ended);
-    const stage = new DiskStage({ ...this.options, large, freeBytes, commit, onEnd });
+    const stage = new DiskStage({ ...this.options, pool: this.pool, large, freeBytes, commit, onEnd });
     this.stages.add(stage);
     return stage;
   }

@@ -24,6 +24,7 @@ import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
+import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const SECRET = "a secret for tests";
 const KEY = keyOfBytes(Buffer.from("a blob"));
@@ -177,7 +178,7 @@ test.each([
 describe("the source of the fast path", () => {
   function setUp({ isPublic = true, closedBecause = null as string | null, isDeleted = false }) {
     const [pool, ended, observe, note] = [new BufferPool(1, 2), jest.fn(), jest.fn(), jest.fn()];
-    const open = () => ({ kind: "whole", bytes: pool.take()?.fill("a") });
+    const open = () => ({ kind: "whole", bytes: pooledBytes(pool, "a") });
     const access = { isPublic: true, closedBecause };
     const context = {
       access,

@@ -11,6 +11,7 @@ import { FastPathServer, type FastPathServerOptions, fetchOf } from "../../suppo
 import { stub } from "../../support/fakes/stub.ts";
 import { until } from "../../support/processes/processes.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
+import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const STALL_MS = 120;
 /** Shorter than the timeout of an idle connection. */
@@ -34,8 +35,7 @@ async function serving(options?: FastPathServerOptions): Promise<FastPathServer>
 /** Stores a blob in a pooled buffer, which must be free after the fast path has sent it. */
 function pooled(fastPath: FastPathServer, sizeBytes = LARGE_BYTES): { pool: BufferPool; key: Key; bytes: Buffer } {
   const pool = new BufferPool(sizeBytes, 1);
-  const bytes = pool.take() as Buffer;
-  randomBytes(sizeBytes).copy(bytes);
+  const bytes = pooledBytes(pool, randomBytes(sizeBytes));
   return { pool, key: fastPath.add(bytes), bytes };
 }
 
@@ -98,8 +98,7 @@ describe("a client that disconnects while its request waits for a read", () => {
     answer(bytes);
     await until("the request is counted", async () => fastPath.answered.length > 0);
     expect([fastPath.answered, fastPath.handled, client.received.length]).toEqual([["cut"], [], 0]);
-    expect(pool.take()?.equals(bytes)).toBe(true);
-    expect(pool.take()).toBeNull();
+    expect(freeCount(pool)).toBe(1);
     await client.closed;
   });
 
@@ -121,15 +120,14 @@ describe("a client that disconnects while its request waits for a read", () => {
 describe("a client that does not read its response", () => {
   test("is disconnected after the timeout and counted as aborted", async () => {
     const fastPath = await serving({ stallMs: STALL_MS });
-    const { client, pool, bytes } = await stalledClient(fastPath);
+    const { client, pool } = await stalledClient(fastPath);
     const begunMs = performance.now();
     expect(pool.take()).toBeNull();
     await until("the client is disconnected", async () => fastPath.endOf(client).destroyed, PATIENCE_MS);
     expect(performance.now() - begunMs).toBeGreaterThan(STALL_MS / 2);
     await until("the request is counted", async () => fastPath.answered.length > 0);
     expect([fastPath.answered, fastPath.handled]).toEqual([["cut"], []]);
-    expect(pool.take()?.equals(bytes)).toBe(true);
-    expect(pool.take()).toBeNull();
+    expect(freeCount(pool)).toBe(1);
     client.socket.destroy();
   });
 

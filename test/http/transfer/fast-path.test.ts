@@ -11,6 +11,7 @@ import { Authority } from "../../support/processes/certificates.ts";
 import { until } from "../../support/processes/processes.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const ABSENT = keyOfBytes(Buffer.from("nobody has this"));
 const folders = new TemporaryFolders();
@@ -107,12 +108,9 @@ describe("a fetch on the fast path", () => {
   test("releases its buffer when the operating system has accepted the bytes", async () => {
     const { client, bytes, answer } = await waitingClient();
     const pool = new BufferPool(bytes.length, 1);
-    const piece = pool.take() as Buffer;
-    bytes.copy(piece);
-    answer(piece);
+    answer(pooledBytes(pool, bytes));
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
-    expect(pool.take()?.equals(piece)).toBe(true);
-    expect(pool.take()).toBeNull();
+    expect(freeCount(pool)).toBe(1);
   });
 
   test("works on a connection that started with another request", async () => {
@@ -337,7 +335,7 @@ describe("responses are sent in the order of the requests for", () => {
     await fastPath.sendPiece(client, fetchOf(fastPath.add(Buffer.from("second"))).replace("GET", method));
     expect(fastPath.handled[0]).toBe(`GET /file/${key}/`);
     const pool = new BufferPool(bytes.length, 1);
-    answer(pool.take());
+    answer(pooledBytes(pool, "late"));
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
     expect(await client.answer({ isHead: method === "HEAD" })).toMatchObject({ status: 200 });
     expect([fastPath.handled.length, fastPath.answered, client.received.length]).toEqual([2, [], 0]);

@@ -7,6 +7,7 @@ import { formUpload, readForm } from "../../../src/http/transfer/form-upload.ts"
 import { UPLOAD_BUFFERS } from "../../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { freeCount, takeAll } from "../../support/storage/pooled-bytes.ts";
 
 const BOUNDARY = "----WebKitFormBoundaryx3Zq";
 const END = `--${BOUNDARY}--\r\n`;
@@ -101,25 +102,18 @@ describe.each([
 });
 
 test("extracts a medium file as it arrives if no pooled buffer is free", async () => {
-  const taken: Buffer[] = [];
-  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
+  const taken = takeAll(UPLOAD_BUFFERS);
   const file = randomBytes(500_000);
   expect((await fileOf(form([part(FILE, file), END]))).equals(file)).toBe(true);
   await expect(fileOf(form([part(FILE, file)]))).rejects.toMatchObject({ code: "BAD_REQUEST" });
-  for (const piece of taken) releaseBuffer(piece);
+  for (const writer of taken) writer.discard();
 });
 
 test("releases all pooled buffers", async () => {
-  const free = () => {
-    const taken: Buffer[] = [];
-    for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
-    for (const piece of taken) releaseBuffer(piece);
-    return taken.length;
-  };
-  const count = free();
+  const count = freeCount(UPLOAD_BUFFERS);
   await fileOf(form([part(FILE, randomBytes(500_000)), END]));
   await fileOf(form([part(FILE, randomBytes(500_000))])).catch(() => undefined);
-  expect(free()).toBe(count);
+  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
 });
 
 describe.each([7, 65_536])("a form for S3 in chunks of %d bytes", (chunkBytes) => {

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { PassThrough, Readable } from "node:stream";
+import { BufferWriter } from "../../../src/core/memory/buffer-writer.ts";
 import {
   type ReadTiming,
   readBytes,
@@ -87,7 +88,7 @@ test("reads a body into a buffer that the caller provides", async () => {
   const chunks: Buffer[] = [];
   read = (req, timing) => {
     req.on("data", (chunk: Buffer) => chunks.push(chunk));
-    return readInto(into, req, 100_001, timing);
+    return readInto(new BufferWriter(into), req, 100_001, timing);
   };
   const body = "0123456789".repeat(10_000);
   const [result] = await send(head(body.length + 1), body.slice(0, 50_000), body.slice(50_000), "!");

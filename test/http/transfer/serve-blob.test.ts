@@ -9,6 +9,7 @@ import { FakeResponse } from "../../support/fakes/fake-response.ts";
 import { settle } from "../../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
 import { until } from "../../support/processes/processes.ts";
+import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 /** Far more than the operating system accepts in one call. */
 const BYTES = randomBytes(16 * 2 ** 20);
@@ -18,8 +19,7 @@ async function serving(before: (req: IncomingMessage, res: ServerResponse) => Pr
   const pool = new BufferPool(BYTES.length, 1);
   let served = 0;
   const open: Content["open"] = async () => {
-    const bytes = pool.take() as Buffer;
-    BYTES.copy(bytes);
+    const bytes = pooledBytes(pool, BYTES);
     return { kind: "whole", sizeBytes: bytes.length, bytes };
   };
   const content: Content = { open, openRange: (_size, _range, signal) => open(signal), size: async () => BYTES.length };
@@ -131,7 +131,7 @@ test("a blob that turns out to be damaged while it is sent is never complete", a
 describe("a streamed blob", () => {
   function serve(res: FakeResponse) {
     const [pool, close] = [new BufferPool(1, 2), jest.fn()];
-    const chunks = streamOf(...["a", "b"].map((text) => pool.take()?.fill(text)));
+    const chunks = streamOf(...["a", "b"].map((text) => pooledBytes(pool, text)));
     const content = stub<Content>({ open: async () => ({ kind: "stream", sizeBytes: 2, chunks, close }) });
     return {
       pool,

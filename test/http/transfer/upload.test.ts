@@ -1,10 +1,11 @@
 import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { isPageAligned, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { isPooled, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { rawUpload, uploadOf } from "../../../src/http/transfer/upload.ts";
 import { UPLOAD_BUFFERS } from "../../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { freeCount, takeAll } from "../../support/storage/pooled-bytes.ts";
 
 /** Returns a request as the parser does, with the bytes that have arrived so far. */
 function request(body: string, announced: number): IncomingMessage {
@@ -39,39 +40,31 @@ async function chunksOf(body: string): Promise<Uint8Array[]> {
   return chunks;
 }
 
-function pieces(): Buffer[] {
-  const taken: Buffer[] = [];
-  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
-  for (const piece of taken) releaseBuffer(piece);
-  return taken;
-}
-
 test("passes a body of up to one buffer on in one pooled buffer, which is free after its release", async () => {
-  const count = pieces().length;
+  const count = freeCount(UPLOAD_BUFFERS);
   const body = "0123456789".repeat(20_000);
   const [chunk, more] = (await chunksOf(body)) as [Buffer, Buffer?];
-  expect([isPageAligned(chunk), chunk.toString(), more]).toEqual([true, body, undefined]);
-  expect(pieces()).toHaveLength(count - 1);
+  expect([isPooled(chunk), chunk.toString(), more]).toEqual([true, body, undefined]);
+  expect(freeCount(UPLOAD_BUFFERS)).toBe(count - 1);
   releaseBuffer(chunk);
-  expect(pieces()).toHaveLength(count);
+  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
 });
 
 test("releases all buffers if a body is aborted or never read", async () => {
-  const count = pieces().length;
+  const count = freeCount(UPLOAD_BUFFERS);
   await uploadOf(request("abc", 100_000), options);
   const upload = await uploadOf(request("abc", 100_000), options);
   if ("whole" in upload) throw new Error("it is large");
   await expect(upload.chunks[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: tooShort.code });
-  expect(pieces()).toHaveLength(count);
+  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
 });
 
 test("passes a body on as it arrives if no pooled buffer is free, and still checks its length", async () => {
-  const taken: Buffer[] = [];
-  for (let piece = UPLOAD_BUFFERS.take(); piece; piece = UPLOAD_BUFFERS.take()) taken.push(piece);
+  const taken = takeAll(UPLOAD_BUFFERS);
   try {
     const body = "0123456789".repeat(20_000);
     const chunks = await chunksOf(body);
-    expect([Buffer.concat(chunks).toString(), chunks.some(isPageAligned)]).toEqual([body, false]);
+    expect([Buffer.concat(chunks).toString(), chunks.some(isPooled)]).toEqual([body, false]);
     const upload = await uploadOf(request("abc", 100_000), options);
     if ("whole" in upload) throw new Error("it is large");
     const all = async () => {
@@ -79,7 +72,7 @@ test("passes a body on as it arrives if no pooled buffer is free, and still chec
     };
     await expect(all()).rejects.toMatchObject({ code: "BAD_REQUEST" });
   } finally {
-    for (const piece of taken) releaseBuffer(piece);
+    for (const writer of taken) writer.discard();
   }
 });
 

@@ -8,6 +8,7 @@ import { hashedBody } from "../../../src/s3/content/body-hashes.ts";
 import { settle } from "../../support/fakes/manual-clock.ts";
 import { streamOf } from "../../support/fakes/stub.ts";
 import { until } from "../../support/processes/processes.ts";
+import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const MIB = 2 ** 20;
 const WANTED = new Set(["md5", "sha256", "crc32"]);
@@ -24,7 +25,7 @@ const digestsOf = (bytes: Buffer) => [
   hash("sha256", bytes),
   crc32(bytes).toString(16).padStart(8, "0"),
 ];
-const pooled = (text: string, buffers = new BufferPool(text.length, 1)) => (buffers.take() as Buffer).fill(text);
+const pooled = (text: string, buffers = new BufferPool(text.length, 1)) => pooledBytes(buffers, text);
 const chunksOf = ({ body }: ReturnType<typeof hashedBody>) => (body as { chunks: AsyncIterable<Uint8Array> }).chunks;
 
 /** Releases each buffer at once, which overwrites it in tests. */

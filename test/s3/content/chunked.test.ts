@@ -240,7 +240,8 @@ test.each([0, 1, 64])("decodes a large body wherever the network cuts it, with %
   const options = { signer: null, isSigned: false, sizeBytes: content.length, announced: [], trailers: new Map() };
   const pieces = await listOf(decodeChunked(streamOf(...packets), options));
   expect([sha256(Buffer.concat(pieces)), pieces.every(isPooled)]).toEqual([sha256(content), free === 64]);
-  for (const bytes of [...taken, ...pieces]) if (bytes) releaseBuffer(bytes);
+  for (const writer of taken) writer?.discard();
+  for (const bytes of pieces) releaseBuffer(bytes);
 });
 
 it("stores an empty body that is encoded in chunks", async () => {

@@ -14,6 +14,7 @@ import type {
   VouchRequest,
 } from "../../../src/peer/peer.ts";
 import { KeyTable } from "../../../src/storage/key-table.ts";
+import { pooledBytes } from "../storage/pooled-bytes.ts";
 
 export type Behaviour = "good" | "absent" | "failing" | "hanging" | "corrupt";
 
@@ -130,10 +131,7 @@ export class FakePeer implements RemotePeer {
 }
 
 async function* inPiece(pool: BufferPool, bytes: Buffer): AsyncGenerator<Uint8Array> {
-  const piece = pool.take();
-  if (!piece) throw new Error("a piece was not recycled");
-  bytes.copy(piece);
-  yield piece.subarray(0, bytes.length);
+  yield pooledBytes(pool, bytes);
 }
 
 async function* inChunks(bytes: Buffer): AsyncGenerator<Uint8Array> {

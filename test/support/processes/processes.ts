@@ -15,10 +15,11 @@ import { freePorts } from "./free-ports.ts";
  */
 
 const MAIN = resolve("dist/main.js");
-/** Code that reads a buffer after its release gets wrong bytes, and a test fails. */
+/** A test then fails if code reads a buffer after its release, or writes into one that it was handed. */
 const ERASE_RELEASED = `data:text/javascript,${encodeURIComponent(
   `import { BufferPool } from "${pathToFileURL(resolve("dist/core/memory/buffer-pool.js"))}";
-  BufferPool.erasesReleased = true;`,
+  BufferPool.erasesReleased = true;
+  BufferPool.detectsWrites = true;`,
 )}`;
 export const SECRET = "a secret for tests";
 /** The variables that a process gets from the test that starts it. */

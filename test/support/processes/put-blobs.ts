@@ -4,19 +4,15 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { WHOLE_BLOB_MAX_BYTES } from "../../../src/core/limits.ts";
-import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import { Layout } from "../../../src/storage/fs/layout.ts";
-import { STAGED_CHUNK_MIN_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import { openTiers, type Tiers } from "../storage/real-tiers.ts";
 import { recordAt } from "../storage/segment-records.ts";
-import { bytesOf, storeBlob, storePiece } from "../storage/store-blob.ts";
+import { bytesOf, storeBlob } from "../storage/store-blob.ts";
 import { WatchedFiles } from "../storage/watched-files.ts";
 
 const PAUSE_MS = 50;
-const pieces = new BufferPool(WHOLE_BLOB_MAX_BYTES, 4, { aligned: true });
 
 /**
  * A process that stores blobs until it is killed: `node put-blobs.ts <root> <once|endless>
@@ -106,9 +102,7 @@ async function put(sizeBytes: number, seed: number): Promise<Key> {
   const bytes = bytesOf(sizeBytes, seed);
   const key = keyOfBytes(bytes);
   await step("put", key, async () => {
-    if (sizeBytes >= STAGED_CHUNK_MIN_BYTES && sizeBytes <= WHOLE_BLOB_MAX_BYTES)
-      await storePiece(backend, bytes, pieces);
-    else await storeBlob(backend, bytes, { chunkBytes: 600_000 });
+    await storeBlob(backend, bytes, { chunkBytes: 600_000 });
   });
   return key;
 }

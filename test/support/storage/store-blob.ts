@@ -1,5 +1,4 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { type BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import type { Backend, CommitOutcome, StoredBlob } from "../../../src/storage/backend.ts";
 
 /** Stores bytes like the service: staged in chunks, committed under a key, released. */
@@ -13,27 +12,6 @@ export async function storeBlob(
     for (let at = 0; at < bytes.length; at += chunkBytes) await stage.write(bytes.subarray(at, at + chunkBytes));
     return { key, outcome: await stage.commit(key) };
   } finally {
-    await stage.abort();
-  }
-}
-
-/**
- * Stores bytes that arrive in one pooled buffer, if one is free. They may be written to the disk
- * directly from there.
- */
-export async function storePiece(
-  backend: Pick<Backend, "stage">,
-  bytes: Uint8Array,
-  pool: BufferPool,
-): Promise<CommitOutcome> {
-  const stage = await backend.stage(bytes.length);
-  const piece = pool.take();
-  piece?.set(bytes);
-  try {
-    await stage.write(piece?.subarray(0, bytes.length) ?? bytes);
-    return await stage.commit(keyOfBytes(bytes));
-  } finally {
-    if (piece) releaseBuffer(piece);
     await stage.abort();
   }
 }
