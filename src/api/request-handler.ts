@@ -29,7 +29,8 @@ import { getBlob, putBlob } from "./blobs/blobs.ts";
 import { answerCache, cacheError } from "./files/cache.ts";
 import { answerFiles, answerPublic } from "./files/files.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
-import { getLocal, guard, putLocal } from "./nodes/routes.ts";
+import { getLocal } from "./nodes/get-replica.ts";
+import { guard, putLocal } from "./nodes/routes.ts";
 
 type Answer<Context = MainPortContexts> = (
   context: Context,

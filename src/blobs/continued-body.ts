@@ -6,7 +6,11 @@ type Sender = Pick<BlobBody, "chunks" | "close">;
  * If the node that sends a large replica fails, another one sends the rest. `start`: the position of
  * the first byte. `openRest`: opens the blob from a position, at any node.
  */
-export function continuedBody(body: BlobBody, start: number, openRest: (from: number) => Promise<Sender>): BlobBody {
+export function continuedBody(
+  body: BlobBody,
+  start: number,
+  openRest: (from: number, error: unknown) => Promise<Sender>,
+): BlobBody {
   let sender: Sender = body;
   let isClosed = false;
   async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -21,7 +25,7 @@ export function continuedBody(body: BlobBody, start: number, openRest: (from: nu
       } catch (error) {
         sender.close();
         if (isClosed || position === from) throw error;
-        sender = await openRest(position).catch(() => Promise.reject(error));
+        sender = await openRest(position, error).catch(() => Promise.reject(error));
         if (isClosed) sender.close();
         from = position;
       }

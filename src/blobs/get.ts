@@ -1,7 +1,7 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import { abortable, withTimeout } from "../core/async/deadlines.ts";
 import { type HedgeOptions, hedge } from "../core/async/hedge.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { GET_HEDGE_MS, KIB } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
@@ -19,6 +19,7 @@ import type { BlobCache } from "../storage/blob-cache.ts";
 import { continuedBody } from "./continued-body.ts";
 import { askEverybody, judge, type LookupAnswer, type SearchResult } from "./search.ts";
 import type { UnknownMembers } from "./unknown-members.ts";
+import { getVerifiedRange } from "./verified-range.ts";
 
 /** Time for the owners to answer a GET before all members are asked. */
 const GET_FIRST_PHASE_MS = 750;
@@ -114,9 +115,8 @@ export class Get {
       return { kind: "whole", sizeBytes, bytes: opened.bytes.subarray(range.start, range.end + 1) };
     }
     const attempt: Attempt = async (node, attemptSignal) => {
-      const body = await node.peer.get(key, range, attemptSignal);
-      const verified = { ...body, isVerified: true } as BlobBody; // the node has verified the range
-      return body && openStream(this.continued(verified, key, range), key);
+      const body = await getVerifiedRange(node.peer, key, range, attemptSignal);
+      return body && openStream(this.continued(body, key, range), key);
     };
     const opened = await this.fromAny(key, attempt, signal);
     this.options.onFetched(key);
@@ -124,10 +124,11 @@ export class Get {
   }
 
   private continued(body: BlobBody, key: Key, { start, end }: ByteRange): BlobBody {
-    return continuedBody(body, start, async (from) => {
+    return continuedBody(body, start, async (from, error) => {
+      if (hasCode(error, "CORRUPT")) this.options.log.warn({ key, err: error }, "could not read the rest of a replica");
       const attempt: Attempt = async (node, signal) => {
-        const rest = await node.peer.get(key, { start: from, end }, signal);
-        return rest && openStream({ ...rest, isVerified: true }, key);
+        const rest = await getVerifiedRange(node.peer, key, { start: from, end }, signal);
+        return rest && openStream(rest, key);
       };
       return (await this.fromAny(key, attempt, undefined)) as OpenedStream;
     });
@@ -230,7 +231,7 @@ export class Get {
     const { clock, log, view } = this.options;
     const { result, failed } = await hedge({ ...asking, delayMs: GET_HEDGE_MS, discard: closeOpened, clock });
     for (const { candidate, error } of failed) {
-      const level = candidate.uuid === view().self ? "warn" : "debug";
+      const level = candidate.uuid === view().self || hasCode(error, "CORRUPT") ? "warn" : "debug";
       log[level]({ node: candidate.uuid, err: error }, "could not read a replica");
     }
     return result;

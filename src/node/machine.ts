@@ -32,7 +32,6 @@ export interface Machine {
 
 interface PeerParts {
   readonly config: Config;
-  readonly machine: Pick<Machine, "drive">;
   readonly nodeSecret: () => string;
   readonly authorities: string[] | undefined;
   readonly clock: Clock;
@@ -68,22 +67,8 @@ async function bindGossipPort(config: Config) {
 function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
   const { config, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
-  if (!isGoNode(info))
-    return new HttpPeer({
-      uuid,
-      baseUrl,
-      nodeSecret,
-      authorities,
-      clock,
-      isOnThisMachine: isOnThisMachine(info, parts),
-    });
+  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });
   // the secret itself is sent only if all members have proved that they know it
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
   return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });
-}
-
-/** Compares host names too, because drives that were moved or cloned may keep their machine id. */
-function isOnThisMachine(info: NodeInfo, { config, machine }: PeerParts): boolean {
-  if (info.machine === undefined || info.machine !== machine.drive?.attributes.machine) return false;
-  return new URL(info.base_url).hostname === new URL(config.CASK_BASE_URL).hostname;
 }

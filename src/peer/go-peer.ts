@@ -14,6 +14,7 @@ import {
   wholeNumber,
 } from "./peer-connection.ts";
 import { HEADER, PATH } from "./protocol.ts";
+import { RangeFingerprints } from "./range-fingerprints.ts";
 
 /** A Go node reveals the size of a blob only by sending all of it. */
 const GO_SIZES_MAX_COUNT = 10_000;
@@ -59,20 +60,22 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     );
   }
 
-  /** Go nodes do not support ranges: the blob is hashed first, then read again. */
+  /** Go nodes do not support ranges: the blob is hashed first, then read again and compared with that read. */
   get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null> {
     return this.open(`GET ${key}`, signal, async (place) => {
       const answer = await this.fetch(key, place.stall);
       if (!answer) return null;
       const size = wholeNumber(header(answer, "content-length")) ?? this.sizes.get(key) ?? null;
       if (size !== null && !range) return this.wholeOf(answer, size, place);
-      const { sizeBytes, bytes } = await this.measure(answer, key, place.stall);
+      const firstRead = range && new RangeFingerprints(range);
+      const { sizeBytes, bytes } = await this.measure(answer, key, place.stall, firstRead);
       if (range && range.end >= sizeBytes) throw new CaskError("BAD_RANGE", `${key} has ${sizeBytes} bytes`);
       if (bytes) return inMemory(bytes, range, place);
       const again = await this.fetch(key, place.stall);
       if (!again) return null;
       const body = this.wholeOf(again, sizeBytes, place);
-      return range ? { ...body, chunks: cutOut(body.chunks, range) } : body;
+      if (!range || !firstRead) return body;
+      return { ...body, chunks: firstRead.verify(cutOut(body.chunks, range), key), isVerified: true };
     });
   }
 
@@ -139,6 +142,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     answer: Answer,
     key: Key,
     stall: IdleTimeout,
+    fingerprints: RangeFingerprints | undefined,
   ): Promise<{ readonly sizeBytes: number; readonly bytes: Buffer | null }> {
     const hasher = new KeyHasher();
     let parts: Uint8Array[] | null = [];
@@ -146,6 +150,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     for await (const chunk of answer.body as AsyncIterable<Uint8Array>) {
       stall.progress();
       hasher.update(chunk);
+      fingerprints?.add(chunk, sizeBytes);
       sizeBytes += chunk.length;
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES) parts = null;
       parts?.push(chunk);
@@ -195,6 +200,7 @@ function inMemory(bytes: Buffer, range: ByteRange | undefined, { leave }: Place)
   const part = range ? bytes.subarray(range.start, range.end + 1) : bytes;
   return {
     sizeBytes: bytes.length,
+    isVerified: true,
     chunks: (async function* () {
       if (part.length > 0) yield part;
     })(),

@@ -23,6 +23,7 @@ import {
 } from "./batch-protocol.ts";
 import { Batches } from "./batches.ts";
 import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
+import { decodeFrames, FRAMES_TYPE } from "./frames.ts";
 import { linesOf } from "./lines.ts";
 import {
   METADATA_ANSWER_MAX_BYTES,
@@ -52,6 +53,7 @@ import {
   header,
   PeerConnection,
   type PeerConnectionOptions,
+  type Place,
   progressing,
   type RunOptions,
   wholeNumber,
@@ -94,8 +96,6 @@ export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers"> 
   readonly nodeSecret: () => string;
   /** With false, each blob has a request of its own. */
   readonly batches?: boolean;
-  /** No network lies between the nodes, so blocks that the peer has verified need not be hashed again. */
-  readonly isOnThisMachine?: boolean;
 }
 
 /** Another node, accessed over HTTP. A node with another UUID responds with WRONG_NODE. */
@@ -114,16 +114,14 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     fewCount: 0, // single requests are not sent through here
   });
   private getsAlone = 0;
-  private readonly isOnThisMachine: boolean;
   /** When batches of each kind may be tried (again). */
   private readonly offeredFromMs: Record<string, number>;
 
-  constructor({ nodeSecret, batches = true, isOnThisMachine = false, ...options }: HttpPeerOptions) {
+  constructor({ nodeSecret, batches = true, ...options }: HttpPeerOptions) {
     super({
       ...options,
       headers: () => ({ accept: "application/json", [HEADER.secret]: nodeSecret(), [HEADER.node]: options.uuid }),
     });
-    this.isOnThisMachine = isOnThisMachine;
     const fromMs = batches ? 0 : Number.POSITIVE_INFINITY;
     this.offeredFromMs = { [PATH.batch]: fromMs, [PATH.fetch]: fromMs };
   }
@@ -157,12 +155,12 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     this.getsAlone++;
     try {
       return await this.open(`GET ${key}`, signal, async (place) => {
-        const headers: Record<string, string> = range ? { range: `bytes=${range.start}-${range.end}` } : {};
+        const headers: Record<string, string> = { accept: `${FRAMES_TYPE}, application/json` };
+        if (range) headers["range"] = `bytes=${range.start}-${range.end}`;
         const answer = await this.request({ method: "GET", path: PATH.localBlob(key), headers }, place.stall);
         if (answer.statusCode === (range ? 206 : 200)) {
           const isOfFile = async () => header(answer, HEADER.ofFile) === "true";
-          const isVerified = this.isOnThisMachine && header(answer, HEADER.blocksVerified) === "true";
-          return { ...this.bodyOf(answer, this.sizeIn(answer, range), place), isOfFile, isVerified };
+          return { ...this.replicaIn(answer, key, range, place), isOfFile };
         }
         const text = await this.readSmall(answer, place.stall);
         if (answer.statusCode === 404) return null;
@@ -171,6 +169,17 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     } finally {
       this.getsAlone--;
     }
+  }
+
+  /** Small replicas, and all those of older nodes, arrive as plain bytes that the caller must verify. */
+  private replicaIn(answer: Answer, key: Key, range: ByteRange | undefined, place: Place): BlobBody {
+    const sizeBytes = wholeNumber(header(answer, HEADER.blobSize));
+    if (header(answer, "content-type") !== FRAMES_TYPE || sizeBytes === null) {
+      return this.bodyOf(answer, this.sizeIn(answer, range), place);
+    }
+    const body = this.bodyOf(answer, sizeBytes, place);
+    const chunks = decodeFrames(body.chunks, { key, sizeBytes }, range ?? { start: 0, end: sizeBytes - 1 });
+    return { ...body, chunks, isVerified: true };
   }
 
   getTogether(key: Key): Promise<Buffer | null> | null {

@@ -281,7 +281,7 @@ export abstract class PeerConnection {
     return {
       method,
       path: this.prefix + path,
-      headers: { ...headers, ...this.options.headers() },
+      headers: { ...this.options.headers(), ...headers },
       body: body === undefined ? null : (body as never), // undici accepts AsyncIterable, but its types do not
     };
   }

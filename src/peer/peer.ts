@@ -101,7 +101,10 @@ interface ReplicaRequests {
    * PEER_FAILED or PEER_SLOW, among others.
    */
   put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt>;
-  /** The peer verifies the bytes of a range, for which it may have to read the whole replica. */
+  /**
+   * The holder verifies the bytes of a range, for which it may have to read the whole replica. Unless the body has
+   * `isVerified`, they may still have been damaged in transit.
+   */
   get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null>;
   /** Returns statuses in the order of the keys. At most HAS_KEYS_MAX_COUNT keys. */
   has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]>;

@@ -16,8 +16,10 @@ export const HEADER = {
   store: "x-cask-store",
   /** In the response to a GET: "true" if the blob belongs to a named file, and is large. */
   ofFile: "x-cask-of-file",
-  /** In the response to a GET: "true" if each block is verified before it is sent. */
+  /** In the response to a GET: "true" if each block is verified before it is sent. Nodes of version 0.5 read it. */
   blocksVerified: "x-cask-blocks-verified",
+  /** In a response with frames: the size of the whole blob. */
+  blobSize: "x-cask-blob-size",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
   /** In a request of a client: the expected hash of the body, 40 hexadecimal digits. */

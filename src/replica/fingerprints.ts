@@ -1,5 +1,5 @@
-import { type CipherGCM, createCipheriv, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
+import { FINGERPRINT_BYTES, Fingerprinter, fingerprintOfParts } from "../core/hashing/fingerprinter.ts";
 import type { Key } from "../core/key.ts";
 import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { inOwnMemory } from "../core/memory/buffer-pool.ts";
@@ -123,12 +123,6 @@ export class BlockFingerprints {
   }
 }
 
-export const FINGERPRINT_BYTES = 16;
-
-/** Part of the stored format. No secret is needed: fingerprints reveal damage, not attacks. */
-const KEY = createSecretKey("cask fingerprint", "ascii");
-const NONCE = Buffer.alloc(12);
-
 /** The fingerprint of a whole blob for the row of its file. SHA-1 is fast enough for smaller blobs, and larger ones have blocks. */
 export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefined {
   return blob && blob.length >= 32 * KIB && blob.length <= FINGERPRINTED_BLOB_MIN_BYTES
@@ -138,22 +132,5 @@ export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefin
 
 /** For the row of a file: 22 characters. */
 export function fingerprintOf(bytes: Uint8Array): string {
-  const fingerprinter = new Fingerprinter();
-  fingerprinter.update(bytes);
-  return fingerprinter.digest().toString("base64url");
-}
-
-/** GMAC (NIST SP 800-38D): 128 bits, and eight times as fast as SHA-1. */
-export class Fingerprinter {
-  private readonly cipher: CipherGCM = createCipheriv("aes-128-gcm", KEY, NONCE);
-
-  update(bytes: Uint8Array): void {
-    this.cipher.setAAD(bytes);
-  }
-
-  /** Must be called at most once. Returns FINGERPRINT_BYTES bytes. */
-  digest(): Buffer {
-    this.cipher.final();
-    return this.cipher.getAuthTag();
-  }
+  return fingerprintOfParts([bytes]).toString("base64url");
 }

@@ -1,15 +1,9 @@
+import { FINGERPRINT_BYTES, Fingerprinter } from "../core/hashing/fingerprinter.ts";
 import { READ_CHUNK_BYTES } from "../core/limits.ts";
 import { inOwnMemory, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { ByteRange } from "../peer/peer.ts";
-import {
-  type Block,
-  BlockFingerprints,
-  blockAt,
-  blockBytesOf,
-  FINGERPRINT_BYTES,
-  Fingerprinter,
-} from "./fingerprints.ts";
+import { type Block, BlockFingerprints, blockAt, blockBytesOf } from "./fingerprints.ts";
 
 interface Held {
   readonly part: Uint8Array;

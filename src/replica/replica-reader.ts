@@ -16,9 +16,6 @@ const JUDGEMENT_WAIT_MS = 1_000;
 /** Memory for blocks that arrive in small chunks: those from S3, and from a disk with many readers. */
 const COLLECTED_BLOCKS_MAX_BYTES = 16 * MIB;
 
-/** Hashing a larger replica before its first byte is sent could exceed a client's timeout. */
-export const HASHED_FIRST_MAX_BYTES = 256 * MIB;
-
 export interface ReplicaReaderOptions {
   readonly uuid: string;
   readonly fingerprints: Fingerprints;
@@ -43,7 +40,7 @@ export class ReplicaReader {
   /** Hashes a streamed replica first if it has no fingerprints: clients that resume a failed download keep what they got. */
   async whole(key: Key, blob: StoredBlob): Promise<BlobBody> {
     const { sizeBytes } = blob;
-    if (isSmall(sizeBytes) || sizeBytes > HASHED_FIRST_MAX_BYTES) return this.inOnePass(key, blob);
+    if (isSmall(sizeBytes)) return this.inOnePass(key, blob);
     return this.range(key, blob, { start: 0, end: sizeBytes - 1 });
   }
 

@@ -5,7 +5,7 @@ import { blobsOf } from "../../src/api/files/action-result.ts";
 import { cacheError } from "../../src/api/files/cache.ts";
 import { cockatielHandler } from "../../src/api/files/cockatiel.ts";
 import { answerShare, checkLink } from "../../src/api/files/share.ts";
-import { getLocal } from "../../src/api/nodes/routes.ts";
+import { getLocal } from "../../src/api/nodes/get-replica.ts";
 import { answerFound } from "../../src/api/operators/found-files.ts";
 import { examplesFor } from "../../src/api/operators/key-examples.ts";
 import { type List, pageByName, sortedPage } from "../../src/console/files/long-lists.ts";

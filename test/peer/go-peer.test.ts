@@ -278,3 +278,14 @@ function answerUsually(node: FakeGoNode) {
     res.writeHead(node.blobs.has(key ?? "") ? 200 : 404).end();
   };
 }
+
+test("a range fails if its bytes differ from those that were hashed", async () => {
+  const key = keyOfBytes(LARGE);
+  const damaged = Buffer.from(LARGE);
+  damaged[1_500]! ^= 1;
+  jest.spyOn(go.blobs, "get").mockReturnValueOnce(LARGE).mockReturnValueOnce(damaged);
+
+  const body = await bodyOf(peer(), key, { start: 1_000, end: 2_000 });
+
+  await expect(collect(body.chunks)).rejects.toMatchObject({ code: "CORRUPT" });
+});

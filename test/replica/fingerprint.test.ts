@@ -1,4 +1,4 @@
-import { FINGERPRINT_BYTES, Fingerprinter } from "../../src/replica/fingerprints.ts";
+import { FINGERPRINT_BYTES, Fingerprinter } from "../../src/core/hashing/fingerprinter.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
 function fingerprintOf(...parts: readonly Uint8Array[]): Buffer {

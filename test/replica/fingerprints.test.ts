@@ -1,4 +1,5 @@
 import fc from "fast-check";
+import { FINGERPRINT_BYTES } from "../../src/core/hashing/fingerprinter.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
@@ -7,7 +8,6 @@ import type { ByteRange } from "../../src/peer/peer.ts";
 import {
   BLOCK_BYTES,
   BlockFingerprints,
-  FINGERPRINT_BYTES,
   FINGERPRINTS_ENTRY_BYTES,
   FINGERPRINTS_MAX_BYTES,
   Fingerprints,

@@ -3,14 +3,14 @@ import { type Request, type Response, Router } from "express";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
-import { LOCAL_READ_TIMEOUT_MS, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
-import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
 import { parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
-import { type ByteRange, withMembers } from "../../peer/peer.ts";
+import { withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
 import {
   digestsJson,
@@ -27,11 +27,10 @@ import {
   parseConditionalChange,
 } from "../../peer/replication-protocol.ts";
 import { expressPath } from "../../protocol/routes.ts";
-import type { Opened } from "../../replica/opened.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
-import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
 import type { PeerContext } from "../../serving/context.ts";
 import { assertWriteable, fetchBatch, putBatch } from "./batches.ts";
+import { getLocal } from "./get-replica.ts";
 
 /** After this many interim responses (15 minutes) the request is considered stuck. */
 export const PEER_PROCESSING_MAX_COUNT = 1_200;
@@ -105,14 +104,6 @@ async function readJson(req: Request, context: PeerContext): Promise<Json> {
   const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === req.path);
   const bytes = await readBytes(req, hasVector ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES, context);
   return parseJsonObject(bytes.toString("utf8") || "{}");
-}
-
-/** For callers that have passed `guard`. Also answers HEAD. */
-export function getLocal(context: PeerContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
-  // as Go nodes do
-  const headers = { [HEADER.store]: context.backend.store, "content-type": "application/octet" };
-  const content = localContent(context, key, (name) => void res.setHeader(name, "true"));
-  return serveBlob(req, res, { key, content, stallMs: context.writeTimeoutMs, headers });
 }
 
 /** Admits only callers that know the secret and meant this node. */
@@ -189,53 +180,6 @@ async function withStaged(
   } finally {
     void staged.stage.abort(); // not awaited: a hanging disk would delay the response
   }
-}
-
-function localContent({ localPeer }: PeerContext, key: Key, setFlag: (header: string) => void): Content {
-  const get = async (range: ByteRange | undefined, signal: AbortSignal) => {
-    const body = await localPeer.get(key, range, signal);
-    if (!body) throw absent(key);
-    try {
-      if (await body.isOfFile?.()) setFlag(HEADER.ofFile);
-      if (body.isVerified) setFlag(HEADER.blocksVerified);
-      return body;
-    } catch (error) {
-      body.close();
-      throw error;
-    }
-  };
-  return {
-    async open(signal): Promise<Opened> {
-      const own = await localPeer.tryReadSmall(key, LOCAL_READ_TIMEOUT_MS);
-      if (own) return { kind: "whole", sizeBytes: own.length, bytes: own };
-      const body = await get(undefined, signal);
-      if (isSmall(body.sizeBytes)) {
-        const bytes = await readVerified(body, key);
-        return { kind: "whole", sizeBytes: bytes.length, bytes };
-      }
-      return {
-        kind: "stream",
-        sizeBytes: body.sizeBytes,
-        chunks: verifiedChunks(body, key),
-        close: () => body.close(),
-      };
-    },
-    async openRange(sizeBytes, range, signal): Promise<Opened> {
-      const body = await get(range, signal);
-      return { kind: "stream", sizeBytes, chunks: body.chunks, close: () => body.close() };
-    },
-    async size(signal): Promise<number> {
-      if (localPeer.marks.isMarked(key)) throw absent(key); // a Go node must not count this replica
-      const [status] = await localPeer.has([key], signal);
-      if (status?.state === "present" && status.sizeBytes !== null) return status.sizeBytes;
-      if (status?.state === "absent") throw absent(key);
-      throw new CaskError("DONT_KNOW", status?.state === "unknown" ? status.reason : "no answer");
-    },
-  };
-}
-
-function absent(key: Key): CaskError {
-  return new CaskError("NOT_FOUND", `this node has no replica of ${key}`);
 }
 
 /** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */

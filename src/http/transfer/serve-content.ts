@@ -115,7 +115,8 @@ interface Sending {
   readonly stallMs: number;
 }
 
-async function send(res: ServerResponse, { opened, status, headers, stallMs }: Sending): Promise<void> {
+/** Closes `opened`. An error after the headers closes the connection. */
+export async function send(res: ServerResponse, { opened, status, headers, stallMs }: Sending): Promise<void> {
   if (opened.kind === "whole") {
     assertNotReleased(opened.bytes);
     releaseWhenSent(res, opened.bytes);

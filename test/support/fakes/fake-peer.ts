@@ -73,6 +73,7 @@ export class FakePeer implements RemotePeer {
     const sent = range ? wrong.subarray(range.start, range.end + 1) : wrong;
     return {
       sizeBytes: bytes.length,
+      isVerified: range !== undefined,
       chunks: this.pool ? inPiece(this.pool, sent) : inChunks(sent),
       close: () => undefined,
       hashed: async (result) => void this.hashResults.push(result),

@@ -2,9 +2,10 @@ import { IN_THREAD_MIN_BYTES } from "../../../src/core/hashing/hash-pool.ts";
 import * as limits from "../../../src/core/limits.ts";
 import { READ_BATCH_BLOB_MAX_BYTES } from "../../../src/core/threads/read-thread.ts";
 import { DEFERRED_MAX_BYTES } from "../../../src/metadata/store/deferred-rows.ts";
+import { FRAME_PAYLOAD_MAX_BYTES } from "../../../src/peer/frames.ts";
 import { encryptedSize, SEGMENT_BYTES } from "../../../src/replica/cipher.ts";
 import { BLOCK_BYTES, FINGERPRINTED_BLOB_MIN_BYTES } from "../../../src/replica/fingerprints.ts";
-import { DIRECT_BLOCK_BYTES } from "../../../src/storage/fs/direct-io.ts";
+import { POOLED_STAGE_MIN_BYTES } from "../../../src/storage/fs/stage-memory.ts";
 import { EARLY_SYNC_BYTES, SYNC_EVERY_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import type { Choices } from "./choices.ts";
 import type { Span } from "./content.ts";
@@ -19,7 +20,7 @@ const FOOTER_MAX_BYTES = 800;
 
 const FREQUENT_THRESHOLDS = distinct([
   0,
-  DIRECT_BLOCK_BYTES,
+  4 * KIB, // a block of direct I/O
   8 * KIB, // a body is joined with its headers
   limits.BATCHED_BLOB_MAX_BYTES,
   32 * KIB, // the row has a fingerprint
@@ -30,7 +31,9 @@ const FREQUENT_THRESHOLDS = distinct([
   limits.READ_CHUNK_BYTES,
   READ_BATCH_BLOB_MAX_BYTES,
   2 * SEGMENT_BYTES,
-  256 * KIB, // CASK_SEGMENT_THRESHOLD, staged chunks, and admission to the cache
+  256 * KIB, // CASK_SEGMENT_THRESHOLD, and admission to the cache
+  POOLED_STAGE_MIN_BYTES,
+  FRAME_PAYLOAD_MAX_BYTES,
   BLOCK_BYTES,
   FINGERPRINTED_BLOB_MIN_BYTES,
   limits.BATCH_MAX_BYTES,

@@ -30,7 +30,7 @@ export async function startNodes(
   return nodes;
 }
 
-async function hasJoined(url: string, othersCount: number): Promise<boolean> {
+export async function hasJoined(url: string, othersCount: number): Promise<boolean> {
   const { node, members } = (await (await fetch(`${url}/status/`)).json()) as Status;
   return node.joined && members.filter(({ state }) => state === "alive").length >= othersCount;
 }

@@ -17,7 +17,6 @@ import { thisMachine } from "../../../src/node/machine.ts";
 import { type BlobBody, type RemotePeer, sourceOfBytes } from "../../../src/peer/peer.ts";
 import { parseNodeInfo } from "../../../src/peer/protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
-import { ReplicaReader } from "../../../src/replica/replica-reader.ts";
 import { readVerified } from "../../../src/replica/verify.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
@@ -35,9 +34,9 @@ let disk: DiskUnderTest;
 let server: Server;
 let peer: RemotePeer;
 
-/** Starts a node with a replica, and connects `peer` to it. `from` and `to` are machine ids, empty without `cask server`. */
-async function connect({ from = "a", to = "a", ownHost = "127.0.0.1" } = {}): Promise<void> {
-  root = mkdtempSync(join(tmpdir(), "cask-same-machine-"));
+/** Starts a node with a replica, and connects `peer` to it. */
+async function connect(): Promise<void> {
+  root = mkdtempSync(join(tmpdir(), "cask-get-replica-"));
   disk = await openDisk(root);
   const backend = new Inventory({ inner: disk.backend, known: disk.backend.known });
   const parts = { ...services, backend, writes: { ...HEALTHY_WRITES, reason: null } };
@@ -48,10 +47,8 @@ async function connect({ from = "a", to = "a", ownHost = "127.0.0.1" } = {}): Pr
   server = createServer(app).listen(0, "127.0.0.1");
   await once(server, "listening");
   const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const info = parseNodeInfo({ uuid: "n", base_url, version: "1", machine: to || undefined });
-  const machine = from ? { drive: { attributes: { machine: from } } } : {};
-  const config = { CASK_BASE_URL: `http://${ownHost}:9001` };
-  peer = thisMachine.makePeer(info, stub({ ...services, config, machine, nodeSecret: () => SECRET }));
+  const info = parseNodeInfo({ uuid: "n", base_url, version: "1" });
+  peer = thisMachine.makePeer(info, stub({ ...services, nodeSecret: () => SECRET }));
   await peer.put(KEY, sourceOfBytes(BYTES));
 }
 
@@ -65,18 +62,22 @@ afterEach(async () => {
 
 const get = async () => (await peer.get(KEY)) as BlobBody;
 
-test.each([
-  ["is not hashed again on the same machine", {}, true],
-  ["is hashed on another machine", { to: "b" }, false],
-  ["is hashed on another host with the same machine id", { ownHost: "clone.test" }, false],
-  ["is hashed if the nodes have no machine ids", { from: "", to: "" }, false],
-])("a download that its sender verifies by fingerprints %s", async (_name, machines, isVerified) => {
-  await connect(machines);
+test("a large replica arrives verified, so that the receiver need not hash it", async () => {
+  await connect();
   const body = await get();
-  expect([body.isVerified, await readVerified(body, KEY)]).toEqual([isVerified, BYTES]);
+  expect(body.isVerified).toBe(true);
+  expect(await readVerified(body, KEY)).toEqual(BYTES);
 });
 
-describe("if the replica on another drive is corrupt, and a third node sends the rest", () => {
+test("a node that does not ask for frames gets plain bytes", async () => {
+  await connect();
+  const headers = { "x-cask-cluster-secret": SECRET, accept: "application/json", range: "bytes=5-2000004" };
+  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/local/${KEY}/`, { headers });
+  expect(response.headers.get("content-range")).toBe(`bytes 5-2000004/${BYTES.length}`);
+  expect(Buffer.from(await response.arrayBuffer())).toEqual(BYTES.subarray(5, 2_000_005));
+});
+
+describe("if the replica on another node is corrupt, and a third node sends the rest", () => {
   beforeEach(async () => {
     await connect();
     const corrupt = Buffer.from(BYTES);
@@ -93,11 +94,5 @@ describe("if the replica on another drive is corrupt, and a third node sends the
   test("no byte is sent if the replica has no fingerprints", async () => {
     rmSync(disk.layout.fingerprintsOf(KEY));
     await expect(get()).rejects.toThrow("corrupt");
-  });
-
-  test("the download fails at its end if the replica is also too large to be hashed first", async () => {
-    jest.spyOn(ReplicaReader.prototype, "whole").mockImplementationOnce(ReplicaReader.prototype.inOnePass);
-    rmSync(disk.layout.fingerprintsOf(KEY));
-    await expect(download()).rejects.toMatchObject({ code: "CORRUPT" });
   });
 });
