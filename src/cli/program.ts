@@ -250,6 +250,14 @@ function addBackup(cask: Command, { terminal, admin }: Parts, env: Environment):
     .description("list objects whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
     .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
   cask
+    .command("verify [place]")
+    .description("read all objects, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
+    .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
+    .addHelpText("after", "\nThe exit code is 2 if any version is damaged, and otherwise 1 if any is unknown.")
+    .action(async (place, { recover }) =>
+      (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
+    );
+  cask
     .command("restore <target> [place]")
     .description("restore all objects, or <bucket>/<prefix>, from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)

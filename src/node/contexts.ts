@@ -1,6 +1,9 @@
+import { CACHE_BUCKET } from "../access/access.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import { requestLog } from "../http/server/request-log.ts";
+import { Recovery } from "../objects/verify/recovery.ts";
+import { Verifier } from "../objects/verify/verifier.ts";
 import { effectiveCompat } from "../s3/minio/compat.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../serving/context.ts";
 import { metricsHandler } from "../serving/metrics-page.ts";
@@ -125,6 +128,19 @@ export function mainPortContexts(
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       settings: config.shown,
+      verifier: new Verifier({
+        objects: base.objects,
+        metastore: parts.metastore,
+        view: () => members.cluster.view(),
+        clock: base.clock,
+      }),
+      recovery: new Recovery({
+        buckets: base.objects.buckets,
+        metastore: parts.metastore,
+        backend: parts.opened.backend,
+        put: parts.blobs.put,
+      }),
+      cacheBuckets: [CACHE_BUCKET, ...config.CASK_CACHE_SPACES],
       localPeer: replicas.localPeer,
       get,
       multipart: objectLayer.multipart,

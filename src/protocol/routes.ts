@@ -69,6 +69,7 @@ const TABLE = {
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate", DELETE: "operate" } },
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
+  verify: { at: ["/verify/"], methods: { GET: "operate", POST: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },

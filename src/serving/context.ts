@@ -38,6 +38,8 @@ import type { Orphans } from "../objects/gc/orphans.ts";
 import type { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../objects/objects.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
+import type { Recovery } from "../objects/verify/recovery.ts";
+import type { Verifier } from "../objects/verify/verifier.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
@@ -179,6 +181,10 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly policies: StoredPolicies;
   readonly heartbeat: Pick<Heartbeat, "receive">;
   readonly forget: Pick<Forget, "find" | "forget">;
+  readonly verifier: Verifier;
+  readonly recovery: Recovery;
+  /** The buckets of build caches. */
+  readonly cacheBuckets: readonly string[];
   readonly coordinator: Coordinator;
   readonly placements: Placements;
   readonly localPeer: LocalPeer;

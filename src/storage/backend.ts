@@ -129,6 +129,8 @@ export interface Backend {
   isQuarantined(key: Key): Promise<boolean>;
   /** Replicas in quarantine now, without those that the operator has removed. */
   quarantinedCount(): Promise<number>;
+  /** Yields the first `maxBytes` of each quarantined replica of a blob, unverified. Only for disks. */
+  readQuarantined?(key: Key, maxBytes: number): AsyncIterable<Uint8Array>;
   /** Deletes the quarantined replicas of the chosen blobs. Only for volumes that outlast the process. */
   deleteQuarantined?(isChosen: (key: Key) => boolean): Promise<void>;
   /**

@@ -163,6 +163,10 @@ const backupPaths = {
     get: operation("Fetch a part of an object, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
   },
   [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", lines) },
+  [openApiPath("verify")]: {
+    get: operation("Read all versions and list the damaged ones, for `cask verify`", lines),
+    post: operation("Verify all versions, and recover blobs from quarantine", lines),
+  },
   [openApiPath("encryption")]: { post: operation("Give objects the newest master key, for `cask encrypt`", lines) },
   [openApiPath("backup-state")]: {
     get: operation("Show the time and the volumes of the cluster, for `cask backup`", state),

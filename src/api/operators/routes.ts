@@ -28,6 +28,7 @@ import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 import { policyRoutes } from "./policies.ts";
 import { refusalToDrain, retireMachine } from "./retire.ts";
+import { answerVerify } from "./verify.ts";
 import { webhookRoutes } from "./webhooks.ts";
 
 /** Routes for members and operators. Those that change something require the cluster secret. */
@@ -42,6 +43,8 @@ export function adminRoutes(context: OperatorContext): Router {
   router.delete(expressPath("files-found"), (req, res) => found(context, req, res, {}));
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
   router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
+  router.get(expressPath("verify"), (req, res) => answerVerify(context, req, res));
+  router.post(expressPath("verify"), (req, res) => answerVerify(context, req, res));
   router.post(expressPath("encryption"), (req, res) => answerEncryption(context, req, res));
   router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
   router.get(expressPath("placement"), async (req, res) => {

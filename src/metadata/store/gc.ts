@@ -124,6 +124,11 @@ export function endAll(db: SqliteFile, ids: readonly string[]): void {
   }
 }
 
+/** Returns the rows of a completed upload's parts, which are kept for as long as deleted versions are. */
+export function endedParts(db: SqliteFile, uploadId: string): ObjectVersion[] {
+  return partRows(db, uploadId, GONE);
+}
+
 function partRows(db: SqliteFile, uploadId: string, state: number): ObjectVersion[] {
   const { prefix } = partsOf(uploadId);
   const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;

@@ -27,7 +27,7 @@ const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "allCurrent", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
-  ...pick(gc, "ended", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
+  ...pick(gc, "ended", "endedParts", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
   ...pick(merging, "answer", "changes", "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),

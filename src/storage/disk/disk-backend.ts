@@ -152,6 +152,10 @@ export class DiskBackend implements Backend {
     return this.track(() => this.disk.quarantined.count());
   }
 
+  readQuarantined(key: Key, maxBytes: number): AsyncIterable<Uint8Array> {
+    return this.disk.quarantined.read(key, maxBytes);
+  }
+
   deleteQuarantined(isChosen: (key: Key) => boolean): Promise<void> {
     return this.track(() => this.disk.quarantined.delete(isChosen));
   }

@@ -1,9 +1,10 @@
+import { constants } from "node:fs";
 import { basename, join } from "node:path";
 import type { Key } from "../../core/key.ts";
 import type { Random } from "../../core/random.ts";
-import { exists, type FileSystem, syncFolder } from "../fs/file-system.ts";
+import { exists, type FileSystem, syncFolder, withFile } from "../fs/file-system.ts";
 import { keyOfQuarantined, type Layout } from "../fs/layout.ts";
-import { storageFailure } from "../fs/storage-error.ts";
+import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 
 const SUFFIX_BYTES = 8;
 
@@ -44,6 +45,21 @@ export class Quarantine {
       return false;
     } catch (error) {
       throw storageFailure(error, `looking for ${key} in ${quarantine}`);
+    }
+  }
+
+  /** Yields the beginning of each replica of this blob that the operator has not removed. */
+  async *read(key: Key, maxBytes: number): AsyncGenerator<Uint8Array> {
+    for (const name of this.names.get(key) ?? []) {
+      const path = join(this.layout.quarantine, name);
+      try {
+        yield await withFile(this.files, path, constants.O_RDONLY, async (handle) => {
+          const { buffer, bytesRead } = await handle.read(Buffer.alloc(maxBytes), 0, maxBytes, 0);
+          return buffer.subarray(0, bytesRead);
+        });
+      } catch (error) {
+        if (!isAbsent(error)) throw storageFailure(error, `reading ${path}`);
+      }
     }
   }
 

@@ -1,0 +1,119 @@
+import type { Request, Response } from "express";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { sendLines } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { isDeleteMarker, versionIdOf } from "../../metadata/object-version.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { Finding, VerifyLine, VerifyProgress } from "../../protocol/verify.ts";
+import { authorize } from "../../serving/authorize.ts";
+import type { OperatorContext } from "../../serving/context.ts";
+
+const PROGRESS_EVERY_MS = 1_000;
+
+/** `GET /verify/?place=BUCKET/PREFIX` reads all versions, until the client disconnects. POST also recovers some. */
+export async function answerVerify(context: OperatorContext, req: Request, res: Response): Promise<void> {
+  authorize(context, req, {});
+  const place = String(req.query["place"] ?? "");
+  const [bucket = "", ...folders] = place.split("/");
+  if (place !== "") await assertBucketExists(context, bucket);
+  const buckets = place === "" ? await durableBuckets(context) : [bucket];
+  const pass = new Pass(context, { recovers: req.method === "POST", signal: closeSignal(res) });
+  await sendLines(res, pass.run(buckets, folders.join("/")));
+}
+
+async function assertBucketExists({ objects }: OperatorContext, bucket: string): Promise<void> {
+  checkBucket(bucket);
+  if (!(await objects.bucketRequests.exists(bucket)))
+    throw new CaskError("BAD_REQUEST", `there is no bucket ${bucket}`);
+}
+
+/** Leaves out build caches, which may lose entries by design. */
+async function durableBuckets({ objects, cacheBuckets }: OperatorContext): Promise<string[]> {
+  const buckets = await objects.bucketRequests.list();
+  return buckets.filter((bucket) => !cacheBuckets.includes(bucket));
+}
+
+interface PassOptions {
+  readonly recovers: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Reads one version at a time, so that it loads the cluster no more than a single client does. */
+class Pass {
+  private readonly context: OperatorContext;
+  private readonly options: PassOptions;
+  private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
+  /** Not sent yet. At most one page. */
+  private readonly findings: Finding[] = [];
+
+  constructor(context: OperatorContext, options: PassOptions) {
+    this.context = context;
+    this.options = options;
+  }
+
+  async *run(buckets: readonly string[], prefix: string): AsyncGenerator<VerifyLine> {
+    try {
+      for (const bucket of buckets) {
+        for await (const page of this.context.objects.reencryption.versions(bucket, prefix)) {
+          yield* this.reportDuring(this.verifyPage(page));
+        }
+      }
+      yield this.progress;
+      yield { done: true };
+    } catch (error) {
+      yield { error: messageOf(error) };
+    }
+  }
+
+  /** Keeps sending lines while a large object is read, because clients give up on a silent node. */
+  private async *reportDuring(work: Promise<void>): AsyncGenerator<VerifyLine> {
+    const ended = Promise.allSettled([work]).then(() => true);
+    const late = () => new Error("still working");
+    let hasEnded = false;
+    while (!hasEnded) {
+      hasEnded = await withTimeout(this.context.clock, PROGRESS_EVERY_MS, ended, late).catch(() => false);
+      yield* this.findings.splice(0);
+      yield this.progress;
+    }
+    await work;
+  }
+
+  private async verifyPage(page: readonly ListedVersion[]): Promise<void> {
+    for (const version of page) {
+      this.options.signal.throwIfAborted();
+      if (!isDeleteMarker(version)) await this.verifyVersion(version);
+    }
+  }
+
+  private async verifyVersion(version: ListedVersion): Promise<void> {
+    const { verifier, recovery } = this.context;
+    const { recovers, signal } = this.options;
+    let verdict = await verifier.verify(version.id, signal);
+    let recovered = false;
+    if (recovers && verdict?.state === "damaged") {
+      try {
+        recovered = await recovery.recover(version.id, signal);
+      } catch (error) {
+        verdict = { state: "damaged", reason: `${verdict.reason}; its recovery failed: ${messageOf(error)}` };
+      }
+    }
+    if (recovered) verdict = await verifier.verify(version.id, signal);
+    if (!verdict) return;
+
+    this.progress.checked++;
+    this.progress[verdict.state]++;
+    if (recovered) this.progress.recovered++;
+    if (verdict.state === "good" && !recovered) return;
+    this.findings.push({
+      bucket: version.bucket,
+      name: version.name,
+      version_id: versionIdOf(version),
+      is_latest: version.isLatest,
+      size: version.sizeBytes,
+      ...verdict,
+      recovered,
+    });
+  }
+}
