@@ -101,7 +101,7 @@ test("intact versions of all kinds are good, and delete markers are not counted"
   await copy();
   await copy({ ServerSideEncryption: "AES256" });
   await copyAsPart();
-  await put("empty", { Body: "" });
+  await put("empty", { Body: Buffer.alloc(0) });
   await put("large", { Body: randomBytes(3_000 * KIB) });
   await fetch(`${node.url}/files/docs/plain-http`, { method: "PUT", body: "text" });
   await s3.send(new S3.DeleteObjectCommand({ Bucket, Key: "source" }));
