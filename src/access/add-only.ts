@@ -3,6 +3,7 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
 import { observed } from "../http/transfer/upload.ts";
 import { etagOf, isDeleteMarker, type Lock, type ObjectVersion } from "../metadata/object-version.ts";
+import { type Expected, expectsAbsent } from "../objects/conditional-writes.ts";
 import type { ObjectBody } from "../objects/encrypted-upload.ts";
 import type { Completion, MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import type { NewObject } from "../objects/new-object.ts";
@@ -59,7 +60,7 @@ export async function copyAs(
   uploader: Uploader,
   source: ObjectVersion,
   to: Asked,
-  store: (expected: string | undefined) => Promise<Stored>,
+  store: (expected: Expected | undefined) => Promise<Stored>,
 ): Promise<Stored> {
   if (!onlyAdds(uploader, to)) return store(to.expected);
   return add(uploader, to, { store, isEqual: (existing) => hasContent(uploader, existing, [source]) });
@@ -140,7 +141,7 @@ async function add(
   { store, isEqual }: Addition,
 ): Promise<Stored> {
   const { bucket, name, expected } = asked;
-  if (expected !== undefined && expected !== "absent") throw refusal("its condition asks to replace one");
+  if (expected !== undefined && !expectsAbsent(expected)) throw refusal("its condition asks to replace one");
   await checkHarmless(objects, asked);
   try {
     return await store("absent");

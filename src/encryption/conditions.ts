@@ -1,11 +1,10 @@
+import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { etagOf, exactly, type ObjectVersion } from "../metadata/object-version.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import { hasCustomerKey, needsKey } from "./hashes.ts";
 import type { Keyring } from "./keyring.ts";
-
-const ATTEMPTS_MAX_COUNT = 8;
 
 interface Parts extends Pick<MetadataServices, "replicator" | "metastore"> {
   readonly keyring: Keyring;
@@ -34,7 +33,7 @@ export async function wasRewritten({ replicator, metastore, keyring }: Parts, ob
  * differs for each upload of equal bytes. So a refusal is final only if the current object explains it.
  */
 export async function proposeByPlainEtag(
-  { replicator, metastore, keyring }: Parts,
+  { replicator, metastore, keyring, clock }: Parts & Pick<MetadataServices, "clock">,
   change: Omit<ConditionalChange, "from">,
 ): Promise<number> {
   const { bucket, name, expected: asked } = change;
@@ -46,7 +45,8 @@ export async function proposeByPlainEtag(
     return etagOf(keyring.reveal(object)) === asked ? etagOf(object) : asked;
   };
   let expected = inRow();
-  for (let attempt = 0; attempt < ATTEMPTS_MAX_COUNT; attempt++) {
+  const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
+  while (clock.nowMs() < deadlineMs) {
     try {
       return await replicator.propose({ ...change, expected });
     } catch (error) {

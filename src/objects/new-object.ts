@@ -6,6 +6,7 @@ import type { NewVersion } from "../metadata/store/schema.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import { chunksOf, type Opened } from "../replica/opened.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
+import type { Expected } from "./conditional-writes.ts";
 
 /** The details that an upload brings along, whether it is multipart or not. */
 export type UploadAttributes = ObjectAttributes &
@@ -24,8 +25,8 @@ export interface NewObject extends UploadAttributes {
   /** Only for an object from a backup, which no quota refuses. Default: now. */
   readonly modifiedMs?: number | undefined;
   readonly sha1?: string | undefined;
-  /** Makes the write conditional on the current version: `absent`, `present`, or an ETag. */
-  readonly expected?: string | undefined;
+  /** Makes the write conditional on the current version. */
+  readonly expected?: Expected | undefined;
   /** Called with the id of the version before the body is read. */
   readonly onBegin?: (id: string) => void;
 }

@@ -3,13 +3,13 @@ import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
 import { checkBucket } from "../core/bucket-name.ts";
-import { CaskError, ignoring } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
-import { type Api, etagOf, type ObjectAttributes, type ObjectVersion } from "../metadata/object-version.ts";
+import type { Api, ObjectAttributes, ObjectVersion } from "../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, SavedVersion } from "../metadata/store/lists.ts";
 import { allPages } from "../metadata/store/steps.ts";
@@ -17,6 +17,7 @@ import { ChangeFeed } from "../notifications/change-feed.ts";
 import { EventReader } from "../notifications/reader.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
+import { type Expected, observe } from "./conditional-writes.ts";
 import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
 import { DeletedBlobs } from "./gc/deleted-blobs.ts";
@@ -141,18 +142,9 @@ export class Objects {
     return this.lookup.find(bucket, name);
   }
 
-  /**
-   * Checks a precondition on the current version, and rejects with PRECONDITION_FAILED unless it holds. Returns the
-   * `NewObject.expected` that makes a write fail if the object changes meanwhile.
-   */
-  async expectation(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
-    const object = (await this.findLatest(bucket, name).catch(ignoring("NOT_FOUND"))) ?? null;
-    if (object && !hasCustomerKey(object)) this.keyring.keyOf(object); // without the key, its ETag is unknown
-    if (isMet(object)) return object === null ? "absent" : etagOf(object);
-    throw new CaskError(
-      "PRECONDITION_FAILED",
-      "nothing was changed, because the object does not fulfil the conditions",
-    );
+  /** Returns the ETag of the current version, or `absent`. Rejects with PRECONDITION_FAILED unless it meets the condition. */
+  observe(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
+    return observe(this, { bucket, name }, isMet);
   }
 
   /** Returns a snapshot of all current versions in key order. Rejects with DONT_KNOW if some may be missing. */
@@ -268,7 +260,7 @@ export class Objects {
   }
 
   /** Returns false if there certainly was no such object. `expected`: see NewObject. */
-  async remove(bucket: string, name: string, expected?: string, by?: string): Promise<boolean> {
+  async remove(bucket: string, name: string, expected?: Expected, by?: string): Promise<boolean> {
     return (await this.putDeleteMarker({ bucket, name, expected, marksAbsent: false, by })) !== null;
   }
 

@@ -1,7 +1,6 @@
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import type { Expiry } from "../buckets/expiry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { proposeByPlainEtag } from "../encryption/conditions.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
 import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
@@ -10,15 +9,15 @@ import { DeferredRows } from "../metadata/store/deferred-rows.ts";
 import { liveVersionOf, type NewVersion } from "../metadata/store/schema.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
-import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
+import { type ConditionalWrite, type Expected, proposeWrite, type WriteOutcome } from "./conditional-writes.ts";
 import { type ObjectBody, type ReceivedObject, receiveCiphertext, receiveEncrypted } from "./encrypted-upload.ts";
 import type { Lookup } from "./lookup.ts";
 import { type Description, footerOf, type NewObject, rowOf } from "./new-object.ts";
 import type { Uses } from "./services.ts";
 
-export interface UploadsOptions extends Uses<"metastore" | "buckets" | "replicator" | "keyring" | "random"> {
+export interface UploadsOptions extends Uses<"metastore" | "buckets" | "replicator" | "keyring" | "random" | "clock"> {
   readonly put: Pick<Put, "receive" | "store" | "noteFailure">;
   readonly lookup: Lookup;
   readonly expiry: Expiry;
@@ -52,7 +51,7 @@ type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 /** A request to make a multipart upload the current version. */
 export interface Publication {
   /** See NewObject. */
-  readonly expected: string | undefined;
+  readonly expected: Expected | undefined;
   /** Completes the upload. */
   readonly upload: (known: Known) => Promise<OpenRow>;
 }
@@ -187,11 +186,11 @@ export class Uploads {
   }
 
   /** Makes an admitted upload the current version. `copies`: how many nodes have its metadata. */
-  private async commit({ bucket, name, id }: OpenRow, expected: string | undefined) {
+  private async commit({ bucket, name, id }: OpenRow, expected: Expected | undefined) {
     const { metastore, replicator, expiry } = this.options;
     if (expected !== undefined) {
-      const copies = await this.propose({ bucket, name, id, expected });
-      return { version: metastore.table.version(id), isNew: expected === "absent", copies };
+      const { copies, isNew } = await this.propose({ bucket, name, id, expected });
+      return { version: metastore.table.version(id), isNew, copies };
     }
     const published = await metastore.write("publish", id, this.deferred.rowOf(id));
     if (!published) {
@@ -210,12 +209,12 @@ export class Uploads {
     await this.commit(await upload(await replicator.admit(begun)), expected);
   }
 
-  /** Like `Replicator.propose`. With versioning, the response describes the new version, so its row is pulled. */
-  async propose(change: Omit<ConditionalChange, "from">): Promise<number> {
+  /** Like `proposeWrite`. With versioning, the response describes the new version, so its row is pulled. */
+  async propose(change: ConditionalWrite): Promise<WriteOutcome> {
     const { replicator, buckets } = this.options;
-    const copies = await proposeByPlainEtag(this.options, change);
+    const outcome = await proposeWrite(this.options, change);
     if (buckets.hasVersioning(change.bucket)) await replicator.read(() => undefined, { what: "the version" });
-    return copies;
+    return outcome;
   }
 
   /** The ACL of a new version. In a public bucket, an object that was made private stays so. */

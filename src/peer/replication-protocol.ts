@@ -194,11 +194,15 @@ const VERSION_CHANGE = v.variant("kind", [
 
 export type VersionChange = Parsed<typeof VERSION_CHANGE>;
 
+export const EXCLUDED_ETAGS_MAX_COUNT = 100;
+
 const CONDITIONAL_CHANGE = v.object({
   bucket: text,
   name: text,
   /** `absent`, `present`, or the object's ETag. */
   expected: text,
+  /** If set, an unencrypted object with none of these ETags is accepted too. Nodes before version 0.6 ignore it. */
+  excludedEtags: v.exactOptional(listOf(text, EXCLUDED_ETAGS_MAX_COUNT)),
   /** The pending version to make current; null to delete the object. */
   id: v.nullable(text),
   /** UUID of the node that received the upload. */

@@ -3,6 +3,7 @@ import { CaskError } from "../core/errors.ts";
 import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
+import type { Expected } from "../objects/conditional-writes.ts";
 import type { NewObject } from "../objects/new-object.ts";
 import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption, encryptionIn, kmsHeadersIn, unlocked } from "./attributes/encryption.ts";
@@ -63,7 +64,7 @@ export function uploaderOf(exchange: S3Exchange): Uploader {
 }
 
 /** The precondition of a conditional write. As in MinIO, If-None-Match may also name an ETag. */
-export async function expectedOf({ context, request }: S3Exchange): Promise<string | undefined> {
+export async function expectedOf({ context, request }: S3Exchange): Promise<Expected | undefined> {
   const { "if-match": match, "if-none-match": noneMatch } = request.headers;
   if (noneMatch !== undefined && match !== undefined) {
     throw notImplemented("If-None-Match together with If-Match");

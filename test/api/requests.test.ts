@@ -2,6 +2,7 @@ import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
 import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import type { Precondition } from "../../src/objects/conditional-writes.ts";
 import { Objects } from "../../src/objects/objects.ts";
 import { PATH } from "../../src/peer/protocol.ts";
 import { methodsOf, ROUTES } from "../../src/protocol/routes.ts";
@@ -163,6 +164,13 @@ describe("the conditions of a request", () => {
     const replicator = { read: () => Promise.reject(new CaskError("DONT_KNOW", "why")) };
     const objects = new Objects(stub({ replicator, metastore: { records: { cached: jest.fn() } } }));
     await expect(expectedBy(objects, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
+  });
+
+  test("reject a racing version from the second of If-Unmodified-Since, and accept an earlier one", async () => {
+    const conditions = { "if-unmodified-since": "Thu, 01 Jan 1970 00:00:03 GMT" };
+    const { isMet } = (await expectedBy(stub({ observe: async () => "a" }), NAME, conditions)) as Precondition;
+    expect(isMet(stub({ details: { sha1: "b", modifiedMs: 2_999 } }))).toBe(true);
+    expect(isMet(stub({ details: { sha1: "b", modifiedMs: 3_400 } }))).toBe(false);
   });
 
   test("compare times in whole seconds", () => {

@@ -1,7 +1,9 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { CaskError } from "../../core/errors.ts";
 import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import type { Expected } from "../../objects/conditional-writes.ts";
 import type { Objects } from "../../objects/objects.ts";
+import { EXCLUDED_ETAGS_MAX_COUNT } from "../../peer/replication-protocol.ts";
 import { parseDate } from "./dates.ts";
 
 export type Conditions = Pick<IncomingHttpHeaders, "if-match" | "if-none-match" | "if-unmodified-since" | "expect">;
@@ -21,21 +23,45 @@ export async function expectedBy(
   { bucket, name }: Name,
   conditions: Conditions,
   more?: (version: ObjectVersion) => boolean,
-): Promise<string | undefined> {
+): Promise<Expected | undefined> {
   const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = conditions;
   // A client that waits before it sends the body gets a refusal now.
   const isAsking = conditions.expect !== undefined && (match ?? noneMatch ?? since) !== undefined;
   const simple = more ? null : simpleCondition(conditions);
   if (simple !== null && !isAsking) return simple;
-  const shownNow = await objects.expectation(bucket, name, (version) => {
+  const isMet = (version: ObjectVersion | null) => {
     const shown = version && shownBy(version);
     return (
       isMeant(conditions, shown) &&
       !(noneMatch !== undefined && shown && hasWeakTag(noneMatch, shown)) &&
       (version === null || !more || more(version))
     );
-  });
-  return simple ?? shownNow;
+  };
+  const observed = await objects.observe(bucket, name, isMet);
+  if (simple !== null) return simple;
+  return {
+    observed,
+    isMet: (version) => isMet(version) && !isModifiedInSameSecond(conditions, version),
+    excludedEtags: more ? undefined : excludedEtagsOf(conditions),
+  };
+}
+
+/**
+ * The date in `If-Unmodified-Since` has whole seconds, so it also matches a version written later in that second. For a
+ * version that arrived during the request, that would let two racing writers both win.
+ */
+function isModifiedInSameSecond(conditions: Conditions, version: ObjectVersion | null): boolean {
+  const { "if-match": match, "if-unmodified-since": since } = conditions;
+  if (match !== undefined || since === undefined || version === null) return false;
+  return wholeSeconds(shownBy(version)) === parseDate(since);
+}
+
+/** Returns the ETags in `If-None-Match`, if they are the only condition. */
+function excludedEtagsOf(conditions: Conditions): string[] | undefined {
+  const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = conditions;
+  if (noneMatch === undefined || match !== undefined || since !== undefined) return undefined;
+  const etags = tagsIn(withoutWeakMarks(noneMatch));
+  return etags.includes("*") || etags.length > EXCLUDED_ETAGS_MAX_COUNT ? undefined : etags;
 }
 
 /** For requests that change the name later or never. Rejects as `expectedBy` does. */
@@ -105,7 +131,11 @@ function hasTag(header: string, { etag }: Shown): boolean {
 
 /** A proxy that compresses marks the tag with `W/`: the content is the same, but not the bytes. */
 function hasWeakTag(header: string, shown: Shown): boolean {
-  return hasTag(header.replaceAll(/(^|,)\s*W\//g, "$1"), shown);
+  return hasTag(withoutWeakMarks(header), shown);
+}
+
+function withoutWeakMarks(header: string): string {
+  return header.replaceAll(/(^|,)\s*W\//g, "$1");
 }
 
 function tagsIn(header: string): string[] {

@@ -38,6 +38,8 @@ export interface Condition {
   readonly name: string;
   /** `absent`, `present`, the ETag as stored in the row, or a result of `exactly`. */
   readonly expected: string;
+  /** If set, an unencrypted object with none of these ETags is accepted too. */
+  readonly excludedEtags?: readonly string[] | undefined;
   /** The id of the pending version to publish, or a new id for a delete marker. */
   readonly id: string;
   readonly isDeletion: boolean;
@@ -216,9 +218,12 @@ function currentOf(top: ObjectVersion | null): Current {
 }
 
 /** Returns undefined if the condition holds. */
-function refusalOf({ id, expected, rule, expiredMs }: Condition, current: Current): Verdict | undefined {
+function refusalOf({ id, expected, excludedEtags, rule, expiredMs }: Condition, current: Current): Verdict | undefined {
   const object = current.version && !isExpired(current.version, rule, expiredMs) ? current.version : null;
   if (object?.id === id) return "repeated"; // the client repeats a request whose result it did not get
+  // The row of an encrypted object does not have the ETag that clients know.
+  if (excludedEtags && object && !object.details.encryption && !excludedEtags.includes(etagOf(object)))
+    return undefined;
   const etag = object && etagOf(object);
   const holds = object ? [etag, "present", exactly(object)].includes(expected) : expected === "absent";
   return holds ? undefined : { etag };

@@ -18,6 +18,7 @@ import {
 import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
+import type { Expected } from "../conditional-writes.ts";
 import type { EncryptionOptions } from "../encrypted-upload.ts";
 import type { ContentObserver, NewObject, UploadAttributes } from "../new-object.ts";
 import type { Objects } from "../objects.ts";
@@ -73,7 +74,7 @@ export interface Completion extends PartEncryption {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
   /** See `NewObject.expected`. */
-  readonly expected: string | undefined;
+  readonly expected: Expected | undefined;
   /** Checks the parts and returns the object's checksums. If it rejects, the upload can go on. */
   readonly check: (parts: readonly ObjectVersion[]) => Promise<ObjectDetails["checksums"]>;
   /** For an object from a backup. Default: computed from the parts, and now. */

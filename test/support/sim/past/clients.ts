@@ -11,7 +11,9 @@ const EFFECTS = /^(publish|hide|propose|place)$/;
 
 const MARKER = { id: "", value: null, key: undefined, expiresMs: null, lockedUntilMs: 0, isHeld: false };
 
-type Upload = Partial<Pick<NewObject, "expected" | "expiresMs" | "retention" | "legalHold" | "copyOf">>;
+type Upload = Partial<Pick<NewObject, "expiresMs" | "retention" | "legalHold" | "copyOf">> & {
+  expected?: string | undefined;
+};
 
 /** Changes names, and notes in the truth what was acknowledged. */
 export class Clients {
