@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { withConditions } from "../../access/caller.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
@@ -67,17 +67,17 @@ async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selecti
   throw new CaskError("BAD_REQUEST", "selection: expected lists of names in files and folders");
 }
 
-/** Before the response begins, so that a refusal can say why. */
+/** Maps object keys to the ids of their current versions. Runs before the response begins, so that a refusal can say why. */
 async function namesIn(
   { context: { objects, access }, req }: FileExchange,
   { bucket, prefix, ...chosen }: Selection,
   signal: AbortSignal,
-): Promise<Set<string>> {
-  const names = new Set<string>();
+): Promise<Map<string, string>> {
+  const names = new Map<string, string>();
   const caller = access.callerOf(req);
   let count = 0;
-  const add = ({ name, details }: ObjectVersion) => {
-    if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.add(name);
+  const add = ({ name, id, details }: ObjectVersion) => {
+    if (access.may(caller, { action: "s3:GetObject", bucket, scope: name })) names.set(name, id);
     if (names.has(name) && hasCustomerKey({ details })) {
       throw new CaskError(
         "BAD_REQUEST",
@@ -111,13 +111,15 @@ async function namesIn(
 async function* entriesOf(
   { context: { objects, accessTimes }, req }: FileExchange,
   { bucket, prefix }: Selection,
-  names: ReadonlySet<string>,
+  names: ReadonlyMap<string, string>,
   signal: AbortSignal,
 ) {
-  const paths = new ArchivePaths([...names].map((name) => name.slice(prefix.length)));
-  for (const name of names) {
+  const paths = new ArchivePaths([...names.keys()].map((name) => name.slice(prefix.length)));
+  for (const [name, id] of names) {
     await turn(); // files in the cache need no other wait
-    const version = await objects.find(bucket, name);
+    const current = await objects.find(bucket, name).catch(ignoring("NOT_FOUND"));
+    // An object that was deleted since it was listed may have been renamed, so it must not be left out.
+    const version = current ?? (await objects.history.findKept({ bucket, name, id }));
     const lastModified = new Date(version.details.modifiedMs);
     const wanted = name.slice(prefix.length);
     // Clients of S3 store an empty folder that way.

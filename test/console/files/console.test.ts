@@ -3,10 +3,12 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
+import { CaskError } from "../../../src/core/errors.ts";
 import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { Lookup } from "../../../src/objects/lookup.ts";
 import { Objects } from "../../../src/objects/objects.ts";
+import { History } from "../../../src/objects/versions/history.ts";
 import type { SharedLink } from "../../../src/protocol/files.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -224,8 +226,18 @@ describe("an archive", () => {
     const bytes = randomBytes(MAX_BYTES); // together more than the buffers of a connection hold
     await store("broken", Object.fromEntries([..."abcdefghijklmnopqrst"].map((name) => [name, bytes])));
     const response = await ask("GET", "broken/?archive");
+    jest.spyOn(History.prototype, "findKept").mockRejectedValue(new CaskError("NOT_FOUND", "it was purged"));
     await ask("DELETE", "broken/t");
     await expect(response.arrayBuffer()).rejects.toThrow();
+  });
+
+  it("includes an object that is deleted during the download", async () => {
+    const bytes = randomBytes(MAX_BYTES);
+    await store("changing", Object.fromEntries([..."abcdefghijklmnopqrs"].map((name) => [name, bytes])));
+    await store("changing", { t: "the last object" });
+    const response = await ask("GET", "changing/?archive");
+    await ask("DELETE", "changing/t");
+    expect(Buffer.from(await response.arrayBuffer()).includes("the last object")).toBe(true);
   });
 
   it("frees its place when the client leaves", async () => {
