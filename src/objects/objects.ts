@@ -2,6 +2,7 @@ import type { Get } from "../blobs/get.ts";
 import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
+import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
@@ -222,17 +223,22 @@ export class Objects {
     find: () => Promise<ObjectVersion>,
     attributes: ObjectAttributes,
   ): Promise<ObjectVersion | undefined> {
-    const { metastore, replicator } = this.options;
+    const { metastore, replicator, clock } = this.options;
     let changed: ObjectVersion | undefined;
     const store = async ({ silent }: Known) => {
-      const object = await find();
-      const { id, details } = object;
-      const isSame = Object.entries(attributes).every(
-        ([name, value]) => details[name as keyof ObjectAttributes] === value,
-      );
-      if (isSame && silent.length === 0) return;
-      if (silent.length === 0) changed = object;
-      if (await metastore.write("setAttributes", id, attributes)) return;
+      const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
+      let refusedId: string | undefined;
+      // Another write may replace the version before it is changed. The request then applies to the new one.
+      while (clock.nowMs() < deadlineMs) {
+        const object = await find();
+        if (object.id === refusedId) break;
+        if (hasAttributes(object, attributes) && silent.length === 0) return;
+        if (await metastore.write("setAttributes", object.id, attributes)) {
+          if (silent.length === 0) changed = object;
+          return;
+        }
+        refusedId = object.id;
+      }
       throw new CaskError(
         "DONT_KNOW",
         "the object was replaced or deleted meanwhile, or its entry is damaged: try again",
@@ -288,4 +294,8 @@ export class Objects {
     if (marker) await this.options.sidecars?.add(marker);
     return marker ?? { id: markerId, bucket, name, details: {} as ObjectVersion["details"] };
   }
+}
+
+function hasAttributes({ details }: ObjectVersion, attributes: ObjectAttributes): boolean {
+  return Object.entries(attributes).every(([name, value]) => details[name as keyof ObjectAttributes] === value);
 }

@@ -45,6 +45,20 @@ describe.each([
     expect(await race("once", headers, () => "same")).toEqual({ 200: 1, 412: WRITERS - 1 });
   });
 
+  test("don't make concurrent tagging fail", async () => {
+    const tagging = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
+    await put("tagged", "before");
+    let isUploading = true;
+    const upload = async () => {
+      for (let round = 0; round < 5; round++) await race("tagged", {});
+      isUploading = false;
+    };
+    const tag = async () => {
+      while (isUploading) expect(await put("tagged?tagging", tagging)).toBe(200);
+    };
+    await Promise.all([upload(), tag(), tag(), tag()]);
+  });
+
   test("all succeed if If-Match lists every version", async () => {
     await put("listed", "before");
     const headers = { "if-match": `${etagOf("before")}, ${etagOf("after")}` };
