@@ -2,9 +2,9 @@ import { readFileSync } from "node:fs";
 import path from "node:path";
 
 /** The version in package.json (a test keeps them equal). */
-export const VERSION = "0.5.0";
+export const VERSION = "0.6.0";
 
-/** The version and, if it is known, the commit: "0.5.0+f8d1bea". `npm run build` writes the commit. */
+/** The version and, if it is known, the commit: "0.6.0+f8d1bea". `npm run build` writes the commit. */
 export const BUILD = buildIn(path.resolve(import.meta.dirname, ".."));
 
 /** `folder`: the one with the compiled code. */
