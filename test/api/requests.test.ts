@@ -166,11 +166,16 @@ describe("the conditions of a request", () => {
     await expect(expectedBy(objects, NAME, { "if-none-match": "a" })).rejects.toThrow("why");
   });
 
-  test("reject a racing version from the second of If-Unmodified-Since, and accept an earlier one", async () => {
+  test("count a racing deletion, or a racing version from the same second, as modified", async () => {
     const conditions = { "if-unmodified-since": "Thu, 01 Jan 1970 00:00:03 GMT" };
     const { isMet } = (await expectedBy(stub({ observe: async () => "a" }), NAME, conditions)) as Precondition;
     expect(isMet(stub({ details: { sha1: "b", modifiedMs: 2_999 } }))).toBe(true);
     expect(isMet(stub({ details: { sha1: "b", modifiedMs: 3_400 } }))).toBe(false);
+    expect(isMet(null)).toBe(false);
+  });
+
+  test("pin the observed version if they concern its size or time", async () => {
+    expect(await expectedBy(stub({ observe: async () => "a" }), NAME, {}, () => true)).toBe("a");
   });
 
   test("compare times in whole seconds", () => {

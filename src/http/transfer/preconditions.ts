@@ -39,21 +39,23 @@ export async function expectedBy(
   };
   const observed = await objects.observe(bucket, name, isMet);
   if (simple !== null) return simple;
+  // A size or a time of modification is meant to identify one version, but a newer one can have the same.
+  if (more) return observed;
   return {
     observed,
-    isMet: (version) => isMet(version) && !isModifiedInSameSecond(conditions, version),
-    excludedEtags: more ? undefined : excludedEtagsOf(conditions),
+    isMet: (version) => isMet(version) && !mayBeModifiedSince(conditions, version),
+    excludedEtags: excludedEtagsOf(conditions),
   };
 }
 
 /**
- * The date in `If-Unmodified-Since` has whole seconds, so it also matches a version written later in that second. For a
- * version that arrived during the request, that would let two racing writers both win.
+ * Applies `If-Unmodified-Since` to a change made during the request. A deletion counts as a modification. So does a
+ * version from the very second of the date, which has no finer resolution: otherwise two racing writers could both win.
  */
-function isModifiedInSameSecond(conditions: Conditions, version: ObjectVersion | null): boolean {
+function mayBeModifiedSince(conditions: Conditions, version: ObjectVersion | null): boolean {
   const { "if-match": match, "if-unmodified-since": since } = conditions;
-  if (match !== undefined || since === undefined || version === null) return false;
-  return wholeSeconds(shownBy(version)) === parseDate(since);
+  if (match !== undefined || since === undefined) return false;
+  return version === null || wholeSeconds(shownBy(version)) >= parseDate(since);
 }
 
 /** Returns the ETags in `If-None-Match`, if they are the only condition. */
