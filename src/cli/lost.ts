@@ -12,6 +12,7 @@ export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
   }
   const { lost, unavailable } = counts;
   if (lost > 0) terminal.note(`no node has the bytes of ${formatCount(lost, "file")}: "cask restore" restores them`);
+  if (lost > 0) terminal.note('before you delete anything, try "cask verify --recover"');
   if (unavailable > 0) terminal.note(`only nodes that do not respond may have ${formatCount(unavailable, "file")}`);
   if (lost + unavailable === 0) terminal.note("no file is lost");
   else process.exitCode = 1;

@@ -194,7 +194,7 @@ function aboutNames(status: Status): Notice[] {
 function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
   const notices: Notice[] = [];
   if (counts?.lost) {
-    const text = `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. Restore them with "cask restore", upload them again, or delete them.`;
+    const text = `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. Try "cask verify --recover" first. Restore the rest with "cask restore", upload them again, or delete them.`;
     notices.push({ level: "bad", text });
   }
   if (counts?.unavailable) {
@@ -261,7 +261,8 @@ function aboutReplicas({ repair }: Status): Notice[] {
   if (quarantined) {
     const text =
       `Quarantined: ${formatCount(quarantined, "damaged replica")}. They are never served, and ` +
-      'are kept in the folder "quarantine". If there are many, or more each day, replace the disk.';
+      'are kept in the folder "quarantine". Run "cask verify --recover" before you remove them. ' +
+      "If there are many, or more each day, replace the disk.";
     notices.push({ level: "warn", text });
   }
   if (scrub.unreadable > 0) {
