@@ -22,6 +22,8 @@ export interface StoredBlob {
 export interface Workspace {
   readonly pool: ContentPool;
   readonly objects: readonly SharedObject[];
+  /** The destination of aborted copies. They may take effect at any time, which would excuse any 412 on a shared object. */
+  readonly abandoned: SharedObject;
   /** The acknowledged uploads by hash. */
   readonly blobs: StoredBlob[];
   /** Every tag value that a client has sent. */

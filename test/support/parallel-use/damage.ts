@@ -7,6 +7,8 @@ import { StoredReplicas } from "../storage/stored-replicas.ts";
 
 const DAMAGE_IN_LOG = /"level":"(error|fatal)"|quarantine|corrupt|damaged|KEY_MISMATCH/i;
 
+const SERVER_ERRORS = /^cask_http_request_duration_seconds_count\{.*status="5\d\d"/;
+
 const DAMAGE_METRICS = [
   /^cask_(quarantined|quarantined_total|files_lost|unverified)\b/,
   /^cask_http_request_duration_seconds_count\{.*status="500"/,
@@ -22,15 +24,31 @@ export function expectCleanLogs({ machines }: Fleet): void {
   }
 }
 
-/** The metrics include the requests between nodes. */
-export async function expectCleanMetrics({ machines }: Fleet): Promise<void> {
+/** Returns the lines that match and are not zero. The metrics include the requests between nodes. */
+async function metricsMatching({ machines }: Fleet, patterns: readonly RegExp[]): Promise<string[]> {
+  const found: string[] = [];
   for (const machine of machines) {
     const response = await fetch(`${machine.url()}/metrics`, { headers: { authorization: `Bearer ${ROOT.secret}` } });
     if (!response.ok) throw new Error(`the metrics of ${machine.host} have the status ${response.status}`);
     const lines = (await response.text()).split("\n");
-    const line = lines.find((each) => !each.endsWith(" 0") && DAMAGE_METRICS.some((metric) => metric.test(each)));
-    if (line) throw new Error(`${machine.host} reports ${line}`);
+    const matching = lines.filter((line) => !line.endsWith(" 0") && patterns.some((pattern) => pattern.test(line)));
+    found.push(...matching.map((line) => `${machine.host} reports ${line}`));
   }
+  return found;
+}
+
+export async function expectCleanMetrics(fleet: Fleet): Promise<void> {
+  const [line] = await metricsMatching(fleet, DAMAGE_METRICS);
+  if (line) throw new Error(line);
+}
+
+/** Finds the 5xx that a node or the backup hides by a retry. Earlier ones don't count: a starting node answers 503. */
+export async function expectNoServerErrors(fleet: Fleet, work: () => Promise<void>): Promise<void> {
+  const before = await metricsMatching(fleet, [SERVER_ERRORS]);
+  await work();
+  const after = await metricsMatching(fleet, [SERVER_ERRORS]);
+  const line = after.find((each) => !before.includes(each));
+  if (line) throw new Error(line);
 }
 
 /** Hashes all replicas, since a download reads only one of each blob. The machines must have stopped. */

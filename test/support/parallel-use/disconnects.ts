@@ -31,7 +31,8 @@ export async function disconnectUpload(client: Client, object: SharedObject): Pr
 }
 
 export function disconnectCopy(client: Client, source: SharedObject): Promise<Outcome> {
-  return copy(client, source, { disconnectAfterMs: client.choices.below(DELAY_MAX_MS) }).catch(expectAborted);
+  const disconnectAfterMs = client.choices.below(DELAY_MAX_MS);
+  return copy(client, source, { to: client.workspace.abandoned, disconnectAfterMs }).catch(expectAborted);
 }
 
 function expectAborted(error: unknown): Outcome {

@@ -9,7 +9,7 @@ import { readBlob } from "./blobs.ts";
 import { Choices } from "./choices.ts";
 import { Client, type Workspace } from "./client.ts";
 import { ContentPool } from "./content.ts";
-import { expectCleanLogs, expectCleanMetrics, expectIntactReplicas } from "./damage.ts";
+import { expectCleanLogs, expectCleanMetrics, expectIntactReplicas, expectNoServerErrors } from "./damage.ts";
 import { get } from "./downloads.ts";
 import { useLargeObject } from "./large-objects.ts";
 import { MIX, type Operation } from "./mix.ts";
@@ -67,7 +67,14 @@ export class Round {
     this.recorder = new Recorder(tally);
     this.fleet = new Fleet(built);
     addMachines(this.fleet, topology, hasMasterKey);
-    this.workspace = { pool: new ContentPool(seed), objects, blobs: [], tagValues: new Set(), archivesInProgress: 0 };
+    this.workspace = {
+      pool: new ContentPool(seed),
+      objects,
+      abandoned: new SharedObject(VERSIONED, "abandoned", choices.pick(objects).encryption),
+      blobs: [],
+      tagValues: new Set(),
+      archivesInProgress: 0,
+    };
     this.largeObject = new SharedObject(VERSIONED, "large", choices.pick(objects).encryption);
     this.clients = Array.from({ length: CLIENT_COUNT }, (_, i) => {
       const machine = this.fleet.machines[i % this.fleet.machines.length] as Machine;
@@ -79,13 +86,13 @@ export class Round {
     const { fleet, recorder } = this;
     await recorder.step("start", () => startMachines(fleet));
     await recorder.step("create buckets", () => this.createBuckets());
-    await recorder.step("traffic", () => this.runTraffic());
+    await recorder.step("traffic", () => expectNoServerErrors(fleet, () => this.runTraffic()));
     await recorder.step("metrics", () => expectCleanMetrics(fleet));
     this.closeConnections();
     await recorder.step("stop", () => stopMachines(fleet));
     await recorder.step("replicas", () => expectIntactReplicas(fleet));
     await recorder.step("restart", () => startMachines(fleet));
-    await recorder.step("read back", () => this.readBack());
+    await recorder.step("read back", () => expectNoServerErrors(fleet, () => this.readBack()));
     await recorder.step("metrics after the restart", () => expectCleanMetrics(fleet));
     await recorder.step("logs", async () => expectCleanLogs(fleet));
     return { operations: this.operationCount, trafficSeconds: this.trafficSeconds, failure: await this.finish() };
@@ -157,13 +164,13 @@ export class Round {
   }
 
   private async readBack(): Promise<void> {
-    const { objects, blobs } = this.workspace;
+    const { objects, abandoned, blobs } = this.workspace;
     // All clients ask for the same object at once, while no cache has it.
     for (const object of objects) {
       await Promise.all(this.clients.map((client) => this.reread(object.name, () => get(client, object))));
     }
     await Promise.all([
-      ...[...objects, this.largeObject].map((object) => this.readVersions(object)),
+      ...[...objects, abandoned, this.largeObject].map((object) => this.readVersions(object)),
       distribute(blobs, this.clients, (client, blob) => this.reread(blob.hash, () => readBlob(client, blob))),
     ]);
   }
