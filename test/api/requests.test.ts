@@ -174,7 +174,7 @@ describe("the conditions of a request", () => {
     expect(isMet(null)).toBe(false);
   });
 
-  test("pin the observed version if they concern its size or time", async () => {
+  test("pin the observed ETag if they concern its size or time", async () => {
     expect(await expectedBy(stub({ observe: async () => "a" }), NAME, {}, () => true)).toBe("a");
   });
 

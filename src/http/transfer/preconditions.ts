@@ -55,7 +55,8 @@ export async function expectedBy(
 function mayBeModifiedSince(conditions: Conditions, version: ObjectVersion | null): boolean {
   const { "if-match": match, "if-unmodified-since": since } = conditions;
   if (match !== undefined || since === undefined) return false;
-  return version === null || wholeSeconds(shownBy(version)) >= parseDate(since);
+  const modifiedMs = version === null ? Number.POSITIVE_INFINITY : wholeSeconds(shownBy(version));
+  return modifiedMs >= parseDate(since); // false for an invalid date, which must be ignored
 }
 
 /** Returns the ETags in `If-None-Match`, if they are the only condition. */
