@@ -24,7 +24,8 @@ const isPageAligned = (bytes: Uint8Array) => paddedForDirectIo(bytes) !== null;
 
 test("reuses a buffer only after it was released", () => {
   const pool = poolOf(2);
-  const [one, two] = [pool.take(1), pool.take(2)];
+  const one = pool.take(1);
+  const two = pool.take(2);
   expect(pool.takeOrNull()).toBeNull();
   releaseBuffer(one);
   pool.take(3);
