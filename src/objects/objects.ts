@@ -227,7 +227,7 @@ export class Objects {
     let changed: ObjectVersion | undefined;
     const store = async ({ silent }: Known) => {
       const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
-      let refusedId: string | undefined;
+      let refusedId: string | null = null;
       // Another write may replace the version before it is changed. The request then applies to the new one.
       while (clock.nowMs() < deadlineMs) {
         const object = await find();
