@@ -91,7 +91,7 @@ describe.each([
 
   test.each([2, 100, MIB])("at byte %i, a range is still right", async (position) => {
     network.flipAt = position;
-    expect(await download("source", RANGE)).toEqual(IN_RANGE);
+    expect((await download("source", RANGE)).equals(IN_RANGE)).toBe(true);
     expect(network.flipAt).toBeNull();
   });
 
@@ -106,14 +106,14 @@ describe.each([
     expect(network.flipAt).toBeNull();
     const Parts = [{ PartNumber: 1, ETag: CopyPartResult?.ETag }];
     await s3.send(new S3.CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }));
-    expect(await download("copy")).toEqual(IN_RANGE);
+    expect((await download("copy")).equals(IN_RANGE)).toBe(true);
   });
 });
 
 test("a whole download is right although a bit flips in a frame", async () => {
   network.hidesFrames = false;
   network.flipAt = MIB;
-  expect(await download("source")).toEqual(CONTENT);
+  expect((await download("source")).equals(CONTENT)).toBe(true);
   expect(network.flipAt).toBeNull();
 });
 
