@@ -1,0 +1,95 @@
+import { MIB } from "./limits.ts";
+
+/**
+ * The space policy: what a volume's free space may be used for. Every writer asks it, so that all of them give way in
+ * one order. docs/operations.md states that order for operators.
+ */
+
+/**
+ * - `garbage`: deleted data that waits in segments until compacting them is cheap.
+ * - `extra-replica`: a replica beyond CASK_REPLICATION, which the default of CASK_MAX_REPLICATION tolerates.
+ * - `rebalance`: a replica that moves to its owner, or stands in for one on a node that is down or short of space.
+ * - `history`: deleted and overwritten objects, with CASK_HISTORY_GIVES_WAY.
+ * - `repair`: a replica that a blob lacks although no node is missing.
+ * - `upload`: a replica of a client's upload.
+ * - `rescue`: a second replica of a blob that has only one.
+ * - `stage`: a large upload on its way through this node.
+ * - `reclaim`: what deletions and compaction write in order to free space.
+ */
+export type SpaceUse = Shortage | "garbage" | "history" | "stage" | "reclaim";
+
+/** Why a replica is written, from the least to the most important reason. */
+export const REPLICA_PURPOSES = ["rebalance", "repair", "upload", "rescue"] as const;
+export type ReplicaPurpose = (typeof REPLICA_PURPOSES)[number];
+
+/** The most important kind of replica for which a volume has no room. It has none for the earlier ones either. */
+export const SHORTAGES = ["extra-replica", ...REPLICA_PURPOSES] as const;
+export type Shortage = (typeof SHORTAGES)[number];
+
+export interface VolumeSize {
+  readonly totalBytes: number;
+  /** CASK_KEEP_FREE. */
+  readonly keepFreeBytes: number;
+}
+
+export interface VolumeSpace extends VolumeSize {
+  readonly freeBytes: number;
+}
+
+const GIB = 1_024 * MIB;
+
+/** A volume that has refused uploads accepts them again with this many times CASK_KEEP_FREE. */
+export const RESUME_FACTOR = 1.1;
+
+/** The bytes that a use may still take. If they are negative, that much must be freed first. */
+export function roomFor(use: SpaceUse, volume: VolumeSpace): number {
+  return volume.freeBytes - reserveFor(use, volume);
+}
+
+/** The free bytes that a use must leave for more important ones. */
+export function reserveFor(use: SpaceUse, volume: VolumeSize): number {
+  switch (use) {
+    case "garbage":
+    case "extra-replica":
+      return reserveForAllUploads(volume) + 3 * headroomOf(volume);
+    case "rebalance":
+      return reserveForAllUploads(volume) + headroomOf(volume);
+    case "history":
+      return reserveForAllUploads(volume) + historyMarginOf(volume);
+    case "repair":
+      // Less than for history, or a volume that history keeps full could never catch up after a restart.
+      return reserveForAllUploads(volume) + historyMarginOf(volume) / 2;
+    case "upload":
+      return volume.keepFreeBytes;
+    case "rescue":
+      return volume.keepFreeBytes / 2;
+    case "stage":
+      return Math.min(64 * MIB, Math.floor(volume.totalBytes / 16));
+    case "reclaim":
+      return 0;
+  }
+}
+
+/** With more free space than this, a volume accepts large uploads too, even if it was full before. */
+export function reserveForAllUploads(volume: VolumeSize): number {
+  return Math.max(RESUME_FACTOR * volume.keepFreeBytes, reserveFor("stage", volume));
+}
+
+/**
+ * The space that rebalancing leaves for uploads: a tenth of the volume. It is capped in proportion to CASK_KEEP_FREE, so
+ * that operators can lower it where cask shares a large disk with other data.
+ */
+export function headroomOf({ totalBytes, keepFreeBytes }: VolumeSize): number {
+  const usableBytes = Math.max(0, totalBytes - keepFreeBytes);
+  return Math.min(usableBytes / 10, Math.max(GIB, 100 * keepFreeBytes));
+}
+
+/** History gives way this much earlier than it must, for replicas from peers and uploads of unknown size. */
+function historyMarginOf(volume: VolumeSize): number {
+  return Math.min(headroomOf(volume) / 2, GIB);
+}
+
+/** Whether a volume with this shortage has no room for `use`. */
+export function isShortOf(use: Shortage, shortage: Shortage | undefined): boolean {
+  return shortage !== undefined && SHORTAGES.indexOf(use) <= SHORTAGES.indexOf(shortage);
+}
