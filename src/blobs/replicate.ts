@@ -1,4 +1,4 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import { type ClusterView, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
 import { PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
@@ -68,11 +68,6 @@ export interface ReplicateOptions {
  */
 export function replicate(options: ReplicateOptions): Promise<Replicated> {
   return new Copying(options).run();
-}
-
-/** A node without a zone is its own. */
-function zoneOf({ zone, uuid }: ViewNode): string {
-  return zone || `node ${uuid}`;
 }
 
 class Copying {

@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import type { Key } from "../core/key.ts";
+import { isShortOf, type ReplicaPurpose, type Shortage } from "../core/space-policy.ts";
 import type { Peer } from "../peer/peer.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import type { Placement } from "../placement/placement.ts";
@@ -20,6 +21,7 @@ export interface ViewNode {
   readonly machine?: string | undefined;
   readonly peer: Peer;
   readonly writeable: boolean;
+  readonly shortage?: Shortage | undefined;
   readonly live: boolean;
   readonly suspect: boolean;
   readonly awaited: boolean;
@@ -34,6 +36,17 @@ export function failureDomainOf({ zone, machine, uuid }: Pick<ViewNode, "zone" |
   return zone || machine || uuid;
 }
 
+/** A node without a zone is its own. */
+export function zoneOf({ zone, uuid }: ViewNode): string {
+  return zone || `node ${uuid}`;
+}
+
+/** Whether a node says that it takes replicas for this purpose. It checks its space again when one arrives. */
+export function accepts(node: ViewNode, purpose: ReplicaPurpose): boolean {
+  if (isShortOf(purpose, node.shortage)) return false;
+  return node.writeable || (node.shortage === "upload" && !node.draining);
+}
+
 export interface ClusterViewOptions {
   readonly self: string;
   readonly nodes: readonly ViewNode[];
@@ -44,8 +57,10 @@ export interface ClusterViewOptions {
   readonly writeQuorum: number;
   /** Every acknowledged blob has at least this many replicas, whichever member acknowledged it. */
   readonly leastReplicas: number;
-  /** Replicas above this number are deleted. */
+  /** CASK_MAX_REPLICATION, on which all nodes must agree. */
   readonly maxReplication: number;
+  /** This node deletes its replica if so many nodes ahead of it have one. By default `maxReplication`. */
+  readonly keptReplicas?: number | undefined;
   /** Every node holds every blob (CASK_REPLICATION=all). */
   readonly isEverywhere?: boolean;
   readonly ringDigest: string;
@@ -69,6 +84,7 @@ export function clusterView({ placement, repairPlacement, ...facts }: ClusterVie
   let digest: string | undefined;
   return {
     ...facts,
+    keptReplicas: facts.keptReplicas ?? facts.maxReplication,
     ownNode: byUuid.get(facts.self) as ViewNode,
     order,
     /** Nodes that accept uploads, in preference order, with suspects last. */

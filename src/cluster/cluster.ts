@@ -2,6 +2,7 @@ import { withTimeout } from "../core/async/deadlines.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
+import { isShortOf } from "../core/space-policy.ts";
 import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
@@ -49,7 +50,7 @@ export interface ClusterOptions extends Services {
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
-    Partial<Pick<NodeInfo, "has_data" | "layout" | "drained">>;
+    Partial<Pick<NodeInfo, "has_data" | "layout" | "drained" | "shortage">>;
   /** CASK_NEIGHBORS. */
   readonly seeds?: readonly string[];
   readonly settings: ReplicationSettings;
@@ -160,6 +161,13 @@ export class Cluster {
     return this.isEverywhere ? this.membership.all().length + 1 : this.announced.maxReplication;
   }
 
+  /** The extra replica that the default of CASK_MAX_REPLICATION tolerates gives way when this node's space runs short. */
+  private get keptReplicas(): number {
+    const isFixed = this.isEverywhere || this.options.settings.maxReplication !== undefined;
+    const hasRoom = !isShortOf("extra-replica", this.options.state().shortage);
+    return isFixed || hasRoom ? this.maxReplication : this.replication;
+  }
+
   /** Before this node has met its neighbors, at least one other node is missing. */
   private membersThatStay(): number {
     const others = this.membership.all().filter(({ nodeInfo }) => !nodeInfo.draining).length;
@@ -200,9 +208,18 @@ export class Cluster {
   view(): ClusterView {
     const nowMs = this.options.clock.nowMs();
     const { version } = this.membership;
-    const { writeable, draining } = this.options.state();
+    const { writeable, draining, shortage } = this.options.state();
     const digest = this.options.accessKeys?.[0];
-    const builtFrom = [version, writeable, this.joined, draining, this.leastReplicas, this.placements.reported, digest];
+    const builtFrom = [
+      version,
+      writeable,
+      shortage,
+      this.joined,
+      draining,
+      this.leastReplicas,
+      this.placements.reported,
+      digest,
+    ];
     const isCurrent = nowMs < this.awaitedUntilMs && builtFrom.every((part, i) => part === this.builtFrom[i]);
     if (this.current && isCurrent) return this.current;
     this.builtFrom = builtFrom;
@@ -238,6 +255,7 @@ export class Cluster {
       writeQuorum: this.writeQuorum,
       leastReplicas: Math.min(this.leastReplicas, ...this.membership.all().map((m) => leastReplicasOf(m.nodeInfo))),
       maxReplication: this.maxReplication,
+      keptReplicas: this.keptReplicas,
       isEverywhere: this.isEverywhere,
       ringDigest,
       stableSinceMs: this.stable.sinceMs,
@@ -418,7 +436,7 @@ export class Cluster {
 
   private viewNodes(nowMs: number): ViewNode[] {
     this.awaitedUntilMs = Number.POSITIVE_INFINITY;
-    const { writeable, draining } = this.options.state();
+    const { writeable, draining, shortage } = this.options.state();
     const own: ViewNode = {
       uuid: this.uuid,
       baseUrl: this.baseUrl,
@@ -427,6 +445,7 @@ export class Cluster {
       machine: this.options.self.machine,
       peer: this.options.ownPeer,
       writeable,
+      shortage,
       live: true,
       suspect: false,
       awaited: false,
@@ -451,6 +470,7 @@ export class Cluster {
       machine: member.nodeInfo.machine,
       peer: this.peerOf(member.nodeInfo),
       writeable: writeable && live && !draining,
+      shortage: live ? member.nodeInfo.shortage : undefined,
       live,
       suspect: member.state === "suspect",
       awaited,

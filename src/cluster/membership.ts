@@ -190,6 +190,7 @@ function viewedPart(a: NodeInfo): string {
     a.start_nonce,
     a.store,
     a.writeable,
+    a.shortage,
     a.points,
     a.zone,
     a.machine,

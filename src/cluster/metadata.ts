@@ -23,6 +23,7 @@ const SHORT_NAMES = {
   access_keys: "k",
   has_data: "h",
   free_bytes: "f",
+  shortage: "g",
   machine: "c",
   mount_depth: "o",
 } as const satisfies Partial<Record<keyof NodeInfo, string>>;
@@ -51,6 +52,7 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
     // The limit on the settings reserves no room for these.
+    if (nodeInfo.shortage) return encodeMetadata({ ...nodeInfo, shortage: undefined }, plainSecret);
     if (nodeInfo.spread) return encodeMetadata({ ...nodeInfo, spread: undefined }, plainSecret);
     if (nodeInfo.machine)
       return encodeMetadata({ ...nodeInfo, machine: undefined, mount_depth: undefined }, plainSecret);

@@ -93,3 +93,22 @@ function historyMarginOf(volume: VolumeSize): number {
 export function isShortOf(use: Shortage, shortage: Shortage | undefined): boolean {
   return shortage !== undefined && SHORTAGES.indexOf(use) <= SHORTAGES.indexOf(shortage);
 }
+
+/**
+ * Whether a replica may be written. The last one may cross the limit of its purpose, because a volume that refused it
+ * would report no shortage, and peers would keep trying. Background work must not cross the next limit too.
+ */
+export function admitsReplica(purpose: ReplicaPurpose, sizeBytes: number, volume: VolumeSpace): boolean {
+  if (roomFor(purpose, volume) < 0) return false;
+  if (purpose === "rebalance") return sizeBytes <= roomFor("history", volume);
+  if (purpose === "repair") return sizeBytes <= roomFor("upload", volume);
+  return true;
+}
+
+/** A shortage ends a little later than it begins, because each change makes all nodes compare their replicas. */
+export function shortageOf(volume: VolumeSpace, before: Shortage | undefined): Shortage | undefined {
+  return SHORTAGES.findLast((use) => {
+    const hysteresisBytes = Math.abs(reserveFor(use, volume) - volume.keepFreeBytes) / 10;
+    return roomFor(use, volume) < (isShortOf(use, before) ? hysteresisBytes : 0);
+  });
+}

@@ -129,6 +129,7 @@ function buildCluster(
       draining: writes.isDraining,
       drained: identity.isDrained || undefined,
       free_bytes: writes.freeBytes,
+      shortage: writes.shortage,
       has_data: hasData(),
       layout: drive?.layout,
     }),

@@ -194,6 +194,7 @@ function buildWorkers({
     return "idle";
   });
   replicas.identity.onChange = () => announce.wake();
+  replicas.writes.onShortageChange = () => announce.wake();
   members.cluster.onSpreadChange = () => announce.wake();
   const departures = worker("departures", DEPARTURES_EVERY_MS, (signal) => members.departures.step(signal));
   const joining = worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal));

@@ -13,6 +13,7 @@ import {
   VOUCH_TIMEOUT_MS,
 } from "../core/limits.ts";
 import { releasedWhenSent } from "../core/memory/sent-chunks.ts";
+import type { ReplicaPurpose } from "../core/space-policy.ts";
 import {
   type BatchItem,
   COPIES_MAX_BYTES,
@@ -102,12 +103,7 @@ export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers"> 
 export class HttpPeer extends PeerConnection implements RemotePeer, MemberRequests {
   readonly isGo = false;
   readonly member = this;
-  private readonly puts = new Batches<BatchItem, PutReceipt>({
-    send: (items) => this.sendPuts(items),
-    bytesOf: ({ bytes }) => bytes.length,
-    fewCount: PUTS_ALONE_COUNT,
-    waitsForTurn: true,
-  });
+  private readonly puts = new Map<ReplicaPurpose, Batches<BatchItem, PutReceipt>>();
   private readonly gets = new Batches<Key, Buffer | null>({
     send: (keys) => this.sendGets(keys),
     bytesOf: () => 0, // limited by their number
@@ -126,20 +122,38 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     this.offeredFromMs = { [PATH.batch]: fromMs, [PATH.fetch]: fromMs };
   }
 
-  put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
+  put(key: Key, source: BlobSource, signal?: AbortSignal, purpose: ReplicaPurpose = "upload"): Promise<PutReceipt> {
     const bytes = source.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? source.inMemory?.() : undefined;
-    if (!bytes || !this.offers(PATH.batch)) return this.putAlone(key, source, signal);
-    return this.puts.add({ key, bytes }, signal);
+    if (!bytes || !this.offers(PATH.batch)) return this.putAlone(key, source, purpose, signal);
+    return this.putsFor(purpose).add({ key, bytes }, signal);
+  }
+
+  /** All replicas of a batch have one purpose. */
+  private putsFor(purpose: ReplicaPurpose): Batches<BatchItem, PutReceipt> {
+    const known = this.puts.get(purpose);
+    if (known) return known;
+    const batches = new Batches<BatchItem, PutReceipt>({
+      send: (items) => this.sendPuts(items, purpose),
+      bytesOf: ({ bytes }) => bytes.length,
+      fewCount: PUTS_ALONE_COUNT,
+      waitsForTurn: true,
+    });
+    this.puts.set(purpose, batches);
+    return batches;
   }
 
   private offers(path: string): boolean {
     return this.clock.nowMs() >= (this.offeredFromMs[path] as number);
   }
 
-  private putAlone(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
+  private putAlone(key: Key, source: BlobSource, purpose: ReplicaPurpose, signal?: AbortSignal): Promise<PutReceipt> {
     const { sizeBytes } = source;
     return this.run(`PUT ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal, sizeBytes }, async (stall) => {
-      const headers = { "content-length": String(sizeBytes), "content-type": "application/octet" };
+      const headers = {
+        "content-length": String(sizeBytes),
+        "content-type": "application/octet",
+        [HEADER.purpose]: purpose,
+      };
       const body = source.inMemory?.() ?? progressing(releasedWhenSent(source.read()), sizeBytes, stall);
       const answer = await this.ask({ method: "PUT", path: PATH.localBlob(key), headers, body }, stall);
       if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorIn(answer);
@@ -190,18 +204,21 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     return gets.add(key).catch(() => null);
   }
 
-  private async sendPuts(items: readonly BatchItem[]): Promise<ReadonlyArray<PutReceipt | CaskError>> {
+  private async sendPuts(
+    items: readonly BatchItem[],
+    purpose: ReplicaPurpose,
+  ): Promise<ReadonlyArray<PutReceipt | CaskError>> {
     const [first] = items as [BatchItem];
-    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes))];
+    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes), purpose)];
     const body = encodeBatch(items);
     const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
-    const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES);
+    const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES, { [HEADER.purpose]: purpose });
     if (answer) {
       const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.toString("utf8")), items.length);
       return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
     }
     const failed = (error: unknown) => asCaskError(error, "PEER_FAILED", this.baseUrl);
-    return Promise.all(items.map(({ key, bytes }) => this.putAlone(key, sourceOfBytes(bytes)).catch(failed)));
+    return Promise.all(items.map(({ key, bytes }) => this.putAlone(key, sourceOfBytes(bytes), purpose).catch(failed)));
   }
 
   private async sendGets(keys: readonly Key[]): Promise<ReadonlyArray<Buffer | null>> {
@@ -210,9 +227,19 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   /** Returns null if the node has an older version without this endpoint. */
-  private postBatch(path: string, body: Buffer, stallMs: number, maxBytes: number): Promise<Buffer | null> {
+  private postBatch(
+    path: string,
+    body: Buffer,
+    stallMs: number,
+    maxBytes: number,
+    moreHeaders: Record<string, string> = {},
+  ): Promise<Buffer | null> {
     return this.run(path, { stallMs, signal: undefined }, async (stall) => {
-      const headers = { "content-type": "application/octet-stream", "content-length": String(body.length) };
+      const headers = {
+        "content-type": "application/octet-stream",
+        "content-length": String(body.length),
+        ...moreHeaders,
+      };
       const answer = await this.ask({ method: "POST", path, headers, body }, stall, maxBytes);
       if (answer.statusCode === 200) return answer.body;
       if (answer.statusCode !== 404 && answer.statusCode !== 405) throw this.errorIn(answer);

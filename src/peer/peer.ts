@@ -1,5 +1,6 @@
 import type { Key } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
+import type { ReplicaPurpose } from "../core/space-policy.ts";
 import type { EncryptionReport } from "./encryption-protocol.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "./metadata-protocol.ts";
 import type { NodeOverview } from "./overview-protocol.ts";
@@ -98,9 +99,9 @@ interface ReplicaRequests {
   /**
    * Stores a replica. When the promise resolves, it is durable and matches `key`. Rejects with
    * KEY_MISMATCH, KEY_COLLISION, DELETED, READ_ONLY, NO_SPACE, STORAGE_FAILED, OVERLOADED,
-   * PEER_FAILED or PEER_SLOW, among others.
+   * PEER_FAILED or PEER_SLOW, among others. `purpose` decides how much of its space the node gives; by default "upload".
    */
-  put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt>;
+  put(key: Key, source: BlobSource, signal?: AbortSignal, purpose?: ReplicaPurpose): Promise<PutReceipt>;
   /**
    * The holder verifies the bytes of a range, for which it may have to read the whole replica. Unless the body has
    * `isVerified`, they may still have been damaged in transit.

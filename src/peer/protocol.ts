@@ -4,6 +4,7 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { count, isTrue, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { Key } from "../core/key.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import { SHORTAGES } from "../core/space-policy.ts";
 
 /** Paths, headers and JSON bodies of requests between nodes, for both sides. */
 
@@ -20,6 +21,8 @@ export const HEADER = {
   blocksVerified: "x-cask-blocks-verified",
   /** In a response with frames: the size of the whole blob. */
   blobSize: "x-cask-blob-size",
+  /** In a request that stores replicas: their `ReplicaPurpose`. Older nodes neither send nor read it. */
+  purpose: "x-cask-purpose",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
   /** In a request of a client: the expected hash of the body, 40 hexadecimal digits. */
@@ -176,6 +179,8 @@ const NODE_INFO = v.object({
   /** The id of its placement table; "" if it uses the ring. */
   placement: shortText(32),
   free_bytes: v.fallback(v.nullable(v.custom<number>(isAmount)), null),
+  /** What its volume has no room for. Missing if it has plenty, or the node does not report it. */
+  shortage: v.optional(v.fallback(v.optional(v.picklist(SHORTAGES)), undefined)),
   neighbors: v.nullish(listOf(NEIGHBOR, MEMBERS_MAX_COUNT), []),
   /** The node or one of its members has files or blobs. */
   has_data: isTrue,

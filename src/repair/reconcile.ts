@@ -1,16 +1,16 @@
-import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { type KeyDigest, type KeyRange, rangesOf, sameDigest } from "../core/key-range.ts";
+import { type KeyDigest, sameDigest, splitRange } from "../core/key-range.ts";
 import { DIGEST_RANGES_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import type { Peer } from "../peer/peer.ts";
-import type { Segment } from "../placement/placement.ts";
+import type { Peer, ReplicaStatus } from "../peer/peer.ts";
 import { groupByNode } from "./ask-nodes.ts";
-import { compareKeys, type Difference, eachPage, lackingOf } from "./compare-keys.ts";
-import { ownersOf } from "./repair-plan.ts";
+import { compareKeys, type Difference, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "./compare-keys.ts";
+import { Division, type Part } from "./division.ts";
+import { planFor } from "./repair-plan.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
@@ -40,20 +40,14 @@ const LACKING_MAX_COUNT = 1_000;
 
 const SURPLUS_AGAIN_PASSES = 32;
 
-/** How the replicas of some keys are compared. */
-interface Comparison {
-  /** The other owners and, if this node is not one, those ahead of it. Never Go nodes. */
-  readonly peers: readonly ViewNode[];
-  /** Those of the peers that should have the blobs of the range. */
-  readonly owners: ReadonlySet<ViewNode>;
-  readonly isOwner: boolean;
-  /** True if enough nodes are ahead of this one to make its replicas surplus. */
-  readonly maybeSurplus: boolean;
-}
+const PIECES_COUNT = 16;
 
-/** Adjacent segments with the same comparison. */
-interface Part extends Comparison {
-  readonly range: KeyRange;
+const PRESENT: ReplicaStatus = { state: "present", sizeBytes: null, verifiedAtMs: null, store: "" };
+const ABSENT: ReplicaStatus = { state: "absent" };
+
+interface PeerDigest {
+  readonly node: ViewNode;
+  readonly digest: KeyDigest;
 }
 
 /** Segments that one step adds: with 50 nodes, all of them would block requests for too long. */
@@ -68,10 +62,25 @@ interface Pass {
   complete: boolean;
   unanswered: boolean;
   missing: number;
+  /** Blobs that need a replica for which no node has room. */
+  postponed: number;
   /** This node is being rebuilt, and expects replicas soon. */
   expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
   lacking: Set<Key> | null;
+}
+
+/** The owners that lack each key. */
+type LackingOwners = ReadonlyMap<Key, readonly ViewNode[]>;
+
+/** Whether a part has any key that was queued for repair, or any that waits for space. */
+interface Findings {
+  readonly isQueued: boolean;
+  readonly isPostponed: boolean;
+}
+
+function noteLacking(pass: Pass, key: Key): void {
+  if (pass.lacking && pass.lacking.add(key).size > LACKING_MAX_COUNT) pass.lacking = null;
 }
 
 /** Each pass under load finds uploads that are on their way. A replica is late only if two passes miss it. */
@@ -108,6 +117,8 @@ export class Reconcile {
       partsDone: pass?.next ?? 0,
       /** Replicas that the last complete pass found missing on owners. */
       missingCopies: lastMissing,
+      /** Blobs of this node that need another replica, for which no node has room. */
+      postponedBlobs: this.lastPass?.postponed ?? null,
       lastPassSeconds,
       /** The owners have all blobs that this node had when a member last started, failed or changed. */
       caughtUp: this.caughtUpWith === this.options.view(),
@@ -133,7 +144,8 @@ export class Reconcile {
   /** Starts a new pass, also if the cluster changed during the last one. */
   private passOf({ view, parts }: Division): Pass {
     if (this.pass?.view === view) return this.pass;
-    const ring = `${view.ringDigest} ${view.replication} ${view.maxReplication}`;
+    const awaited = view.nodes.filter((node) => node.awaited).map(({ uuid }) => uuid);
+    const ring = `${view.ringDigest} ${view.replication} ${view.keptReplicas} ${awaited}`;
     if (ring !== this.settledRing) this.settled.clear();
     this.settledRing = ring;
     // Nodes start at different places, so that they seldom send the same blob at the same time.
@@ -147,6 +159,7 @@ export class Reconcile {
       complete: view.joined && view.nodes.every((node) => node.live),
       unanswered: false,
       missing: 0,
+      postponed: 0,
       expectsReplicas: false,
       lacking: new Set(),
     };
@@ -164,7 +177,7 @@ export class Reconcile {
     this.lastPassSeconds = (this.options.clock.nowMs() - pass.begunMs) / 1_000;
     // Members that joined during the pass were not compared with.
     if (!pass.complete || pass.view !== this.options.view()) return;
-    if (pass.missing === 0) await this.options.onFullyReplicated();
+    if (pass.missing === 0 && pass.postponed === 0) await this.options.onFullyReplicated();
     // A node on its own has no source for lost blobs.
     if (pass.view.nodes.length > 1) await this.options.onRebuilt();
   }
@@ -223,15 +236,24 @@ export class Reconcile {
       const digest = digests.get(node)?.get(part);
       return digest ? [{ node, digest }] : [];
     });
-    const state = [nameOf(own), ...answered.map(({ node, digest }) => `${nameOf(digest)} ${node.writeable}`)].join(" ");
+    const mostKeys = Math.max(own.count, ...answered.map(({ digest }) => digest.count));
+    const areAllSame = answered.every(({ digest }) => sameDigest(own, digest));
+    if (part.isUneven && !areAllSame && mostKeys >= RECONCILE_FINDINGS_MAX_COUNT) {
+      // Differences that are meant to stay would use up the limit in every pass, and hide those behind them.
+      const pieces = splitRange(part.range, PIECES_COUNT).map((range) => ({ ...part, range }));
+      return this.compareAll(pass, pieces, signal);
+    }
+    const stateOf = ({ node, digest }: PeerDigest) => `${nameOf(digest)} ${node.writeable} ${node.shortage}`;
+    const state = [{ node: pass.view.ownNode, digest: own }, ...answered].map(stateOf).join(" ");
     const all = answered.length === part.peers.length;
     // reported again occasionally, because another node's file may have been missing
     const again = part.maybeSurplus && own.count > 0 && this.passes % SURPLUS_AGAIN_PASSES === SURPLUS_AGAIN_PASSES - 1;
     if (all && !again && this.settled.get(part.range.from) === state) return;
-    const lacking = new Map<Key, { nodes: number; writeable: boolean }>();
+    const lacking = new Map<Key, ViewNode[]>();
+    const compared = [pass.view.ownNode];
+    let isMissingHere = false;
     let inOrder = all;
     for (const { node, digest } of answered) {
-      if (sameDigest(own, digest)) continue;
       const difference = await this.differenceWith(node, part, { own, peer: digest }, signal);
       if (!difference) {
         pass.complete = false;
@@ -239,21 +261,47 @@ export class Reconcile {
         inOrder = false;
         continue;
       }
-      if (part.isOwner && difference.missingHere > 0) {
-        pass.complete = false;
-        if (this.isHurried) [pass.expectsReplicas, inOrder] = [true, false];
-      }
+      isMissingHere ||= part.isOwner && difference.missingHere > 0;
       if (difference.truncated) inOrder = false;
       if (!part.owners.has(node)) continue;
-      for (const key of difference.missingThere) {
-        const before = lacking.get(key);
-        lacking.set(key, { nodes: (before?.nodes ?? 0) + 1, writeable: node.writeable || before?.writeable === true });
-      }
+      compared.push(node);
+      for (const key of difference.missingThere) lacking.set(key, [...(lacking.get(key) ?? []), node]);
     }
-    const wanted = this.queueAll(pass, lacking, 1 + answered.length);
-    if (inOrder && !wanted && (!part.maybeSurplus || (await this.offerSurplus(part, signal)))) {
-      this.settled.set(part.range.from, state);
-    } else this.settled.delete(part.range.from);
+    if (isMissingHere && (await this.needsReplicas(pass.view, { part, own, answered }, signal))) {
+      pass.complete = false;
+      if (this.isHurried) pass.expectsReplicas = true;
+      // Otherwise the next pass would skip this part, and end the rebuild.
+      if (this.isHurried || (part.isUneven && this.options.isRebuilding?.())) inOrder = false;
+    }
+    const wanted = part.isUneven
+      ? this.queuePlanned(pass, lacking, compared)
+      : this.queueAll(pass, lacking, 1 + answered.length);
+    // Trimming must not wait for postponed replicas: it may be what makes room for them.
+    const isOffered = inOrder && !wanted.isQueued && (!part.maybeSurplus || (await this.offerSurplus(part, signal)));
+    if (isOffered && !wanted.isPostponed) this.settled.set(part.range.from, state);
+    else this.settled.delete(part.range.from);
+  }
+
+  /**
+   * Whether this node needs any of the blobs that only its peers have. Among uneven owners it needs only those with too
+   * few replicas. Finding them takes another comparison, which is worth it only to end a rebuild.
+   */
+  private async needsReplicas(
+    view: ClusterView,
+    { part, own, answered }: { part: Part; own: KeyDigest; answered: readonly PeerDigest[] },
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (!part.isUneven || !this.options.isRebuilding?.()) return true;
+    const replicaCounts = new Map<Key, number>();
+    for (const { node, digest } of answered) {
+      const reversed = { own: node.peer, peer: this.options.own };
+      const difference = await this.unlessFailed(node, signal, () =>
+        compareKeys(part.range, { own: digest, peer: own }, reversed, signal),
+      );
+      if (!difference || difference.truncated) return true;
+      for (const key of difference.missingThere) replicaCounts.set(key, (replicaCounts.get(key) ?? 0) + 1);
+    }
+    return [...replicaCounts.values()].some((count) => count < view.replication);
   }
 
   private get isHurried(): boolean {
@@ -267,11 +315,21 @@ export class Reconcile {
     digests: { own: KeyDigest; peer: KeyDigest },
     signal: AbortSignal,
   ): Promise<Difference | null> {
-    try {
+    if (sameDigest(digests.own, digests.peer)) return { missingThere: [], missingHere: 0, truncated: false };
+    return this.unlessFailed(node, signal, () => {
       // a node that is not an owner has few of the keys, so all digests would differ
-      if (!part.isOwner && digests.peer.count > 0)
-        return await lackingOf(part.range, this.options.own, node.peer, signal);
-      return await compareKeys(part.range, digests, { own: this.options.own, peer: node.peer }, signal);
+      if (!part.isOwner && digests.peer.count > 0) return lackingOf(part.range, this.options.own, node.peer, signal);
+      return compareKeys(part.range, digests, { own: this.options.own, peer: node.peer }, signal);
+    });
+  }
+
+  private async unlessFailed(
+    node: ViewNode,
+    signal: AbortSignal,
+    compare: () => Promise<Difference>,
+  ): Promise<Difference | null> {
+    try {
+      return await compare();
     } catch (error) {
       if (signal.aborted) throw error;
       this.options.log.debug({ node: node.uuid, err: error }, "a comparison ended early");
@@ -279,21 +337,35 @@ export class Reconcile {
     }
   }
 
-  /** Returns whether there was something to repair. Read-only nodes that lack a key don't count. */
-  private queueAll(
-    pass: Pass,
-    lacking: ReadonlyMap<Key, { readonly nodes: number; readonly writeable: boolean }>,
-    nodes: number,
-  ): boolean {
-    let wanted = false;
-    for (const [key, by] of lacking) {
-      if (!by.writeable) continue;
-      wanted = true;
-      pass.missing += by.nodes;
-      if (pass.lacking && pass.lacking.add(key).size > LACKING_MAX_COUNT) pass.lacking = null;
-      this.options.queue.add(key, nodes - by.nodes);
+  /** For owners that all take replicas: each one that lacks a blob gets it. */
+  private queueAll(pass: Pass, lacking: LackingOwners, nodesCount: number): Findings {
+    for (const [key, nodes] of lacking) {
+      pass.missing += nodes.length;
+      noteLacking(pass, key);
+      this.options.queue.add(key, nodesCount - nodes.length);
     }
-    return wanted;
+    return { isQueued: lacking.size > 0, isPostponed: false };
+  }
+
+  /** For uneven owners: queues only what the repair would act on, or every pass would find the same keys again. */
+  private queuePlanned(pass: Pass, lacking: LackingOwners, compared: readonly ViewNode[]): Findings {
+    const findings = { isQueued: false, isPostponed: false };
+    for (const [key, nodes] of lacking) {
+      const statuses = new Map(compared.map((node) => [node.uuid, nodes.includes(node) ? ABSENT : PRESENT]));
+      const { targets, postponed, holders } = planFor(key, pass.view, statuses);
+      if (targets.length > 0) {
+        findings.isQueued = true;
+        pass.missing += Math.max(targets.length, pass.view.replication - holders.length);
+        noteLacking(pass, key);
+        this.options.queue.add(key, holders.length);
+      } else if (postponed.length > 0) {
+        findings.isPostponed = true;
+        pass.postponed++;
+        // Having caught up promises replicas on writeable owners only.
+        if (postponed.some((node) => node.writeable)) noteLacking(pass, key);
+      }
+    }
+    return findings;
   }
 
   /** Returns whether all of them were accepted. If so, they need not be reported again. */
@@ -305,78 +377,6 @@ export class Reconcile {
     });
     return all;
   }
-}
-
-const SHARED_COMPARISONS_MAX_COUNT = 1_000;
-
-interface NamedComparison {
-  readonly comparison: Comparison;
-  readonly text: string;
-}
-
-/** Merges adjacent ranges with the same nodes to compare with. Exported for its test. */
-export class Division {
-  readonly view: ClusterView;
-  readonly parts: Part[] = [];
-  /** The least number of failure domains among this node and the writeable owners of a part. */
-  spread: number;
-  private readonly segments: readonly Segment[];
-  /** In a small cluster, thousands of segments have the same few orders of nodes. */
-  private readonly comparisons = new Map<string, NamedComparison>();
-  private next = 0;
-  /** The last part's comparison as text: nodes in another order may need the same one. */
-  private last = "";
-
-  constructor(view: ClusterView) {
-    this.view = view;
-    this.spread = view.nodes.length;
-    this.segments = view.repairSegments();
-  }
-
-  /** Adds the next `count` segments. Returns whether `parts` is complete. */
-  advance(count: number): boolean {
-    for (const segment of this.segments.slice(this.next, this.next + count)) {
-      // The first segment wraps around. Its lower range comes last, beside the next segment.
-      for (const range of rangesOf(segment.from, segment.to).reverse()) this.add(range, segment);
-    }
-    this.next += count;
-    return this.next >= this.segments.length;
-  }
-
-  private add(range: KeyRange, { order }: Segment): void {
-    const { comparison, text } = this.comparisonFor(order);
-    const before = this.parts.at(-1);
-    if (before && text === this.last && before.range.to === range.from) {
-      this.parts[this.parts.length - 1] = { ...before, range: { from: before.range.from, to: range.to } };
-    } else this.parts.push({ ...comparison, range });
-    this.last = text;
-  }
-
-  private comparisonFor(order: readonly string[]): NamedComparison {
-    const id = order.join();
-    const known = this.comparisons.get(id);
-    if (known) return known;
-    const nodes = order.flatMap((uuid) => this.view.node(uuid) ?? []);
-    const comparison = comparisonOf(nodes, this.view);
-    const { peers, owners, isOwner, maybeSurplus } = comparison;
-    const holders = [this.view.ownNode, ...peers.filter((node) => owners.has(node) && node.writeable)];
-    this.spread = Math.min(this.spread, new Set(holders.map(failureDomainOf)).size);
-    const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
-    const found = { comparison, text: [isOwner, maybeSurplus, ...named].join(" ") };
-    if (this.comparisons.size < SHARED_COMPARISONS_MAX_COUNT) this.comparisons.set(id, found);
-    return found;
-  }
-}
-
-function comparisonOf(order: readonly ViewNode[], view: ClusterView): Comparison {
-  const owners = ownersOf(order, view.replication);
-  const isOwner = owners.some((node) => node.uuid === view.self);
-  const place = order.findIndex((node) => node.uuid === view.self);
-  const before = order.slice(0, Math.max(0, place)).filter((node) => node.live && !node.draining);
-  const maybeSurplus = before.length >= view.maxReplication;
-  const compared = isOwner ? owners : [...new Set([...owners, ...before.slice(0, view.maxReplication + 2)])];
-  const peers = compared.filter((node) => node.uuid !== view.self && node.live && !node.peer.isGo);
-  return { peers, owners: new Set(owners), isOwner, maybeSurplus };
 }
 
 function nameOf({ count, sum }: KeyDigest): string {

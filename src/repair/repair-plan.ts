@@ -1,4 +1,6 @@
-import type { ViewNode } from "../cluster/cluster-view.ts";
+import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import type { Key } from "../core/key.ts";
+import { isShortOf, type ReplicaPurpose } from "../core/space-policy.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
 
 export interface RepairSituation {
@@ -8,12 +10,22 @@ export interface RepairSituation {
   /** Answers by UUID. Missing: the node was not asked or did not respond. */
   readonly statuses: ReadonlyMap<string, ReplicaStatus>;
   readonly replication: number;
-  readonly maxReplication: number;
+  /** See `ClusterView.keptReplicas`. */
+  readonly keptReplicas: number;
+  /** A member has been down for longer than CASK_REPAIR_GRACE, so a new replica may only stand in for one of its own. */
+  readonly isMemberAbsent?: boolean;
+}
+
+export interface RepairTarget {
+  readonly node: ViewNode;
+  readonly purpose: ReplicaPurpose;
 }
 
 export interface RepairPlan {
-  /** Writeable owners without a replica. May include this node, which then fetches the blob. */
-  readonly lacking: readonly ViewNode[];
+  /** Owners that lack a replica and have room for it. May include this node, which then fetches the blob. */
+  readonly targets: readonly RepairTarget[];
+  /** Owners that have no room for a replica which the blob needs, and for which no other node can stand in. */
+  readonly postponed: readonly ViewNode[];
   /** Live nodes that have a replica, including draining ones. */
   readonly holders: readonly ViewNode[];
   readonly surplus: boolean;
@@ -21,22 +33,30 @@ export interface RepairPlan {
   readonly unsure: boolean;
 }
 
+/** `planRepair` for a key in a view of the cluster. */
+export function planFor(key: Key, view: ClusterView, statuses: RepairSituation["statuses"]): RepairPlan {
+  const { self, replication, keptReplicas } = view;
+  const isMemberAbsent = view.nodes.some(({ live, awaited, draining }) => !live && !awaited && !draining);
+  return planRepair({ order: view.repairOrder(key), self, statuses, replication, keptReplicas, isMemberAbsent });
+}
+
 /**
  * Decides which nodes should get a replica. Walks the nodes in the order of the key until
- * `replication` replicas are counted: a holder counts, whether read-only or not; a writeable node
- * without a replica gets one; draining nodes are skipped. A node that is expected to return counts
+ * `replication` replicas are counted: a holder counts, whether read-only or not; a node without a
+ * replica gets one if it has room; draining nodes are skipped. A node that is expected to return counts
  * too, unless replicas of the key are known to be lost and only one is left.
  */
 export function planRepair(situation: RepairSituation): RepairPlan {
-  const { order, self, maxReplication } = situation;
+  const { order, self, keptReplicas } = situation;
   const holders = order.filter((node) => holds(situation, node));
   const counting = holders.filter((node) => !node.draining);
-  let walk = walkOwners(situation, true);
-  if (counting.length <= 1 && walk.lacking.length > 0) walk = walkOwners(situation, false);
+  let walk = walkOwners(situation, counting, true);
+  if (counting.length <= 1 && walk.targets.length > 0) walk = walkOwners(situation, counting, false);
+  if (holders.length === 1) walk = withRescue(situation, walk);
   const ownPlace = order.findIndex((node) => node.uuid === self);
   const before = counting.filter((node) => order.indexOf(node) < ownPlace);
-  const surplus = holders.some((node) => node.uuid === self) && before.length >= maxReplication;
-  return { lacking: walk.lacking, holders, surplus, unsure: walk.unsure };
+  const surplus = holders.some((node) => node.uuid === self) && before.length >= keptReplicas;
+  return { targets: walk.targets, postponed: postponedOf(situation, walk), holders, surplus, unsure: walk.unsure };
 }
 
 /** The nodes that decide who gets a replica. Both sides of a comparison calculate the same list. */
@@ -47,35 +67,87 @@ export function ownersOf(order: readonly ViewNode[], replication: number): ViewN
     if (able >= replication) break;
     if (node.draining) continue;
     owners.push(node);
-    if (node.writeable || node.awaited) able++;
+    if (accepts(node, "rebalance") || node.awaited) able++;
   }
   return owners;
 }
 
-function walkOwners(situation: RepairSituation, awaitedCount: boolean): { lacking: ViewNode[]; unsure: boolean } {
+interface Walk {
+  readonly targets: RepairTarget[];
+  /** The nodes that have a replica, get one, or are assumed to have one. */
+  readonly counted: ViewNode[];
+  /** The nodes that lack a replica, and were passed over because they are short of space. */
+  readonly short: ViewNode[];
+  unsure: boolean;
+}
+
+function walkOwners(situation: RepairSituation, holders: readonly ViewNode[], awaitedCount: boolean): Walk {
   const { order, replication, statuses } = situation;
-  const lacking: ViewNode[] = [];
-  let counted = 0;
-  let unsure = false;
+  const walk: Walk = { targets: [], counted: [], short: [], unsure: false };
   for (const node of order) {
-    if (counted >= replication) break;
+    if (walk.counted.length >= replication) break;
     if (node.draining) continue;
     if (node.awaited) {
-      if (awaitedCount) counted++;
-      continue;
-    }
-    if (holds(situation, node)) counted++;
-    else if (lacks(statuses.get(node.uuid))) {
-      if (!node.writeable) continue;
-      lacking.push(node);
-      counted++;
+      if (awaitedCount) walk.counted.push(node);
+    } else if (holds(situation, node)) {
+      walk.counted.push(node);
+    } else if (lacks(statuses.get(node.uuid))) {
+      const purpose = purposeAt(node, [...holders, ...walk.counted], situation);
+      if (purpose) {
+        walk.targets.push({ node, purpose });
+        walk.counted.push(node);
+      } else if (isShortOf("rebalance", node.shortage)) {
+        walk.short.push(node);
+      }
     } else {
-      unsure = true;
+      walk.unsure = true;
       // it is asked again before an extra replica is made
-      if (!statuses.has(node.uuid) && node.writeable) counted++;
+      if (!statuses.has(node.uuid) && node.writeable) walk.counted.push(node);
     }
   }
-  return { lacking, unsure };
+  return walk;
+}
+
+/**
+ * Returns the most modest purpose under which a node takes the replica, or null. While all owners have room, the nodes
+ * behind them are not asked, so a blob that only moves would look like one that lacks replicas.
+ */
+function purposeAt(node: ViewNode, others: readonly ViewNode[], situation: RepairSituation): ReplicaPurpose | null {
+  if (accepts(node, "rebalance")) return "rebalance";
+  const isRepair = !situation.isMemberAbsent && addsFailureDomain(node, others, situation);
+  return isRepair && accepts(node, "repair") ? "repair" : null;
+}
+
+/** Whether a replica on `node` lets the blob survive one more failure of a machine, or of a drive if there is one machine. */
+function addsFailureDomain(node: ViewNode, others: readonly ViewNode[], situation: RepairSituation): boolean {
+  const isOneMachine = situation.order.every((each) => failureDomainOf(each) === failureDomainOf(node));
+  const domainOf = (each: ViewNode) => (isOneMachine ? each.uuid : failureDomainOf(each));
+  const domains = new Set(others.map(domainOf));
+  return domains.size < situation.replication && !domains.has(domainOf(node));
+}
+
+/** A blob with one replica gets a second one, even if that takes the space of uploads. */
+function withRescue(situation: RepairSituation, walk: Walk): Walk {
+  if (situation.replication === 1) return walk;
+  const [first, ...rest] = walk.targets;
+  // As a repair, a large replica could be refused.
+  if (first?.purpose === "repair") return { ...walk, targets: [{ ...first, purpose: "rescue" }, ...rest] };
+  if (first || walk.counted.length > 1) return walk;
+  const able = walk.short.filter((node) => accepts(node, "rescue"));
+  const node = able.find((each) => addsFailureDomain(each, walk.counted, situation)) ?? able[0];
+  if (!node) return walk;
+  return {
+    ...walk,
+    targets: [{ node, purpose: "rescue" }],
+    counted: [...walk.counted, node],
+    short: walk.short.filter((each) => each !== node),
+  };
+}
+
+function postponedOf(situation: RepairSituation, { counted, short }: Walk): ViewNode[] {
+  if (counted.length < situation.replication) return short;
+  const holders = situation.order.filter((node) => holds(situation, node) && !node.draining);
+  return short.filter((node) => addsFailureDomain(node, [...counted, ...holders], situation));
 }
 
 function holds({ statuses }: RepairSituation, node: ViewNode): boolean {

@@ -7,7 +7,7 @@ import { type BlobBody, type BlobSource, type Peer, sourceOfBytes } from "../pee
 import { isSmall, readVerified, verifiedChunks } from "../replica/verify.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
-import { ownersOf, planRepair, type RepairPlan } from "./repair-plan.ts";
+import { ownersOf, planFor, type RepairPlan, type RepairTarget } from "./repair-plan.ts";
 
 const REPAIR_CONCURRENCY = 4;
 
@@ -21,7 +21,7 @@ export interface RepairOptions extends Services {
 export interface RepairOutcome {
   readonly key: Key;
   /**
-   * - `whole`: every owner already had a replica.
+   * - `whole`: every owner already had a replica, or has no room for one.
    * - `repaired`: replicas were made, and now every owner has one.
    * - `failed`: some owner still lacks a replica, or some node did not respond.
    * - `gone`: no node has the blob.
@@ -85,8 +85,7 @@ export class Repair {
 
   private async one(key: Key, view: ClusterView, known: ReplicaStatuses, signal: AbortSignal): Promise<RepairOutcome> {
     const statuses = await this.askSpare(key, view, known, signal);
-    const { replication, maxReplication, self } = view;
-    const plan = planRepair({ order: view.repairOrder(key), self, statuses, replication, maxReplication });
+    const plan = planFor(key, view, statuses);
     if (plan.holders.length === 0) {
       return { key, result: plan.unsure ? "failed" : "gone", copies: 0, sentBytes: 0, error: "no node has it" };
     }
@@ -102,15 +101,15 @@ export class Repair {
   private async carryOut(key: Key, view: ClusterView, plan: RepairPlan, signal: AbortSignal): Promise<RepairOutcome> {
     const copies = plan.holders.length;
     const unsure = plan.unsure ? "not every owner responded" : null;
-    if (plan.lacking.length === 0) {
+    if (plan.targets.length === 0) {
       return { key, result: unsure ? "failed" : "whole", copies, sentBytes: 0, error: unsure };
     }
     const own = plan.holders.some((node) => node.uuid === view.self);
-    const missesOwn = plan.lacking.some((node) => node.uuid === view.self);
+    const ownTarget = plan.targets.find(({ node }) => node.uuid === view.self);
     // The nodes that have a replica will find the key in their own comparison.
-    if (!own && !missesOwn) throw new Error("replicas are missing, and this node has none to send");
-    if (!own) await this.fetch(key, view, plan.holders, signal);
-    const targets = plan.lacking.filter((node) => node.uuid !== view.self);
+    if (!own && !ownTarget) throw new Error("replicas are missing, and this node has none to send");
+    if (ownTarget) await this.fetch(key, ownTarget, plan.holders, signal);
+    const targets = plan.targets.filter((target) => target !== ownTarget);
     const { made, sentBytes, errors } = await this.send(key, view.ownNode.peer, targets, signal);
     const failed = errors.length > 0 || unsure !== null;
     return {
@@ -123,16 +122,16 @@ export class Repair {
   }
 
   /** A small blob is read once for all targets. For a large blob, each gets its own stream. */
-  private async send(key: Key, own: Peer, targets: readonly ViewNode[], signal: AbortSignal) {
+  private async send(key: Key, own: Peer, targets: readonly RepairTarget[], signal: AbortSignal) {
     const sent = { made: 0, sentBytes: 0, errors: [] as string[] };
     if (targets.length === 0) return sent;
     const body = await own.get(key, undefined, signal);
     if (!body) return { ...sent, errors: ["the local replica was deleted"] };
     const source = await this.sourceOf(key, body, own, signal);
-    const work = targets.map(async (node) => {
+    const work = targets.map(async ({ node, purpose }) => {
       try {
         await this.options.rate.take(source.sizeBytes, signal);
-        const { outcome } = await node.peer.put(key, source, signal);
+        const { outcome } = await node.peer.put(key, source, signal, purpose);
         sent.made++;
         sent.sentBytes += source.sizeBytes;
         this.options.log.debug({ key, node: node.uuid, outcome }, "sent a replica");
@@ -156,7 +155,7 @@ export class Repair {
     return { sizeBytes: body.sizeBytes, read: () => streamed(key, own, signal) };
   }
 
-  private async fetch(key: Key, view: ClusterView, holders: readonly ViewNode[], signal: AbortSignal): Promise<void> {
+  private async fetch(key: Key, own: RepairTarget, holders: readonly ViewNode[], signal: AbortSignal): Promise<void> {
     const errors: unknown[] = [];
     for (const node of holders) {
       try {
@@ -165,7 +164,7 @@ export class Repair {
         try {
           await this.options.rate.take(body.sizeBytes, signal);
           const source = { sizeBytes: body.sizeBytes, read: () => verifiedChunks(body, key) };
-          await view.ownNode.peer.put(key, source, signal);
+          await own.node.peer.put(key, source, signal, own.purpose);
         } finally {
           body.close(); // the request may not have started, and its connection is limited
         }

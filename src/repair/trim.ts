@@ -1,4 +1,4 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import { type ClusterView, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -21,7 +21,7 @@ export interface TrimOptions extends Services {
   readonly random: Random;
 }
 
-/** `holders`: CASK_MAX_REPLICATION nodes ahead of this one that have the blob. */
+/** `holders`: the nodes ahead of this one that must vouch for their replicas. */
 interface Surplus {
   readonly key: Key;
   readonly holders: readonly ViewNode[];
@@ -29,6 +29,18 @@ interface Surplus {
 
 interface Marked extends Surplus {
   readonly stat: Stat;
+}
+
+/**
+ * Chooses the replicas that make this node's replica needless, in as many zones as possible. Returns null if they are too
+ * few, or if the blob needs this node's zone.
+ */
+function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode[] | null {
+  if (holders.length < view.keptReplicas) return null;
+  const byZone = Map.groupBy(holders, zoneOf);
+  if (byZone.size < view.replication && !byZone.has(zoneOf(view.ownNode))) return null;
+  const firstOfEachZone = [...byZone.values()].flatMap((nodes) => nodes.slice(0, 1));
+  return [...new Set([...firstOfEachZone, ...holders])].slice(0, view.keptReplicas);
 }
 
 /** docs/architecture.md explains why this can't delete the last replica. */
@@ -112,7 +124,8 @@ export class Trim {
     return keys.flatMap((key) => {
       const stateOf = ({ uuid }: ViewNode) => answers.get(key)?.get(uuid)?.state ?? "unknown";
       const holders = nodesOf(key).filter((node) => stateOf(node) === "present");
-      if (holders.length >= view.maxReplication) return [{ key, holders: holders.slice(0, view.maxReplication) }];
+      const keepers = keepersAmong(holders, view);
+      if (keepers) return [{ key, holders: keepers }];
       if (nodesOf(key).some((node) => stateOf(node) === "unknown")) this.later(key);
       else this.waiting.delete(key);
       return [];
@@ -172,7 +185,7 @@ export class Trim {
       log,
       signal,
     });
-    const enough = vouches.confirmedBy(view.maxReplication);
+    const enough = vouches.confirmedBy(view.keptReplicas);
     this.refused += marked.length - enough.size;
     return enough;
   }

@@ -9,6 +9,7 @@ import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT, LOCAL_READ_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import type { ReplicaPurpose } from "../core/space-policy.ts";
 import type { BlobBody, BlobSource, ByteRange, KeysPage, Peer, PutReceipt, ReplicaStatus } from "../peer/peer.ts";
 import {
   type Backend,
@@ -39,7 +40,7 @@ export interface LocalPeerOptions {
   readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere">;
   /** True after a disk was replaced: a missing blob may have been stored here. */
   readonly isIncomplete: () => boolean;
-  readonly writes: Pick<WriteState, "isWriteable" | "isLow" | "isDraining" | "begun" | "durable" | "charge">;
+  readonly writes: Pick<WriteState, "assertAccepts" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
   /** Whether the blob was deleted, so that no replica of it may be stored. */
   readonly isDeleted?: (key: Key) => boolean;
@@ -88,14 +89,18 @@ export class LocalPeer implements Peer {
     return this.options.backend.store;
   }
 
-  async put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
+  async put(
+    key: Key,
+    source: BlobSource,
+    signal?: AbortSignal,
+    purpose: ReplicaPurpose = "upload",
+  ): Promise<PutReceipt> {
     signal?.throwIfAborted();
     const { writes } = this.options;
-    if (!writes.isWriteable)
-      throw new CaskError(writes.isLow ? "NO_SPACE" : "READ_ONLY", `node ${this.uuid} accepts no new blobs`);
+    writes.assertAccepts(purpose, this.uuid);
     // Refuses a large replica before it is transferred. The commit checks the space again.
-    if (!isStage(source) && !isSmall(source.sizeBytes)) await writes.charge(source.sizeBytes);
-    const outcome = await this.commit(key, source);
+    if (!isStage(source) && !isSmall(source.sizeBytes)) await writes.charge(source.sizeBytes, purpose);
+    const outcome = await this.commit(key, source, purpose);
     this.verifiedTimes.set(key, this.options.clock.wallMs());
     return { store: this.store, outcome };
   }
@@ -167,11 +172,11 @@ export class LocalPeer implements Peer {
    * Cancels a trim of the key, or waits for it if its delete has begun. Rejects with READ_ONLY if
    * the node is draining, even if the drain began during the upload.
    */
-  commitStage(key: Key, stage: Pick<Stage, "commit" | "sizeBytes">): Promise<CommitOutcome> {
+  commitStage(key: Key, stage: Pick<Stage, "commit" | "sizeBytes">, purpose?: ReplicaPurpose): Promise<CommitOutcome> {
     return this.mutex.run(key, async () => {
       await this.resolve(key);
       // Nothing else may wait between this and the commit, or a check of the free space would miss these bytes.
-      const checking = this.options.writes.charge(stage.sizeBytes);
+      const checking = this.options.writes.charge(stage.sizeBytes, purpose);
       if (checking) await checking;
       this.checkDeleted(key);
       if (this.options.writes.isDraining) throw new CaskError("READ_ONLY", `node ${this.uuid} is draining`);
@@ -289,13 +294,13 @@ export class LocalPeer implements Peer {
     return null;
   }
 
-  private async commit(key: Key, source: BlobSource): Promise<CommitOutcome> {
+  private async commit(key: Key, source: BlobSource, purpose: ReplicaPurpose): Promise<CommitOutcome> {
     const { backend, clock, writes } = this.options;
     writes.begun();
-    if (isStage(source)) return writes.durable(this.commitStage(key, source), source.sizeBytes);
+    if (isStage(source)) return writes.durable(this.commitStage(key, source, purpose), source.sizeBytes);
     const late = () => this.late(LOCAL_READ_TIMEOUT_MS);
     const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
-    const commit = this.commitStage(key, stage).finally(() => stage.abort());
+    const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
     return writes.durable(commit, source.sizeBytes);
   }
 

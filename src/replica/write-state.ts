@@ -1,8 +1,20 @@
 import { untilAny, withTimeout } from "../core/async/deadlines.ts";
 import { patient } from "../core/async/patient-clock.ts";
 import { asCaskError, CaskError, hasCode, messageOf, SPACE_ADVICE, systemCode } from "../core/errors.ts";
-import { PEER_SYNC_MIN_BYTES_PER_MS, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { PEER_SYNC_MIN_BYTES_PER_MS, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
+import {
+  admitsReplica,
+  isShortOf,
+  RESUME_FACTOR,
+  type ReplicaPurpose,
+  reserveFor,
+  reserveForAllUploads,
+  roomFor,
+  type Shortage,
+  shortageOf,
+  type VolumeSpace,
+} from "../core/space-policy.ts";
 import type { Backend, Space } from "../storage/backend.ts";
 
 /** After another live node with the same UUID was seen, this node is read-only for this time. */
@@ -23,8 +35,8 @@ const TEST_WAIT_MS = 200;
 
 const LACK_REMEMBERED_MS = 60_000;
 
-/** A node that became read-only accepts blobs again with this many times CASK_KEEP_FREE. */
-const HYSTERESIS = 1.1;
+/** After a replica was too large to be rebalanced here, peers look for another place for this time. */
+const TOO_LARGE_REMEMBERED_MS = 600_000;
 
 export interface WriteStateOptions extends Services {
   readonly backend: Pick<Backend, "space" | "probe">;
@@ -40,9 +52,12 @@ export class WriteState {
   isHanging = false;
   /** Tries to free space for an upload. Set only with CASK_HISTORY_GIVES_WAY. */
   makeRoom?: (sizeBytes: number) => Promise<void>;
+  onShortageChange: () => void = () => undefined;
   private readonly options: WriteStateOptions;
+  private measuredShortage: Shortage | undefined;
+  private tooLargeMs = Number.NEGATIVE_INFINITY;
   private space: Space = { freeBytes: null, totalBytes: null };
-  /** Space was low while nothing was staged. Only then does HYSTERESIS apply: a discarded upload can cause a brief dip. */
+  /** Space was low while nothing was staged. Only then does RESUME_FACTOR apply: a discarded upload can cause a brief dip. */
   private isSurelyLow = false;
   private lookedAtMs = Number.NEGATIVE_INFINITY;
   /** All bytes that were charged, and those of them that `space` includes. */
@@ -73,23 +88,49 @@ export class WriteState {
     return this.space.totalBytes;
   }
 
+  /** The figures for the space policy, as of the last check. Null if the backend can't tell. */
+  get volume(): VolumeSpace | null {
+    return this.volumeWith(this.space.freeBytes);
+  }
+
+  private volumeWith(freeBytes: number | null): VolumeSpace | null {
+    if (freeBytes === null || this.space.freeBytes === null) return null;
+    return { freeBytes, totalBytes: this.space.totalBytes ?? freeBytes, keepFreeBytes: this.options.keepFreeBytes };
+  }
+
+  /** What this node tells its peers about its space. "upload" promises that it still takes a blob's last replica. */
+  get shortage(): Shortage | undefined {
+    return this.measuredShortage === "upload" && this.obstacle !== null ? "rescue" : this.measuredShortage;
+  }
+
   /** What must be freed, so that this node still accepts blobs after an upload. At most 0 if there is enough room. */
   lackingBytes(sizeBytes: number): number {
-    const neededBytes = sizeBytes + Math.max(this.options.keepFreeBytes * HYSTERESIS, STAGE_RESERVE_BYTES);
-    return neededBytes - (this.space.freeBytes ?? neededBytes);
+    const { volume } = this;
+    return volume ? sizeBytes + reserveForAllUploads(volume) - volume.freeBytes : 0;
   }
 
   /** Why this node accepts no new blobs; null if it does. */
   get reason(): string | null {
-    const { writeable } = this.options;
+    const isAllowed = this.options.writeable && !this.inConflict;
+    return isAllowed && this.isLow ? this.lackOfSpace : this.obstacle;
+  }
+
+  /** What keeps this node from storing blobs, apart from its free space. */
+  private get obstacle(): string | null {
     if (this.inConflict) return "another node with the same UUID is alive";
-    if (!writeable) return "CASK_WRITEABLE is false";
-    if (this.isLow) return this.shortage;
+    if (!this.options.writeable) return "CASK_WRITEABLE is false";
     return this.failure ?? (this.isDraining ? "it is draining" : null);
   }
 
-  private get shortage(): string {
+  private get lackOfSpace(): string {
     return `only ${this.space.freeBytes} bytes are free, less than CASK_KEEP_FREE (${this.options.keepFreeBytes})`;
+  }
+
+  /** Throws NO_SPACE or READ_ONLY if this node, called `uuid`, is read-only for such replicas. */
+  assertAccepts(purpose: ReplicaPurpose, uuid: string): void {
+    const reason = purpose === "rescue" ? this.obstacle : this.reason;
+    if (reason === null) return;
+    throw new CaskError(this.isLow ? "NO_SPACE" : "READ_ONLY", `node ${uuid} accepts no new blobs: ${reason}`);
   }
 
   /** An upload was refused lately because it could not be staged here. Another drive may have room for it. */
@@ -116,21 +157,55 @@ export class WriteState {
   }
 
   /**
-   * Must be called before a replica is committed. If it may be the one that reaches CASK_KEEP_FREE, returns a promise, which
-   * rejects with NO_SPACE if less is free. Fast uploads would otherwise go far below that between two checks.
+   * Must be called before a replica is committed. If it may be the one that reaches the limit of its purpose, returns a
+   * promise, which rejects with NO_SPACE if there is no room. Fast writers would otherwise go far beyond the limit between
+   * two checks.
    */
-  charge(sizeBytes: number): Promise<void> | undefined {
-    if (this.unchargedBytes - sizeBytes < this.options.keepFreeBytes) return this.chargeNearLimit(sizeBytes);
+  charge(sizeBytes: number, purpose: ReplicaPurpose = "upload"): Promise<void> | undefined {
+    const volume = this.volumeWith(this.unchargedBytes);
+    if (volume && roomFor(purpose, volume) < sizeBytes) return this.chargeNearLimit(sizeBytes, purpose);
     this.chargedBytes += sizeBytes;
     return undefined;
   }
 
-  private async chargeNearLimit(sizeBytes: number): Promise<void> {
+  private async chargeNearLimit(sizeBytes: number, purpose: ReplicaPurpose): Promise<void> {
     await this.readSpace();
-    // The last replica may cross the limit. A node that refused it would stay writeable, and repair would keep trying it.
-    if (this.unchargedBytes < this.options.keepFreeBytes)
-      throw new CaskError("NO_SPACE", `${this.shortage}; ${SPACE_ADVICE}`);
-    this.chargedBytes += sizeBytes;
+    const volume = this.volumeWith(this.unchargedBytes);
+    if (!volume || admitsReplica(purpose, sizeBytes, volume)) {
+      this.chargedBytes += sizeBytes;
+      return;
+    }
+    if (purpose === "upload") throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
+    if (purpose === "rebalance" && roomFor(purpose, volume) >= 0) this.tooLargeMs = this.options.clock.nowMs();
+    this.updateShortage();
+    const problem = `only ${volume.freeBytes} bytes are free, which leaves no room to ${purpose} a blob of ${sizeBytes} bytes`;
+    throw new CaskError("NO_SPACE", `${problem}; ${SPACE_ADVICE}`);
+  }
+
+  private updateShortage(): void {
+    const { log } = this.options;
+    const before = this.measuredShortage;
+    const shortage = this.measureShortage();
+    if (shortage === before) return;
+    this.measuredShortage = shortage;
+    this.onShortageChange();
+    const { freeBytes } = this;
+    if ((shortage === "rebalance" || shortage === "repair") && !isShortOf(shortage, before)) {
+      const work = shortage === "repair" ? "repair" : "rebalancing";
+      log.warn({ freeBytes }, `${work} onto this node is paused to leave its last space for uploads; ${SPACE_ADVICE}`);
+    }
+    if (isShortOf("rebalance", before) && !isShortOf("rebalance", shortage)) {
+      log.info({ freeBytes }, "this node has room for repair and rebalancing again");
+    }
+  }
+
+  private measureShortage(): Shortage | undefined {
+    const volume = this.volumeWith(this.freeOrStagedBytes);
+    if (!volume) return undefined;
+    const shortage = shortageOf(volume, this.measuredShortage);
+    if (this.isLow && !isShortOf("upload", shortage)) return "upload";
+    const wasTooLarge = this.options.clock.nowMs() < this.tooLargeMs + TOO_LARGE_REMEMBERED_MS;
+    return wasTooLarge && !isShortOf("rebalance", shortage) ? "rebalance" : shortage;
   }
 
   /** Staged uploads count as free space, or concurrent ones would get each other refused although some fit. */
@@ -183,8 +258,9 @@ export class WriteState {
     await this.readSpace();
     const free = this.space.freeBytes;
     const wasLow = this.isLow;
-    this.isLow = this.freeOrStagedBytes < keepFreeBytes * (this.isSurelyLow ? HYSTERESIS : 1);
+    this.isLow = this.freeOrStagedBytes < keepFreeBytes * (this.isSurelyLow ? RESUME_FACTOR : 1);
     this.isSurelyLow = this.isLow && (this.isSurelyLow || !this.space.hasStages);
+    this.updateShortage();
     if (this.isLow === wasLow) return;
     const advice = `${SPACE_ADVICE}, or lower CASK_KEEP_FREE`;
     if (this.isLow)
@@ -233,13 +309,13 @@ export class WriteState {
   async admit(sizeBytes: number | undefined): Promise<void> {
     this.begun();
     await this.look();
-    const free = this.space.freeBytes;
-    if (free === null || (sizeBytes !== undefined && sizeBytes <= WHOLE_BLOB_MAX_BYTES)) return;
-    if (free - (sizeBytes ?? 0) < STAGE_RESERVE_BYTES) {
+    const { volume } = this;
+    if (!volume || (sizeBytes !== undefined && sizeBytes <= WHOLE_BLOB_MAX_BYTES)) return;
+    if (roomFor("stage", volume) < (sizeBytes ?? 0)) {
       this.lackedRoomMs = this.options.clock.nowMs();
       throw new CaskError(
         "NO_SPACE",
-        `only ${free} bytes are free on this node, and it needs ${STAGE_RESERVE_BYTES} for itself: try another node, or ${SPACE_ADVICE}`,
+        `only ${volume.freeBytes} bytes are free on this node, and it needs ${reserveFor("stage", volume)} for itself: try another node, or ${SPACE_ADVICE}`,
       );
     }
   }

@@ -3,7 +3,9 @@ import type { Key } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import type { Segment } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
-import { Division, RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
+import { RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
+import { Division } from "../../src/repair/division.ts";
+import { RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -390,4 +392,44 @@ test("reports the spread only when the owners have its blobs, and leaves out rea
   peers[1].hold(KEYS);
   await pass();
   expect(onCaughtUp.mock.calls).toEqual([[2]]);
+});
+
+describe("among owners that are short of space", () => {
+  test("a stand-in is not expected to have the blobs that they have", async () => {
+    const { peers, pass, queue, reconcile } = setUp({ count: 4, shortages: { b: "rebalance" } });
+    for (const peer of peers.slice(0, 3)) peer.hold(KEYS);
+    expect(await pass()).toBe("idle");
+    expect(queue.size).toBe(0);
+    expect(reconcile.status()).toMatchObject({ missingCopies: 0, postponedBlobs: 0, caughtUp: true });
+  });
+
+  test("blobs without a place are reported in every pass, and are neither queued nor called safe", async () => {
+    const { peers, pass, queue, reconcile, state } = setUp({ shortages: { c: "repair" } });
+    for (const peer of peers.slice(0, 2)) peer.hold(KEYS);
+    await pass();
+    expect(await pass()).toBe("idle");
+    expect(queue.size).toBe(0);
+    expect(reconcile.status()).toMatchObject({ postponedBlobs: KEYS.length, caughtUp: false });
+    expect(state.fullyReplicated).toBe(0);
+  });
+
+  test("a last replica is found behind more postponed blobs than one comparison reports", async () => {
+    const { peers, pass, queue } = setUp({ shortages: { b: "repair", c: "repair" } });
+    const keys = Array.from({ length: RECONCILE_FINDINGS_MAX_COUNT + 100 }, (_, i) => numberedKey(i)).sort();
+    peers[0]?.hold(keys);
+    peers[1]?.hold(keys.slice(0, -1));
+    await pass();
+    expect(queue.take(10, 0)).toEqual(keys.slice(-1));
+  });
+
+  test("a rebuild ends when the blobs that this node lacks have enough replicas elsewhere", async () => {
+    const { peers, pass, state, hooks } = setUp({ count: 4, shortages: { a: "repair" } });
+    hooks.isRebuilding.mockReturnValue(true);
+    for (const peer of peers.slice(1, 3)) peer.hold(KEYS);
+    for (let i = 0; i < 40; i++) await pass();
+    expect(state.completed).toBe(0);
+    peers[3]?.hold(KEYS);
+    await pass();
+    expect(state.completed).toBe(1);
+  });
 });

@@ -29,8 +29,8 @@ function plan({ says, self, readOnly = [], draining = [], awaited = [], replicat
   const order = names.map((name) => view.node(name) as ViewNode);
   const answers = Object.entries(says).filter(([, holding]) => holding !== "silent");
   const statuses = new Map(answers as Array<[string, ReplicaStatus]>);
-  const made = planRepair({ order, self: self ?? (names[0] as string), statuses, replication, maxReplication: max });
-  return { ...made, lacking: names_(made.lacking), holders: names_(made.holders) };
+  const made = planRepair({ order, self: self ?? (names[0] as string), statuses, replication, keptReplicas: max });
+  return { ...made, lacking: names_(made.targets.map(({ node }) => node)), holders: names_(made.holders) };
 }
 
 const names_ = (nodes: readonly ViewNode[]) => nodes.map(({ uuid }) => uuid).join("");

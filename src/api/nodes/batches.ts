@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError } from "../../core/errors.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../core/limits.ts";
+import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../core/space-policy.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
 import {
@@ -12,15 +13,16 @@ import {
   encodeReplicas,
 } from "../../peer/batch-protocol.ts";
 import { sourceOfBytes } from "../../peer/peer.ts";
+import { HEADER } from "../../peer/protocol.ts";
 import type { PeerContext } from "../../serving/context.ts";
 
 /** Stores each blob independently: one that is refused does not affect the others. */
 export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
-  assertWriteable(context);
+  const purpose = acceptedPurpose(context, req);
   const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
   const copies = await Promise.all(
     items.map(({ key, bytes }) =>
-      context.localPeer.put(key, sourceOfBytes(bytes)).catch((error: unknown): BatchOutcome => {
+      context.localPeer.put(key, sourceOfBytes(bytes), undefined, purpose).catch((error: unknown): BatchOutcome => {
         if (error instanceof CaskError) return { error: { code: error.code, message: error.message } };
         context.log.error({ err: error }, `${key} could not be stored because of an unexpected error`);
         return { error: { code: "INTERNAL", message: "unexpected error; see the log of this node" } };
@@ -40,10 +42,9 @@ export async function fetchBatch(context: PeerContext, req: IncomingMessage, res
   res.writeHead(200, { "content-type": "application/octet-stream", "content-length": body.length }).end(body);
 }
 
-/** Checked before the body is read, and again when the blob is stored. */
-export function assertWriteable(context: PeerContext): void {
-  const { reason, isLow } = context.writes;
-  if (reason === null) return;
-  const message = `node ${context.cluster.uuid} accepts no new blobs: ${reason}`;
-  throw new CaskError(isLow ? "NO_SPACE" : "READ_ONLY", message);
+/** Returns the purpose of a request's replicas. Throws before the body is read if this node is read-only for them. */
+export function acceptedPurpose({ writes, cluster }: PeerContext, req: IncomingMessage): ReplicaPurpose {
+  const purpose = REPLICA_PURPOSES.find((each) => each === req.headers[HEADER.purpose]) ?? "upload";
+  writes.assertAccepts(purpose, cluster.uuid);
+  return purpose;
 }

@@ -4,6 +4,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import type { ReplicaPurpose } from "../../core/space-policy.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -29,7 +30,7 @@ import {
 import { expressPath } from "../../protocol/routes.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import type { PeerContext } from "../../serving/context.ts";
-import { assertWriteable, fetchBatch, putBatch } from "./batches.ts";
+import { acceptedPurpose, fetchBatch, putBatch } from "./batches.ts";
 import { getLocal } from "./get-replica.ts";
 
 /** After this many interim responses (15 minutes) the request is considered stuck. */
@@ -153,8 +154,8 @@ export async function putLocal(
   key: Key,
 ): Promise<void> {
   context.localPeer.checkDeleted(key); // before the body is read
-  await withStaged(context, req, key, async ({ stage }) => {
-    const { store, outcome } = await context.localPeer.put(key, stage);
+  await withStaged(context, req, key, async ({ stage }, purpose) => {
+    const { store, outcome } = await context.localPeer.put(key, stage, undefined, purpose);
     res.setHeader(HEADER.store, store);
     res.setHeader(HEADER.outcome, outcome);
     sendJson(res, outcome === "stored" ? 201 : 200, { key, outcome });
@@ -165,10 +166,12 @@ async function withStaged(
   context: PeerContext,
   req: IncomingMessage,
   expected: Key | undefined,
-  then: (staged: StagedUpload) => Promise<void>,
+  then: (staged: StagedUpload, purpose: ReplicaPurpose) => Promise<void>,
 ): Promise<void> {
-  assertWriteable(context);
+  const purpose = acceptedPurpose(context, req);
   const upload = await uploadOf(req, context, expected);
+  // Staging alone would take space that belongs to uploads. The commit checks the space again.
+  if (purpose !== "upload") await context.writes.charge(upload.sizeBytes ?? 0, purpose);
   const staged = await stageUpload({
     ...upload,
     backend: context.backend,
@@ -176,7 +179,7 @@ async function withStaged(
     maxBytes: Number.MAX_SAFE_INTEGER,
   });
   try {
-    await then(staged);
+    await then(staged, purpose);
   } finally {
     void staged.stage.abort(); // not awaited: a hanging disk would delay the response
   }

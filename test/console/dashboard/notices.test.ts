@@ -47,7 +47,15 @@ const REPAIR: Repair = {
   repair: { waiting: 0, retries: 0, sent_bytes: 0, done: 0, seconds_left: null },
   quarantined: 0,
   quarantined_since_start: 0,
-  reconcile: { passes: 2, parts: 0, partsDone: 0, missingCopies: 0, caughtUp: true, lastPassSeconds: 1 },
+  reconcile: {
+    passes: 2,
+    parts: 0,
+    partsDone: 0,
+    missingCopies: 0,
+    postponedBlobs: 0,
+    caughtUp: true,
+    lastPassSeconds: 1,
+  },
   scrub: {
     storedBytes: null,
     passes: 1,

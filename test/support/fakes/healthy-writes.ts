@@ -2,8 +2,7 @@ import type { LocalPeerOptions } from "../../../src/replica/local-peer.ts";
 
 /** A write state without any failure. */
 export const HEALTHY_WRITES: LocalPeerOptions["writes"] = {
-  isWriteable: true,
-  isLow: false,
+  assertAccepts: () => undefined,
   isDraining: false,
   charge: () => undefined,
   begun: () => undefined,

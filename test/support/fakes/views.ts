@@ -1,4 +1,5 @@
 import { type ClusterView, clusterView, type ViewNode } from "../../../src/cluster/cluster-view.ts";
+import type { Shortage } from "../../../src/core/space-policy.ts";
 import type { Peer } from "../../../src/peer/peer.ts";
 import type { Segment } from "../../../src/placement/placement.ts";
 
@@ -21,6 +22,9 @@ export interface ViewOptions {
   /** Volume ids that are known for nodes. */
   readonly knownStores?: Readonly<Record<string, string>>;
   readonly maxReplication?: number;
+  readonly keptReplicas?: number;
+  readonly shortages?: Readonly<Record<string, Shortage>>;
+  readonly zones?: Readonly<Record<string, string>>;
   readonly isEverywhere?: boolean;
   readonly stableSinceMs?: number;
   readonly disagreements?: readonly string[];
@@ -43,7 +47,8 @@ export function viewOf(options: ViewOptions): ClusterView {
       suspect: suspect.includes(peer.uuid),
       awaited: awaited.includes(peer.uuid),
       unaware: unaware.includes(peer.uuid),
-      zone: "",
+      zone: options.zones?.[peer.uuid] ?? "",
+      shortage: options.shortages?.[peer.uuid],
       knownStore: knownStores[peer.uuid] ?? "",
       draining: draining.includes(peer.uuid),
     };
@@ -56,6 +61,7 @@ export function viewOf(options: ViewOptions): ClusterView {
     placement: { order: () => order, segments: () => [] },
     repairPlacement: { order: () => repairOrder, segments: () => segments },
     maxReplication: options.maxReplication ?? replication + 1,
+    keptReplicas: options.keptReplicas,
     isEverywhere: options.isEverywhere ?? false,
     ringDigest: `ring of ${order.join(" ")}`,
     stableSinceMs: options.stableSinceMs ?? 0,

@@ -4,6 +4,7 @@ import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import type { ReplicaPurpose } from "../../../src/core/space-policy.ts";
 import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { Decider } from "../../../src/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
@@ -77,14 +78,18 @@ export class SimPeer implements RemotePeer, MemberRequests {
     this.baseUrl = options.baseUrl;
   }
 
-  async put(key: Key, source: BlobSource, signal?: AbortSignal): Promise<PutReceipt> {
+  async put(key: Key, source: BlobSource, signal?: AbortSignal, purpose?: ReplicaPurpose): Promise<PutReceipt> {
     const parts: Uint8Array[] = [];
     for await (const chunk of source.read()) parts.push(Buffer.from(chunk));
     const bytes = this.options.network.arrived(Buffer.concat(parts));
     const cutAt = this.options.network.cuts() ? Math.floor(bytes.length / 2) : null;
     return this.call(async (node) => {
-      if (!node.isWriteable) throw new CaskError("READ_ONLY", `${this.uuid} takes no new blobs`);
-      return node.localPeer.put(key, { sizeBytes: bytes.length, read: () => inPieces(bytes, cutAt) });
+      return node.localPeer.put(
+        key,
+        { sizeBytes: bytes.length, read: () => inPieces(bytes, cutAt) },
+        undefined,
+        purpose,
+      );
     }, signal);
   }
 
