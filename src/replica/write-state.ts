@@ -88,6 +88,11 @@ export class WriteState {
     return this.space.totalBytes;
   }
 
+  /** Deleted data that waits for compaction. */
+  get reclaimableBytes(): number {
+    return this.space.reclaimableBytes ?? 0;
+  }
+
   /** The figures for the space policy, as of the last check. Null if the backend can't tell. */
   get volume(): VolumeSpace | null {
     return this.volumeWith(this.space.freeBytes);

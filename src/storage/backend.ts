@@ -103,6 +103,8 @@ export interface Space {
   readonly stagedBytes?: number;
   /** Whether any upload was staged at that time, even one that was being committed or discarded. */
   readonly hasStages?: boolean;
+  /** Deleted data that is still in segments. It becomes free when they are compacted. */
+  readonly reclaimableBytes?: number;
 }
 
 /**

@@ -165,8 +165,9 @@ export class DiskBackend implements Backend {
     yield* mergeKeys(this.recordKeys({ from: from ?? WHOLE_RANGE.from, to }), files);
   }
 
-  space(): Promise<Space> {
-    return this.track(() => this.disk.staging.space());
+  async space(): Promise<Space> {
+    const space = await this.track(() => this.disk.staging.space());
+    return { ...space, reclaimableBytes: this.segments.set.deletedBytes };
   }
 
   probe(): Promise<void> {

@@ -20,6 +20,7 @@ export class SegmentFile {
   liveBytes = 0;
   /** Deletions by target segment. They are needed as long as that segment exists. */
   readonly deletions = new Map<number, number>();
+  private deletionRecordBytes = 0;
 
   constructor({ id, path, salt, endBytes }: Pick<SegmentFile, "id" | "path" | "salt" | "endBytes">) {
     this.id = id;
@@ -30,12 +31,16 @@ export class SegmentFile {
 
   addDeletions(target: number, count = 1): void {
     this.deletions.set(target, (this.deletions.get(target) ?? 0) + count);
+    this.deletionRecordBytes += count * RECORD_HEADER_BYTES;
   }
 
   /** Whether it holds anything but current blobs and deletion records. */
   get hasDeletedData(): boolean {
-    const deletionsCount = [...this.deletions.values()].reduce((sum, count) => sum + count, 0);
-    return this.endBytes > SEGMENT_HEADER_BYTES + this.liveBytes + deletionsCount * RECORD_HEADER_BYTES;
+    return this.deletedBytes > 0;
+  }
+
+  get deletedBytes(): number {
+    return Math.max(0, this.endBytes - SEGMENT_HEADER_BYTES - this.liveBytes - this.deletionRecordBytes);
   }
 
   /** The bytes that must be written again before the segment can be deleted. */
@@ -73,6 +78,12 @@ export class SegmentSet {
 
   all(): SegmentFile[] {
     return [...this.segments.values()].sort((a, b) => a.id - b.id);
+  }
+
+  get deletedBytes(): number {
+    let bytes = 0;
+    for (const segment of this.segments.values()) bytes += segment.deletedBytes;
+    return bytes;
   }
 
   /** Makes this record the current one of its key. */
