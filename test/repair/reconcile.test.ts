@@ -423,8 +423,8 @@ describe("among owners that are short of space", () => {
   });
 
   test("a rebuild ends when the blobs that this node lacks have enough replicas elsewhere", async () => {
-    const { peers, pass, state, hooks } = setUp({ count: 4, shortages: { a: "repair" } });
-    hooks.isRebuilding.mockReturnValue(true);
+    const { peers, pass, state, isRebuilding } = setUp({ count: 4, shortages: { a: "repair" } });
+    isRebuilding.mockReturnValue(true);
     for (const peer of peers.slice(1, 3)) peer.hold(KEYS);
     for (let i = 0; i < 40; i++) await pass();
     expect(state.completed).toBe(0);
