@@ -38,6 +38,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
           action: Delete objects and run `cask purge`, or add a node. Below CASK_KEEP_FREE the node accepts no uploads.
+      - alert: CaskCannotAbsorbLoss
+        expr: max by (job) (cask_shortfall_bytes) > 0
+        for: 1h
+        annotations:
+          summary: "After the loss of a machine, {{ $value | humanize1024 }}B of replicas would find no room"
+          action: Add a drive or a machine, or delete objects.
+      - alert: CaskRepairWaitsForSpace
+        expr: cask_repair_postponed > 0
+        for: 30m
+        annotations:
+          summary: "No node has room for another replica of {{ $value }} blobs of {{ $labels.instance }}"
+          action: Start any node that is down, add space, or delete objects and run `cask purge`.
       - alert: CaskUnderReplicated
         expr: cask_under_replicated > 0
         for: 2h

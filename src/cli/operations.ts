@@ -4,7 +4,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { lacks } from "../peer/capabilities.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
+import type { ClusterSpace, ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const POLL_MS = 1_000;
@@ -39,10 +39,18 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     "",
     ...lines,
     ...outlook,
+    ...(status.space ? describeSpace(status.space) : []),
     ...keys,
   ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
+}
+
+function describeSpace(space: ClusterSpace): string[] {
+  return [
+    `objects, without replicas: ${formatBytes(space.current_bytes)} current, ${formatBytes(space.history_bytes)} of history`,
+    `on all drives: about ${formatBytes(space.extra_replica_bytes)} of extra replicas, ${formatBytes(space.reclaimable_bytes)} reclaimable`,
+  ];
 }
 
 /** Waits until all nodes run and have their replicas, so that the next one may stop. Returns false after the timeout. */

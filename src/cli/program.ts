@@ -191,7 +191,7 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     .command("retire <machine>")
     .description("take a machine out of the cluster for good; name its host, console URL or id (CASK_CLUSTER_SECRET)")
     .option("--timeout <duration>", "then stop waiting, with the exit code 1; the drain goes on", "24h")
-    .option("--force", "remove its dead nodes even if that could lose data")
+    .option("--force", "remove its dead nodes even if that could lose data, and drain it even if its data may not fit")
     .action(async (machine, options) => {
       if (!(await retire(admin(), terminal(), machine, options))) process.exitCode = 1;
     });

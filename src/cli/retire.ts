@@ -22,6 +22,7 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
   let force = options.force === true;
   const ask = (machine: string) => post<Retirement>(cask, pathTo("retire"), { machine, force });
   let progress = await ask(name);
+  if (progress.warning) terminal.note(`warning: ${progress.warning}`);
   for (let [polls, noted] = [0, ""]; progress.state !== "done" && clock.nowMs() < endMs; polls++) {
     if (polls % POLLS_PER_NOTE === 0 && progress.text !== noted) {
       noted = progress.text;

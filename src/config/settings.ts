@@ -103,7 +103,7 @@ export const SETTINGS = {
   CASK_MAX_REPLICATION: v.replicas({
     shown: "replication + 1",
     example: "5",
-    desc: "Replicas above this number are deleted; at least CASK_REPLICATION",
+    desc: "Replicas above this number are deleted; at least CASK_REPLICATION. If it is not set, a node that is short of space keeps no extra replica",
   }),
   CASK_CLUSTER_SECRET: v.secret({
     example: "A-LONG-SECRET",

@@ -54,13 +54,13 @@ export class Metrics {
   }
 
   /** Adds a metric that is read for each page, and omitted while `read` returns null. */
-  gauge(name: string, help: string, read: () => number | null): void {
+  gauge(name: string, help: string, read: () => number | null | Promise<number | null>): void {
     new Gauge({
       name,
       help,
       registers: this.registers,
-      collect() {
-        const value = read();
+      async collect() {
+        const value = await read();
         if (value === null) this.remove();
         else this.set(value);
       },

@@ -1,8 +1,15 @@
 import type { Metrics } from "../core/metrics.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
+import type { ClusterSpace } from "../protocol/status.ts";
 import type { StatusContext } from "../serving/context.ts";
+import { clusterSpaceOf } from "../serving/status/capacity.ts";
+import { extraReplicaBytesOf, ownSpace, readObjectSizes } from "../serving/status/space.ts";
+import { takeSurvey } from "../serving/status/survey.ts";
 
 type Repair = ReturnType<StatusContext["antiEntropy"]["status"]>;
+
+/** The figures of the whole cluster take a request to each node, so scrapes share them for this time. */
+const CLUSTER_SPACE_MAX_AGE_MS = 60_000;
 
 /** Omits the gauges of sources that are null. */
 export function addGauges(metrics: Metrics, sources: StatusContext): void {
@@ -18,6 +25,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
   addFiles(metrics, sources);
+  addSpace(metrics, sources);
   addBackup(metrics, sources);
   addS3(metrics, sources);
   addRepair(metrics, sources);
@@ -29,6 +37,30 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void
   metrics.gauge("cask_files_lost", "Objects whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
   metrics.gauge("cask_stale_reads", "Reads that may have returned stale metadata", () => objects.status().stale_reads);
+}
+
+function addSpace(metrics: Metrics, sources: StatusContext): void {
+  const { clock, replicator } = sources;
+  let last: { readonly atMs: number; readonly space: Promise<ClusterSpace | null> } | undefined;
+  const measure = async () => clusterSpaceOf(await takeSurvey(sources), readObjectSizes(sources));
+  const ofCluster = (field: keyof ClusterSpace) => async () => {
+    if (!replicator.isComplete) return null;
+    if (!last || clock.nowMs() > last.atMs + CLUSTER_SPACE_MAX_AGE_MS) {
+      // An unreadable metadata database must not take the other metrics with it.
+      last = { atMs: clock.nowMs(), space: measure().catch(() => null) };
+    }
+    return (await last.space)?.[field] ?? null;
+  };
+  const current = "Size of the current objects in the cluster, without replicas";
+  const history = "Size of the noncurrent, overwritten and deleted versions in the cluster, without replicas";
+  const shortfall = "Estimated size of the replicas that would find no room after the loss of one machine";
+  const extra = "Estimated size of the replicas on this node whose blobs it does not own";
+  const reclaimable = "Deleted data on this node that compaction has not freed yet";
+  metrics.gauge("cask_current_bytes", current, ofCluster("current_bytes"));
+  metrics.gauge("cask_history_bytes", history, ofCluster("history_bytes"));
+  metrics.gauge("cask_shortfall_bytes", shortfall, ofCluster("shortfall_bytes"));
+  metrics.gauge("cask_extra_replica_bytes", extra, () => extraReplicaBytesOf(ownSpace(sources)));
+  metrics.gauge("cask_reclaimable_bytes", reclaimable, () => ownSpace(sources).reclaimableBytes);
 }
 
 function addBackup(metrics: Metrics, { objects }: StatusContext): void {
@@ -61,6 +93,7 @@ function addRepair(metrics: Metrics, { antiEntropy }: StatusContext): void {
   gauge("cask_keys", "Replicas on this node", (from) => from.inventory.keys);
   gauge("cask_stored_bytes", "Estimated size of the replicas on this node", (from) => from.scrub.storedBytes);
   gauge("cask_under_replicated", missing, (from) => from.reconcile.missingCopies);
+  gauge("cask_repair_postponed", "Blobs whose repair waits for free space", (from) => from.reconcile.postponedBlobs);
   gauge("cask_repair_waiting", "Keys waiting for repair", ({ repair: r }) => r.waiting + r.retries);
   gauge("cask_repair_sent_bytes", "Bytes of replicas sent by repair", (from) => from.repair.sent_bytes);
   gauge("cask_surplus_waiting", "Surplus replicas on this node", (from) => from.trim.waiting);

@@ -13,6 +13,20 @@ const NOTICE = v.object({ level: v.picklist(["bad", "warn", "good"]), text });
 export type Progress = Parsed<typeof PROGRESS>;
 const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(amount) });
 
+/** How a node uses its volume. Null: unknown. */
+export type NodeSpace = Parsed<typeof SPACE>;
+const SPACE = v.object({
+  replicas: v.nullable(amount),
+  /** Those of the replicas whose blobs it does not own. */
+  extraReplicas: amount,
+  /** Estimated size of all replicas. */
+  storedBytes: v.nullable(amount),
+  /** Deleted data that compaction has not freed yet. */
+  reclaimableBytes: amount,
+  /** What it still takes from other nodes when they rebalance. */
+  roomBytes: v.nullable(amount),
+});
+
 /** What only the node itself knows about its part in the cluster, or what gossip reports too late. */
 export type NodeReport = Parsed<typeof REPORT>;
 const REPORT = v.object({
@@ -33,6 +47,7 @@ const REPORT = v.object({
   drain: v.object({ state: text, text }),
   /** The retired members that it removes as soon as they stop. */
   removable: v.array(text),
+  space: v.optional(SPACE),
 });
 
 /** The response of `POST /local/overview/`: what dashboards show about a node. Older versions lack optional fields. */

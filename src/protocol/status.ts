@@ -30,6 +30,22 @@ export interface StatusOfAll extends NodeStatus {
   /** Why no node should stop now. Nodes before version 0.4 don't send it. */
   readonly recovering?: readonly string[];
   readonly machines?: readonly ListedMachine[];
+  /** Missing while the node fetches the metadata, and before version 0.6. */
+  readonly space?: ClusterSpace | undefined;
+}
+
+/** Where the space of a cluster is. */
+export interface ClusterSpace {
+  /** Current objects, without replicas. */
+  readonly current_bytes: number;
+  /** Noncurrent versions, and deleted or overwritten objects that are still kept, without replicas. */
+  readonly history_bytes: number;
+  /** Replicas on nodes that do not own their blobs. An estimate. */
+  readonly extra_replica_bytes: number;
+  /** Deleted data on all nodes that compaction has not freed yet. */
+  readonly reclaimable_bytes: number;
+  /** Replicas that would find no room after the worst loss of one machine. An estimate, or null if it is unknown. */
+  readonly shortfall_bytes: number | null;
 }
 
 /** A machine, and what would happen without it. */
@@ -47,4 +63,5 @@ export interface Retirement {
   readonly machine: string;
   readonly state: "waiting" | "draining" | "done";
   readonly text: string;
+  readonly warning?: string | undefined;
 }

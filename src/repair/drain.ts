@@ -7,6 +7,7 @@ import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
 import { REPAIR_BATCH_COUNT, VOUCH_BYTES_MAX } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
+import { isShortOf } from "../core/space-policy.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { askForVouches } from "./ask-nodes.ts";
@@ -98,7 +99,9 @@ export class Drain {
     if (this.handover) return `; the handover of its vote and metadata waits for ${this.handover}`;
     // Sorted, because the CLI prints this text whenever it changes.
     const reasons = [...this.refusals].map(([baseUrl, reason]) => `${baseUrl} (${reason})`).sort();
-    return reasons.length === 0 ? "" : `; waiting for ${reasons.join(", ")}`;
+    if (reasons.length === 0) return "";
+    const isShort = view.nodes.some((node) => !node.draining && isShortOf("rebalance", node.shortage));
+    return `; waiting for ${reasons.join(", ")}${isShort ? "; some nodes are short of space" : ""}`;
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {

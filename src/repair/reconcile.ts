@@ -64,6 +64,8 @@ interface Pass {
   missing: number;
   /** Blobs that need a replica for which no node has room. */
   postponed: number;
+  /** Replicas on this node of blobs that it does not own. */
+  extra: number;
   /** This node is being rebuilt, and expects replicas soon. */
   expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
@@ -119,6 +121,8 @@ export class Reconcile {
       missingCopies: lastMissing,
       /** Blobs of this node that need another replica, for which no node has room. */
       postponedBlobs: this.lastPass?.postponed ?? null,
+      /** Replicas on this node of blobs that it does not own. */
+      extraReplicas: this.lastPass?.extra ?? null,
       lastPassSeconds,
       /** The owners have all blobs that this node had when a member last started, failed or changed. */
       caughtUp: this.caughtUpWith === this.options.view(),
@@ -160,6 +164,7 @@ export class Reconcile {
       unanswered: false,
       missing: 0,
       postponed: 0,
+      extra: 0,
       expectsReplicas: false,
       lacking: new Set(),
     };
@@ -243,6 +248,7 @@ export class Reconcile {
       const pieces = splitRange(part.range, PIECES_COUNT).map((range) => ({ ...part, range }));
       return this.compareAll(pass, pieces, signal);
     }
+    if (!part.isOwner) pass.extra += own.count;
     const stateOf = ({ node, digest }: PeerDigest) => `${nameOf(digest)} ${node.writeable} ${node.shortage}`;
     const state = [{ node: pass.view.ownNode, digest: own }, ...answered].map(stateOf).join(" ");
     const all = answered.length === part.peers.length;

@@ -279,3 +279,26 @@ test("50,000 keys can wait", async () => {
   for (let i = 0; i <= 50_000; i++) trim.add(`${i}` as Key);
   expect(trim.status().waiting).toBe(50_000);
 });
+
+describe("a node that is short of space", () => {
+  async function trimmed(seen: Partial<ViewOptions>) {
+    const { trim, own, events } = await setUp({ seen: { maxReplication: 4, keptReplicas: 2, ...seen } });
+    trim.add(KEY);
+    await trim.step(never);
+    return { isDeleted: own.blobs.size === 0, asked: events.filter((event) => event.startsWith("ask")) };
+  }
+
+  test("deletes a replica that it would keep with room, after vouches for CASK_REPLICATION others", async () => {
+    expect((await trimmed({ keptReplicas: 4 })).isDeleted).toBe(false);
+    expect(await trimmed({})).toEqual({ isDeleted: true, asked: ["ask b for 1", "ask c for 1"] });
+  });
+
+  test("relies on replicas in different zones", async () => {
+    const zones = { b: "x", c: "x", d: "y", self: "y" };
+    expect(await trimmed({ zones })).toEqual({ isDeleted: true, asked: ["ask b for 1", "ask d for 1"] });
+  });
+
+  test("keeps the only replica outside one zone", async () => {
+    expect((await trimmed({ zones: { b: "x", c: "x", d: "x", self: "y" } })).isDeleted).toBe(false);
+  });
+});

@@ -1,9 +1,12 @@
 import { CaskError } from "../../core/errors.ts";
+import { formatBytes, formatCount } from "../../core/format.ts";
 import type { Retirement } from "../../protocol/status.ts";
 import { drainRefusal } from "../../repair/drain-refusal.ts";
 import type { OperatorContext } from "../../serving/context.ts";
+import { shortfallWithout } from "../../serving/status/capacity.ts";
 import { impactOf } from "../../serving/status/impact.ts";
 import { findMachine } from "../../serving/status/machines.ts";
+import { readObjectSizes } from "../../serving/status/space.ts";
 import type { Survey } from "../../serving/status/survey.ts";
 
 /** Takes the next step to retire a machine: removes its dead nodes, and drains the others. It is safe to repeat. */
@@ -13,6 +16,18 @@ export async function retireMachine(
   name: string,
   force: boolean,
 ): Promise<Retirement> {
+  const progress = await nextStep(context, survey, name, force);
+  return { ...progress, warning: warningWithout(progress.machine, survey) };
+}
+
+function warningWithout(retired: string, { machines, nodes }: Survey): string | undefined {
+  const isStaying = (uuid: string) => nodes.some((node) => node.uuid === uuid && !node.isDraining);
+  const count = machines.filter((machine) => machine.id !== retired && machine.nodes.some(isStaying)).length;
+  if (count >= 3) return undefined;
+  return `this leaves ${formatCount(count, "machine")}. It takes three to keep serving all requests while one is down`;
+}
+
+async function nextStep(context: OperatorContext, survey: Survey, name: string, force: boolean): Promise<Retirement> {
   const { cluster, departures, forget } = context;
   const { id: machine, nodes: uuids } = findMachine(survey.machines, name);
   const nodes = survey.nodes.filter(({ uuid }) => uuids.includes(uuid));
@@ -24,7 +39,10 @@ export async function retireMachine(
   }
   const pending = nodes.flatMap(({ uuid, isDraining }) => (isDraining && cluster.retiredMs(uuid) ? [] : uuid));
   if (running.some((uuid) => pending.includes(uuid))) {
-    const refusal = upgradeRefusal(context, survey) ?? refusalToDrain(context, survey, uuids);
+    const refusal =
+      upgradeRefusal(context, survey) ??
+      refusalToDrain(context, survey, uuids) ??
+      (force ? null : capacityRefusal(context, survey, uuids));
     if (refusal) throw new CaskError("BAD_REQUEST", `${name} can't be retired: ${refusal}`);
   }
   if (!force && nodes.some(({ isUp, isDrained }) => !isUp && !isDrained) && impactOf(survey).mayLoseData) {
@@ -54,6 +72,14 @@ export function refusalToDrain(context: OperatorContext, survey: Survey, uuids: 
   // Gossip may not have reported a drain that has just begun.
   const leaving = survey.nodes.flatMap(({ uuid, isDraining }) => (isDraining || uuids.includes(uuid) ? uuid : []));
   return drainRefusal(view, leaving) ?? view.disagreements[0] ?? null;
+}
+
+function capacityRefusal(context: OperatorContext, survey: Survey, uuids: readonly string[]): string | null {
+  // The CLI repeats its request, and a drain that has begun must not be refused halfway.
+  const isUnderWay = survey.nodes.some(({ uuid, isDraining }) => isDraining && uuids.includes(uuid));
+  const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, readObjectSizes(context));
+  if (!shortfallBytes) return null;
+  return `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. Add a drive or a machine first, or delete objects and run "cask purge". With --force, the drain begins anyway and waits for room`;
 }
 
 function upgradeRefusal(context: OperatorContext, { nodes, reports }: Survey): string | null {

@@ -49,6 +49,7 @@ export function statusOfAll(snapshot: Snapshot): StatusOfAll {
     ...snapshot.status,
     notices,
     outlook: outlookOf(snapshot.survey),
+    space: snapshot.space,
     recovering: recoveryOfAll(snapshot),
     machines: snapshot.survey.machines.map((machine) => {
       const impact = impactOf(snapshot.survey, machine.nodes);
@@ -70,6 +71,13 @@ function aboutOutage({ survey }: Snapshot): Notice[] {
   return [{ level: "bad", text }];
 }
 
+function aboutCapacity({ space, survey }: Snapshot): Notice[] {
+  if (!space?.shortfall_bytes) return [];
+  const unit = survey.machines.length > 1 ? "machine" : "drive";
+  const text = `The cluster could not absorb a lost ${unit}. About ${formatBytes(space.shortfall_bytes)} of its replicas would find no room until it is replaced. Add space, or delete objects.`;
+  return [{ level: "warn", text }];
+}
+
 function recoveryOf({ name, overview }: ShownNode): string[] {
   if (!overview) return [`${name} does not respond`];
   const { recovering, repair } = overview;
@@ -85,7 +93,7 @@ function allNotices(snapshot: Snapshot): ShownNotice[] {
   const silent = nodes
     .filter(({ uuid, overview }) => overview === null && alive.includes(uuid))
     .map((node) => ({ level: "warn" as const, text: SILENT, from: [node] }));
-  const ofCluster = [...aboutOutage(snapshot), ...clusterNotices(status)];
+  const ofCluster = [...aboutOutage(snapshot), ...clusterNotices(status), ...aboutCapacity(snapshot)];
   const common = [...ofCluster.map((notice) => ({ ...notice, from: [] })), ...silent];
   const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
   const all = [...common, ...grouped(own)];

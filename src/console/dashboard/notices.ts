@@ -258,6 +258,10 @@ function aboutReplicas({ repair }: Status): Notice[] {
     const text = `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes. They are being rebuilt (${waiting} in the queue).`;
     notices.push({ level: "warn", text });
   }
+  if (reconcile.postponedBlobs) {
+    const text = `Repair waits for space: no node has room for another replica of ${formatCount(reconcile.postponedBlobs, "blob")}. The last space is kept for uploads. Start any node that is down, add space, or delete objects and run "cask purge".`;
+    notices.push({ level: "warn", text });
+  }
   if (quarantined) {
     const text =
       `Quarantined: ${formatCount(quarantined, "damaged replica")}. They are never served, and ` +

@@ -2,11 +2,14 @@ import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import type { ClusterSpace } from "../../protocol/status.ts";
 import type { StatusContext } from "../../serving/context.ts";
+import { clusterSpaceOf } from "../../serving/status/capacity.ts";
 import { ownReport } from "../../serving/status/report.ts";
+import { objectSizesOf } from "../../serving/status/space.ts";
 import { type Status, statusJson } from "../../serving/status/status.ts";
 import { type Survey, takeSurvey } from "../../serving/status/survey.ts";
-import { hasName, ownNotices } from "./notices.ts";
+import { hasName, isFetchingNames, ownNotices } from "./notices.ts";
 
 export interface ShownNode {
   readonly uuid: string;
@@ -25,6 +28,8 @@ export interface Snapshot {
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
   readonly ended?: EndedTotals;
+  /** Missing until this node has all metadata. */
+  readonly space?: ClusterSpace | undefined;
 }
 
 /** Asks all live nodes. */
@@ -47,13 +52,15 @@ export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
   const nodes = [own, ...others].sort((a, b) => (a.name < b.name ? -1 : 1));
   const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
   const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
-  const { buckets } = context.objects;
+  const buckets = context.objects.buckets.totals();
+  const ended = context.objects.buckets.endedTotals();
   return {
     status: { ...status, members: built },
     survey,
     nodes,
-    buckets: buckets.totals(),
-    ended: buckets.endedTotals(),
+    buckets,
+    ended,
+    space: isFetchingNames(status) ? undefined : clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
   };
 }
 

@@ -31,9 +31,11 @@ function onThisNode({ inventory }: Repair): string {
 }
 
 function missing({ reconcile, repair }: Repair): Html {
-  const { missingCopies } = reconcile;
+  const { missingCopies, postponedBlobs } = reconcile;
   if (missingCopies === null) return html`unknown until the first comparison is complete`;
   const queue = `${formatCount(repair.waiting, "blob")} in the queue, ${repair.retries} to be retried, ${formatBytes(repair.sent_bytes)} sent since the start`;
+  if (missingCopies === 0 && postponedBlobs)
+    return html`<span class="warn">${formatCount(postponedBlobs, "blob")}</span>, waiting for space`;
   if (missingCopies === 0) return html`<span class="good">none</span>; ${queue}`;
   return html`<span class="warn">${formatCount(missingCopies, "replica")}</span>; ${queue}`;
 }

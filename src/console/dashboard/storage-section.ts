@@ -22,8 +22,17 @@ export function storageSection(snapshot: Snapshot, isAlone = false): Html {
 <div class="charts">
 <figure><figcaption><b>Buckets</b> size of their objects${!isAlone && ", without replicas"}</figcaption>${bucketShares(snapshot)}</figure>
 ${!isAlone && html`<figure><figcaption><b>Nodes</b> with blobs and deleted objects, estimated from a sample</figcaption>${nodeShares(snapshot)}</figure>`}
-</div>${historySpace(snapshot, isAlone)}
+</div>${historySpace(snapshot, isAlone)}${spareSpace(snapshot)}
 </section>`;
+}
+
+function spareSpace({ space }: Snapshot): Html | null {
+  if (!space) return null;
+  const { extra_replica_bytes: extraBytes, reclaimable_bytes: reclaimableBytes } = space;
+  const extra = html`<p><b>Extra replicas</b> take about ${formatBytes(extraBytes)}. They go when a drive runs short of space,
+unless <code>CASK_MAX_REPLICATION</code> is set.</p>`;
+  const reclaimable = html`<p><b>Reclaimable space</b>: compaction frees ${formatBytes(reclaimableBytes)} when it is needed.</p>`;
+  return html`${extraBytes > 0 && extra}${reclaimableBytes > 0 && reclaimable}`;
 }
 
 function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): Html | null {

@@ -1,6 +1,7 @@
 import { formatCount } from "../../core/format.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
 import type { StatusContext } from "../context.ts";
+import { ownSpace } from "./space.ts";
 
 /** What this node contributes to a survey. */
 export function ownReport(context: StatusContext) {
@@ -24,7 +25,15 @@ export function ownReport(context: StatusContext) {
   const removable = departures.removable.map(({ nodeInfo }) => nodeInfo.uuid);
   return {
     recovering: unfinishedWork(context, voting.voters),
-    report: { state, spread, ring, voting, drain: { state: drain.state, text: drain.text }, removable },
+    report: {
+      state,
+      spread,
+      ring,
+      voting,
+      drain: { state: drain.state, text: drain.text },
+      removable,
+      space: ownSpace(context),
+    },
   } satisfies Partial<NodeOverview>;
 }
 
@@ -37,6 +46,7 @@ function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusCont
   if (!replicator.isComplete) return "is fetching metadata";
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return "is being rebuilt";
   const { reconcile, repair } = antiEntropy.status();
+  if (!reconcile.caughtUp && reconcile.postponedBlobs) return "has blobs whose repair waits for free space";
   if (!reconcile.caughtUp) return "compares its replicas with other nodes, and sends what they lack";
   return repair.retries > 0 ? `will try again to repair ${formatCount(repair.retries, "blob")}` : null;
 }

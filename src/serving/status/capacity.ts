@@ -1,0 +1,49 @@
+import type { ClusterSpace } from "../../protocol/status.ts";
+import { extraReplicaBytesOf, type ObjectSizes, sumOf } from "./space.ts";
+import type { Survey } from "./survey.ts";
+
+/** Where the space of the cluster is, and whether it could absorb the loss of any machine. */
+export function clusterSpaceOf(survey: Survey, sizes: ObjectSizes): ClusterSpace {
+  const spaces = [...survey.reports.values()].flatMap(({ space }) => space ?? []);
+  // What a lone machine can lose is a drive.
+  const losses =
+    survey.machines.length > 1 ? survey.machines.map(({ nodes }) => nodes) : survey.nodes.map(({ uuid }) => [uuid]);
+  const shortfalls = losses.flatMap((lost) => shortfallWithout(lost, survey, sizes) ?? []);
+  return {
+    current_bytes: sizes.currentBytes,
+    history_bytes: sizes.historyBytes,
+    extra_replica_bytes: sumOf(spaces, extraReplicaBytesOf),
+    reclaimable_bytes: sumOf(spaces, ({ reclaimableBytes }) => reclaimableBytes),
+    shortfall_bytes: shortfalls.length === 0 ? null : Math.max(...shortfalls),
+  };
+}
+
+/**
+ * Estimates how many bytes of replicas would find no room if these nodes left, together with those that are down or
+ * draining. Returns null if a running node does not report its space.
+ */
+export function shortfallWithout(leaving: readonly string[], survey: Survey, sizes: ObjectSizes): number | null {
+  const nodes = [];
+  for (const { uuid, isDraining } of survey.nodes.filter(({ isUp }) => isUp)) {
+    const space = survey.reports.get(uuid)?.space;
+    if (!space || space.replicas === null) return null;
+    nodes.push({ ...space, replicas: space.replicas, isStaying: !isDraining && !leaving.includes(uuid) });
+  }
+  const ownedCount = sumOf(nodes, ({ replicas, extraReplicas }) => replicas - extraReplicas);
+  if (ownedCount === 0) return 0;
+  const blobsCount = ownedCount / Math.min(survey.replication, nodes.length);
+
+  // The metadata omits blobs that were stored by hash, and the scrub may not have sampled the newest ones.
+  const sampledBytes = sumOf(nodes, ({ storedBytes }) => storedBytes ?? 0) / sumOf(nodes, ({ replicas }) => replicas);
+  const blobBytes = Math.max(sampledBytes, (sizes.currentBytes + sizes.historyBytes) / blobsCount);
+  const dataBytes = blobBytes * blobsCount;
+
+  const staying = nodes.filter(({ isStaying }) => isStaying);
+  const capacityBytes = sumOf(staying, ({ replicas, reclaimableBytes, roomBytes }) => {
+    const usableBytes = replicas * blobBytes + reclaimableBytes + (roomBytes ?? Number.POSITIVE_INFINITY);
+    // However large a drive is, it holds each blob only once.
+    return Math.min(usableBytes, dataBytes);
+  });
+  const neededBytes = Math.min(survey.replication, staying.length) * dataBytes;
+  return Math.max(0, Math.round(neededBytes - capacityBytes));
+}

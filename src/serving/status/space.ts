@@ -1,0 +1,45 @@
+import { roomFor } from "../../core/space-policy.ts";
+import type { BucketTotals } from "../../metadata/store/lists.ts";
+import type { EndedTotals } from "../../metadata/store/versions/space.ts";
+import type { NodeSpace } from "../../peer/overview-protocol.ts";
+import type { StatusContext } from "../context.ts";
+
+/** The sizes of all objects in the cluster, without replicas. */
+export interface ObjectSizes {
+  readonly currentBytes: number;
+  /** Noncurrent versions, and deleted or overwritten objects that are still kept. */
+  readonly historyBytes: number;
+}
+
+export function objectSizesOf(buckets: readonly BucketTotals[], ended: EndedTotals | undefined): ObjectSizes {
+  return {
+    currentBytes: sumOf(buckets, ({ bytes }) => bytes),
+    historyBytes: sumOf(buckets, ({ old }) => old?.bytes ?? 0) + (ended?.bytes ?? 0),
+  };
+}
+
+export function readObjectSizes({ objects: { buckets } }: StatusContext): ObjectSizes {
+  return objectSizesOf(buckets.totals(), buckets.endedTotals());
+}
+
+export function ownSpace({ writes, antiEntropy }: StatusContext): NodeSpace {
+  const { inventory, reconcile, scrub } = antiEntropy.status();
+  const { volume } = writes;
+  return {
+    replicas: inventory.keys,
+    // Some may have been trimmed since they were counted.
+    extraReplicas: Math.min(reconcile.extraReplicas ?? 0, inventory.keys ?? 0),
+    storedBytes: scrub.storedBytes,
+    reclaimableBytes: writes.reclaimableBytes ?? 0,
+    roomBytes: volume && Math.max(0, Math.floor(roomFor("rebalance", volume))),
+  };
+}
+
+/** An estimate, because a node counts its replicas but samples their sizes. */
+export function extraReplicaBytesOf({ replicas, extraReplicas, storedBytes }: NodeSpace): number {
+  return replicas && storedBytes ? Math.round((storedBytes * extraReplicas) / replicas) : 0;
+}
+
+export function sumOf<T>(items: readonly T[], amountOf: (item: T) => number): number {
+  return items.reduce((sum, item) => sum + amountOf(item), 0);
+}
