@@ -1,8 +1,6 @@
-import { execSync, spawnSync } from "node:child_process";
-import { symlinkSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { join } from "node:path";
 import { NameClients } from "../../support/processes/name-clients.ts";
+import { buildRelease, whyNoRelease } from "../../support/processes/old-release.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -26,28 +24,25 @@ test("each name is linearizable while nodes are frozen and killed", async () => 
   cluster = await ProcessCluster.start(3, { ...SETTINGS, ...STRICT });
   await untilComplete();
   const clients = new NameClients(cluster.nodes, "strict");
-  const answered: number[] = [];
-  const meanwhile = async (ms: number) => {
-    const before = clients.answeredCount;
-    await sleep(ms);
-    answered.push(clients.answeredCount - before);
-  };
   await clients.during(8, async () => {
-    await meanwhile(2_000);
+    await clients.untilAnswered(300);
     for (const node of cluster.nodes.slice(0, 2)) {
+      const failureCount = clients.failures.length;
       node.signal("SIGSTOP");
-      await meanwhile(5_000);
+      // The others can only finish a write once the frozen node's lease has ended.
+      await clients.untilUploaded(1);
+      await until("a client gives up on a request", async () => clients.failures.length > failureCount);
       node.signal("SIGCONT");
-      await meanwhile(2_000);
+      await cluster.untilMet();
+      await clients.untilAnswered(300);
     }
     await cluster.node(0).kill();
-    await meanwhile(4_000);
+    await clients.untilUploaded(50);
     cluster.node(0).start();
     await cluster.untilMet();
   });
   expect(clients.contradictions()).toEqual([]);
-  expect(Math.min(...answered)).toBeGreaterThan(0);
-}, 120_000);
+}, 240_000);
 
 test("a node that is alone marks its answers as stale, and says so to operators", async () => {
   cluster = await ProcessCluster.start(3, SETTINGS);
@@ -65,25 +60,15 @@ test("a node that is alone marks its answers as stale, and says so to operators"
   expect(await (await get("/metrics")).text()).toMatch(/^cask_stale_reads [2-9]/m);
 });
 
-/** Version 0.2.0. */
-const FORMER = "c26416e1";
-const hasFormer = spawnSync("git", ["cat-file", "-e", FORMER]).status === 0;
-if (!hasFormer) console.warn(`skipped the upgrade: this checkout lacks the commit ${FORMER}`);
+const reason = whyNoRelease("0.2.0");
+if (reason) console.log(`upgrade from 0.2.0: skipped, ${reason}`);
 
-async function buildFormer(): Promise<string> {
-  const folder = await folders.make();
-  execSync(`git archive ${FORMER} src package.json 'tsconfig*.json' | tar -x -C '${folder}'`);
-  symlinkSync(resolve("node_modules"), join(folder, "node_modules"));
-  const build =
-    "node_modules/.bin/tsc -p tsconfig.build.json --noCheck && cp -R src/http/pages/assets dist/http/pages/";
-  execSync(build, { cwd: folder });
-  return join(folder, "dist/main.js");
-}
-
-(hasFormer ? test : test.skip)(
+(reason ? test.skip : test)(
   "nodes of version 0.2 are upgraded under load, also if one goes back and one is killed at its first start",
   async () => {
-    const former = await buildFormer();
+    const built = await folders.make();
+    buildRelease("0.2.0", built);
+    const former = join(built, "dist/main.js");
     cluster = await ProcessCluster.prepare(3, SETTINGS);
     const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
     const current = first.main;
@@ -93,7 +78,8 @@ async function buildFormer(): Promise<string> {
     const clients = new NameClients(cluster.nodes, "mixed");
     const restart = async (node: NodeProcess, main: string, isKilled = false) => {
       clients.avoided.add(node);
-      await sleep(300);
+      // The only client may still have one request at this node.
+      await clients.untilAnswered(1);
       await node.stop();
       Object.assign(node, { main }).start();
       if (isKilled) {
@@ -103,10 +89,10 @@ async function buildFormer(): Promise<string> {
       }
       await cluster.untilMet();
       clients.avoided.delete(node);
-      await sleep(1_500);
+      await clients.untilAnswered(48);
     };
     await clients.during(1, async () => {
-      await sleep(1_000);
+      await clients.untilAnswered(48);
       await restart(first, current);
       expect((await namesOf(first)).older_nodes).toHaveLength(2);
       await restart(second, current, true);
@@ -119,8 +105,9 @@ async function buildFormer(): Promise<string> {
     expect(clients.failures.filter((text) => !/^(create|replace) /.test(text))).toEqual([]);
     for (const node of cluster.nodes) expect((await namesOf(node)).older_nodes).toEqual([]);
     const racing = new NameClients(cluster.nodes, "upgraded");
-    await racing.during(8, () => sleep(3_000));
-    expect([racing.contradictions(), racing.failures]).toEqual([[], []]);
+    await racing.during(8, () => racing.untilAnswered(500));
+    expect(racing.contradictions()).toEqual([]);
+    expect(racing.failures).toEqual([]);
   },
   240_000,
 );

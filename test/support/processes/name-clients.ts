@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { contradictionIn, type Operation, type Shown } from "../sim/consistency/linearizable.ts";
-import type { NodeProcess } from "./processes.ts";
+import { type NodeProcess, until } from "./processes.ts";
 
 const VERBS = ["get", "get", "get", "put", "delete", "create", "replace", "replace"] as const;
 
@@ -41,6 +41,23 @@ export class NameClients {
     });
     await Promise.all(clients);
     for (const at of this.histories.keys()) await Promise.all(this.nodes.map((node) => this.send(node, "get", at)));
+  }
+
+  /** Waits until so many more requests have got a response other than a 5xx. */
+  untilAnswered(count: number): Promise<void> {
+    const target = this.answeredCount + count;
+    return until(`${count} more requests are answered`, async () => this.answeredCount >= target);
+  }
+
+  /** Waits until so many uploads have succeeded that began after this call. */
+  untilUploaded(count: number): Promise<void> {
+    const now = this.moment;
+    const isNewUpload = ({ kind, value, outcome, begin }: Operation) =>
+      kind === "change" && value !== null && outcome === "done" && begin > now;
+    return until(
+      `${count} more uploads succeed`,
+      async () => this.histories.flat().filter(isNewUpload).length >= count,
+    );
   }
 
   /** Returns the requests of each name that no order explains. */
