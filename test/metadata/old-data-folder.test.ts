@@ -1,5 +1,5 @@
 /** Each test opens a fresh copy of a data folder of commit 23d609a1. `test/fixtures/write-data-folder.ts` wrote it. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { brotliDecompressSync } from "node:zlib";
@@ -15,6 +15,7 @@ import { clientOf, type SavedFolder, SSE, SSE_C, settingsFor } from "../support/
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { sendRaw } from "../support/s3/signed-request.ts";
+import { unpackFolder } from "../support/storage/packed-folder.ts";
 
 const fixture = brotliDecompressSync(readFileSync("test/fixtures/data-folder-23d609a1.json.br"));
 const { stoppedMs, purgedAt, directories, files, ids, responses }: SavedFolder = JSON.parse(fixture.toString());
@@ -61,10 +62,7 @@ function recordIds(prefix: string): unknown[] {
 
 beforeEach(async () => {
   folder = await folders.make();
-  for (const path of directories) mkdirSync(join(folder, path), { recursive: true });
-  for (const [path, content] of Object.entries(files)) {
-    writeFileSync(join(folder, path), content, "base64");
-  }
+  unpackFolder({ directories, files }, folder);
   log = spyLog();
   webhook = new WebhookReceiver();
   await webhook.start();

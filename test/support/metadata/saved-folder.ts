@@ -2,14 +2,12 @@
 import { hash } from "node:crypto";
 import type { StartedNode } from "../../../src/node/start-node.ts";
 import { sendRaw, sendSigned } from "../s3/signed-request.ts";
+import type { PackedFolder } from "../storage/packed-folder.ts";
 
 /** Stored as JSON, compressed with Brotli. */
-export interface SavedFolder {
+export interface SavedFolder extends PackedFolder {
   readonly stoppedMs: number;
   readonly purgedAt: string;
-  readonly directories: readonly string[];
-  /** Base64, by relative path. */
-  readonly files: Record<string, string>;
   readonly ids: Record<
     "blob" | "deletedVersion" | "oldVersion" | "marker" | "lockedVersion" | "upload" | "partEtag",
     string

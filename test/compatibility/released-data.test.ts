@@ -1,0 +1,69 @@
+/** Whatever a release stored opens whole. `test/fixtures/write-release-data.ts` wrote the fixtures. Needs a build. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { brotliDecompressSync } from "node:zlib";
+import { observe, type ReleasedData } from "../support/compatibility/released-data.ts";
+import { fixtureOf, RELEASES } from "../support/compatibility/releases.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+import { type PackedFolder, unpackFolder } from "../support/storage/packed-folder.ts";
+import { CASK, Server } from "../support/takeover/server.ts";
+
+const folders = new TemporaryFolders();
+
+afterEach(async () => {
+  await Server.stopAll();
+  await folders.removeAll();
+});
+
+function dataOf(release: string): ReleasedData {
+  return JSON.parse(brotliDecompressSync(readFileSync(fixtureOf(release, "data.json.br"))).toString());
+}
+
+async function unpacked(packed: PackedFolder): Promise<string> {
+  const folder = await folders.make();
+  unpackFolder(packed, folder);
+  return folder;
+}
+
+function readState(drive: string, file: string): string {
+  return readFileSync(join(drive, ".cask", file), "utf8");
+}
+
+function identityOf(drive: string) {
+  const { node, layout } = JSON.parse(readState(drive, "layout.json"));
+  return { node, cluster: layout.cluster, machine: layout.machine };
+}
+
+test("the drive of 0.5.0 has each format that this release introduced", async () => {
+  const drive = await unpacked(dataOf("0.5.0").drive);
+  const database = new DatabaseSync(join(drive, ".cask/files.sqlite"));
+  const pragma = database.prepare("PRAGMA user_version").get();
+  database.close();
+  expect(pragma).toEqual({ user_version: 4 });
+  expect(JSON.parse(readState(drive, "layout.json"))).toMatchObject({ format: 1 });
+  expect(JSON.parse(readState(drive, "takeover.json"))).toMatchObject({ format: 1, state: "done" });
+  expect(readState(drive, "cluster-secret")).toMatch(/^encrypted 1\n/);
+});
+
+describe.each(RELEASES)("release %s", (release) => {
+  const data = dataOf(release);
+
+  test("its drive opens as the same node, with all versions, settings and access keys, and accepts writes", async () => {
+    const drive = await unpacked(data.drive);
+    const identity = identityOf(drive);
+    const server = await Server.start(CASK, drive, data.env);
+    expect(await observe(server)).toMatchObject(data.observed);
+    expect((await server.send("PUT /history/doc", "after the upgrade")).status).toBe(200);
+    expect((await server.send("GET /history/doc")).body).toBe("after the upgrade");
+    await server.stop();
+    expect(identityOf(drive)).toEqual(identity);
+    expect(server.output).not.toMatch(/"level":"(error|fatal)"/i);
+  });
+
+  test("its backup restores all versions, settings and access keys to an empty server", async () => {
+    const server = await Server.start(CASK, await folders.make(), data.env);
+    await server.cask("restore", await unpacked(data.backup), "--keys");
+    expect(await observe(server)).toMatchObject(data.observed);
+  });
+});

@@ -1,0 +1,31 @@
+/** Shared by `test/fixtures/write-release-data.ts` and the test that opens its result. */
+import { SSE_C } from "../metadata/saved-folder.ts";
+import type { PackedFolder } from "../storage/packed-folder.ts";
+import { keyOf, record } from "../takeover/sample.ts";
+import type { Server } from "../takeover/server.ts";
+
+/** Stored as JSON, compressed with Brotli. */
+export interface ReleasedData {
+  /** The variables of the server, with its root credentials and its master key. */
+  readonly env: Record<string, string>;
+  readonly drive: PackedFolder;
+  readonly backup: PackedFolder;
+  /** What `observe` returned for the released server. */
+  readonly observed: Record<string, unknown>;
+}
+
+export const SSE_C_PATH = "/native/sse-c";
+
+/** Returns what clients see: bucket settings, the hash and the headers of each version, and who may do what. */
+export async function observe(server: Server): Promise<Record<string, unknown>> {
+  const observed = await record(server);
+  // `record` sends no customer-provided key, so it has only seen an error for this version.
+  observed[`${SSE_C_PATH}?versionId=null`] = (await server.send(`GET ${SSE_C_PATH}`, "", SSE_C)).body;
+  for (const line of ["GET /native?cors", "GET /minio/admin/v3/get-bucket-quota?bucket=empty"]) {
+    observed[line] = (await server.send(line)).body;
+  }
+  for (const line of ["GET /native/small", "GET /docs/SHA1"]) {
+    observed[`scoped ${line}`] = (await server.send(line, "", {}, keyOf("scoped"))).status;
+  }
+  return JSON.parse(JSON.stringify(observed));
+}
