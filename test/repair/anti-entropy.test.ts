@@ -9,11 +9,11 @@ import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
-import { Steps } from "../conformance/steps.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { streamOf, stub } from "../support/fakes/stub.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
+import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import { viewOf } from "../support/fakes/views.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { storeBlob } from "../support/storage/store-blob.ts";
@@ -166,8 +166,12 @@ describe("with parts that do nothing", () => {
   afterEach(() => jest.restoreAllMocks());
 
   function workersOf(...names: string[]) {
-    const [steps, clock, queue] = [new Steps(), new ManualClock(), new RepairQueue()];
-    const own = Object.assign(new FakePeer("a"), { quarantinedCount: 1 }, steps.slow({ resolveTrims: null }));
+    const clock = new ManualClock();
+    const queue = new RepairQueue();
+    const log = spyLog();
+    const scrubPlace = { load: slow(null), save: slow() };
+    const compact = slow(null);
+    const own = Object.assign(new FakePeer("a"), { quarantinedCount: 1, resolveTrims: slow() });
     const view = viewOf({ peers: [own, new FakePeer("b"), Object.assign(new FakePeer("go"), { isGo: true })] });
     const cluster = {
       view: () => view,
@@ -180,9 +184,10 @@ describe("with parts that do nothing", () => {
       count: 9,
       uncertainCount: 0,
       keys: () => streamOf(KEY),
-      ...steps.slow({ load: null, quarantinedCount: 5 }),
+      load: slow(),
+      quarantinedCount: slow(5),
     };
-    const identity = { incomplete: true, drainingSinceMs: null, ...steps.slow({ markComplete: null }) };
+    const identity = { incomplete: true, drainingSinceMs: null, markComplete: slow() };
     const service = new AntiEntropy(
       stub({
         backend,
@@ -193,81 +198,97 @@ describe("with parts that do nothing", () => {
         clock,
         random: { next: () => 0.5 },
         foreground: new ForegroundLoad(clock),
-        log: steps.instant("info", "warn"),
+        log,
         settings: { CASK_RECONCILE_INTERVAL: 1e6 },
         counters: { rebalanced: jest.fn() },
-        scrubPlace: steps.slow({ load: null, save: null }),
-        ...steps.slow({ compact: null }),
+        scrubPlace,
+        compact,
       }),
     );
     made.push(service);
-    const stepsIn = (ms: number) =>
-      steps.of(() => {
-        for (const name of names) workerOf(service, name)?.start();
-        return clock.advance(ms);
-      });
-    return { steps, clock, queue, own, cluster, backend, identity, service, stepsIn };
+    const runFor = (ms: number) => {
+      for (const name of names) workerOf(service, name)?.start();
+      return clock.advance(ms);
+    };
+    return { log, scrubPlace, compact, clock, queue, own, cluster, backend, identity, service, runFor };
   }
 
   test("the quarantine is counted every 5 s, and the disk is listed while a key is uncertain", async () => {
-    const { stepsIn, backend, steps, own, service } = workersOf("inventory");
-    expect(await stepsIn(4_999)).toBe("quarantinedCount");
+    const { runFor, backend, own, service } = workersOf("inventory");
+    await runFor(4_999);
+    expect(backend.quarantinedCount).toHaveBeenCalledTimes(1);
+    expect(backend.load).not.toHaveBeenCalled();
     backend.uncertainCount = 1;
-    expect([await stepsIn(1), steps.args["load"]]).toEqual(["load quarantinedCount", [expect.any(AbortSignal)]]);
+    backend.load.mockImplementationOnce(slow(() => backend.quarantinedCount.mockResolvedValue(7)));
+    await runFor(1);
+    expect(backend.load).toHaveBeenCalledWith(expect.any(AbortSignal));
     own.quarantinedCount++;
     expect(service.status()).toMatchObject({
       inventory: { keys: 9 },
       scrub: { of: 9 },
       repair: { done: 0 },
-      quarantined: 6,
+      quarantined: 8,
     });
-    steps.answer("quarantinedCount", new Error("EIO"));
-    await stepsIn(5_000);
+    backend.quarantinedCount.mockRejectedValue(new Error("EIO"));
+    await runFor(5_000);
     expect(service.status().quarantined).toBeNull();
   });
 
   test("uncertain trims are settled every second", async () => {
-    expect(await workersOf("trim").stepsIn(1_000)).toBe("resolveTrims resolveTrims");
+    const { runFor, own } = workersOf("trim");
+    await runFor(1_000);
+    expect(own.resolveTrims).toHaveBeenCalledTimes(2);
   });
 
   test("compaction continues while it finds work, and queues corrupt replicas", async () => {
-    const { stepsIn, steps, queue } = workersOf("compaction");
+    const { runFor, compact, queue } = workersOf("compaction");
     const add = jest.spyOn(queue, "add");
-    steps.answer("compact", { segment: 1, corrupt: [KEY] }, { segment: null, corrupt: [] });
-    expect([await stepsIn(0), add.mock.calls]).toEqual(["compact compact", [[KEY, 1]]]);
+    compact.mockResolvedValueOnce({ segment: 1, corrupt: [KEY] }).mockResolvedValue({ segment: null, corrupt: [] });
+    await runFor(0);
+    expect(compact).toHaveBeenCalledTimes(2);
+    expect(add.mock.calls).toEqual([[KEY, 1]]);
   });
 
   test("a change of the cluster starts a comparison, which ends a rebuild", async () => {
-    const { stepsIn, cluster, identity, service } = workersOf("reconcile");
-    expect(await stepsIn(0)).toBe("markComplete info");
+    const { runFor, cluster, identity, service, clock, log } = workersOf("reconcile");
+    identity.markComplete.mockImplementation(() => clock.sleep(1));
+    await runFor(0);
+    expect(log.info).not.toHaveBeenCalled();
+    await runFor(1);
+    expect(log.info).toHaveBeenCalledTimes(1);
     identity.incomplete = false;
     cluster.onViewChange();
-    expect([await stepsIn(0), service.status().reconcile.passes]).toEqual(["", 2]);
+    await runFor(0);
+    expect(service.status().reconcile.passes).toBe(2);
+    expect(identity.markComplete).toHaveBeenCalledTimes(1);
   });
 
   test("new rates apply at once, a Go node that is no owner is not asked, and a failed save is logged", async () => {
-    const { stepsIn, service, own, steps, queue } = workersOf("scrub", "repair");
+    const { runFor, service, own, backend, scrubPlace, log, queue } = workersOf("scrub", "repair");
     const take = jest.spyOn(RateLimit.prototype, "take");
     own.blobs.set(KEY, BYTES);
     Object.assign(own, { getForScrub: () => own.get(KEY) });
     service.changeRates({ repair: 1e6, scrub: 2e6 });
-    await stepsIn(0);
-    expect([take.mock.calls.length, steps.args["load"]]).toEqual([1, [expect.any(AbortSignal)]]);
+    await runFor(0);
+    expect(take).toHaveBeenCalledTimes(1);
+    expect(backend.load).toHaveBeenCalledWith(expect.any(AbortSignal));
     queue.add(KEY, 1);
-    await stepsIn(0);
+    await runFor(0);
     expect(take.mock.contexts).toMatchObject([{ bytesPerSecond: 2e6 }, { bytesPerSecond: 1e6 }]);
-    expect(await steps.answer("save", new Error("full")).of(() => service.save())).toBe("save warn");
+    scrubPlace.save.mockRejectedValue(new Error("full"));
+    await whileBlocked(scrubPlace.save, () => service.save());
+    expect(log.warn).toHaveBeenCalledTimes(1);
   });
 
   test("a repair waits 5 to 60 s, and starts at 5 s again after a success, a refusal or its last attempt", async () => {
-    const { stepsIn, queue, clock } = workersOf("repair");
+    const { runFor, queue, clock } = workersOf("repair");
     const repair = jest.spyOn(Repair.prototype, "repair");
     const retry = jest.spyOn(queue, "retry");
     for (const result of ["failed", "whole", "failed", "refused", ...Array(7).fill("failed")]) {
       repair.mockResolvedValue([stub({ key: KEY, result: result === "whole" ? result : "failed" })]);
       retry.mockReturnValue(result !== "refused");
       queue.add(KEY, 1);
-      await stepsIn(0);
+      await runFor(0);
     }
     expect(retry.mock.calls.map(([, , atMs]) => (atMs - clock.nowMs()) / 1_000)).toEqual([
       5, 5, 10, 5, 10, 20, 40, 60, 5,

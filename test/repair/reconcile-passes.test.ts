@@ -2,9 +2,9 @@ import { keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import type { KeyRange } from "../../src/core/key-range.ts";
 import type { Peer } from "../../src/peer/peer.ts";
 import { Reconcile } from "../../src/repair/reconcile.ts";
-import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
-import { stub } from "../support/fakes/stub.ts";
+import { slow } from "../support/fakes/slow.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 import type { ViewOptions } from "../support/fakes/views.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
@@ -13,15 +13,18 @@ const hex = (position: number) => String(position).padStart(40, "0");
 
 /** Node a is this one, and has one key. `orders`: of the token ranges. */
 function setUp(orders = ["ab"], options: Partial<ViewOptions> = {}) {
-  const [steps, caller] = [new Steps(), new AbortController()];
+  const caller = new AbortController();
+  const log = spyLog();
+  const onRebuilt = jest.fn();
   const theirs = { count: 1, sum: "a" };
   const digestsOf = (digest: object) => jest.fn(async (ranges: KeyRange[]) => ranges.map(() => ({ ...digest })));
   const own = { uuid: "a", digests: digestsOf({ ...theirs }), keysIn: async () => ({ keys: [KEY] }) };
-  const other = { digests: digestsOf(theirs), ...steps.slow({ keysIn: { keys: [KEY] }, has: [{ state: "absent" }] }) };
+  const other = { digests: digestsOf(theirs), keysIn: slow({ keys: [KEY] }), has: slow([{ state: "absent" }]) };
   const peers = stub<Peer[]>([own, { ...other, uuid: "b" }, { ...other, uuid: "c" }]);
   const segments = orders.map((order, i) => ({ from: hex(i), to: hex(i + 1), order: [...order] }));
   const state = { view: viewOf({ peers, segments, ...options }), isReady: true };
-  const [queue, onSurplus] = [{ isFull: false, isBusy: false, ...steps.instant("add") }, jest.fn(() => true)];
+  const queue = { isFull: false, isBusy: false, add: jest.fn() };
+  const onSurplus = jest.fn(() => true);
   const reconcile = new Reconcile(
     stub({
       own,
@@ -31,16 +34,21 @@ function setUp(orders = ["ab"], options: Partial<ViewOptions> = {}) {
       isReady: () => state.isReady,
       clock: new ManualClock(),
       random: { next: () => 0.5 },
-      log: steps.instant("debug"),
+      log,
       onFullyReplicated: jest.fn(),
-      ...steps.instant("onRebuilt"),
+      onRebuilt,
     }),
   );
-  const step = async () => [await steps.of(() => reconcile.step(caller.signal)), steps.result];
+  const step = async () => {
+    onRebuilt.mockClear();
+    queue.add.mockClear();
+    const next = await reconcile.step(caller.signal);
+    return { next, isRebuilt: onRebuilt.mock.calls.length > 0, queued: queue.add.mock.calls };
+  };
   const change = (more: Partial<ViewOptions>) => {
     state.view = viewOf({ peers, segments, ...options, ...more });
   };
-  return { steps, caller, theirs, own, other, state, queue, onSurplus, reconcile, step, change };
+  return { log, caller, theirs, own, other, state, queue, onSurplus, reconcile, step, change };
 }
 
 test.each([
@@ -51,15 +59,15 @@ test.each([
   const { step, state, queue } = setUp();
   state.isReady = isReady;
   Object.assign(queue, load);
-  expect(await step()).toEqual(["", { afterMs: 500 }]);
+  expect(await step()).toEqual({ next: { afterMs: 500 }, isRebuilt: false, queued: [] });
 });
 
 test("divides 100 token ranges in a step, then compares 1,000 parts in each, from a random one", async () => {
   const { step, own, reconcile, queue } = setUp(Array.from({ length: 1_002 }, (_, i) => (i % 2 ? "ab" : "ac")));
-  for (let i = 0; i < 11; i++) expect(await step()).toEqual(["", "busy"]);
+  for (let i = 0; i < 11; i++) expect(await step()).toEqual({ next: "busy", isRebuilt: false, queued: [] });
   expect(reconcile.status()).toMatchObject({ parts: 1_002, partsDone: 1_000 });
   queue.isBusy = true;
-  expect(await step()).toEqual(["onRebuilt", "idle"]);
+  expect(await step()).toEqual({ next: "idle", isRebuilt: true, queued: [] });
   expect(own.digests.mock.calls.map(([ranges]) => [ranges[0]?.from, ranges.length])).toEqual([
     [keyOfHex(hex(501)), 1_000],
     [keyOfHex(hex(499)), 2],
@@ -67,37 +75,38 @@ test("divides 100 token ranges in a step, then compares 1,000 parts in each, fro
 });
 
 test("looks again after 2 s if a peer sends no digests, and stops when it is aborted", async () => {
-  const { step, other, caller } = setUp();
+  const { step, other, caller, log } = setUp();
   other.digests.mockRejectedValue(new Error("down"));
-  expect(await step()).toEqual(["debug", { afterMs: 2_000 }]);
+  expect(await step()).toEqual({ next: { afterMs: 2_000 }, isRebuilt: false, queued: [] });
   caller.abort();
-  expect((await step())[0]).toBe("!down");
+  await expect(step()).rejects.toThrow("down");
+  expect(log.debug).toHaveBeenCalledTimes(1);
 });
 
 test.each([
   ["ab", "keysIn"],
   ["ba", "has"],
-])("in the order %s, a failure of %s leaves the part open", async (order, request) => {
-  const { step, steps, theirs } = setUp([order], { replication: order === "ab" ? 2 : 1 });
+] as const)("in the order %s, a failure of %s leaves the part open", async (order, request) => {
+  const { step, other, log, theirs } = setUp([order], { replication: order === "ab" ? 2 : 1 });
   theirs.sum = "b";
-  steps.answer(request, new Error("down"));
-  for (let i = 0; i < 2; i++) expect((await step())[0]).toBe(`${request} debug`);
+  other[request].mockRejectedValue(new Error("down"));
+  for (let i = 0; i < 2; i++) expect(await step()).toMatchObject({ isRebuilt: false, queued: [] });
+  expect(other[request]).toHaveBeenCalledTimes(2);
+  expect(log.debug).toHaveBeenCalledTimes(2);
 });
 
 test("queues a key with its number of replicas in each pass", async () => {
-  const { step, steps, theirs } = setUp();
+  const { step, theirs } = setUp();
   theirs.count = 0;
   for (let i = 0; i < 2; i++)
-    expect([await step(), steps.args["add"]]).toEqual([
-      ["add onRebuilt", { afterMs: 2_000 }],
-      [KEY, 1],
-    ]);
+    expect(await step()).toEqual({ next: { afterMs: 2_000 }, isRebuilt: true, queued: [[KEY, 1]] });
 });
 
 test("queues a key that a writeable and a read-only owner lack", async () => {
   const { step, theirs, reconcile } = setUp(["abc"], { replication: 3, readOnly: ["c"] });
   theirs.count = 0;
-  expect([(await step())[0], reconcile.status().missingCopies]).toEqual(["add onRebuilt", 2]);
+  expect(await step()).toMatchObject({ isRebuilt: true, queued: [[KEY, 1]] });
+  expect(reconcile.status().missingCopies).toBe(2);
 });
 
 test("is not complete if the queue fills up meanwhile", async () => {
@@ -106,7 +115,7 @@ test("is not complete if the queue fills up meanwhile", async () => {
     queue.isFull = true;
     return [];
   });
-  expect(await step()).toEqual(["", "idle"]);
+  expect(await step()).toEqual({ next: "idle", isRebuilt: false, queued: [] });
 });
 
 test("offers over-replicated keys again in every 32nd pass, and when the ring changes", async () => {
