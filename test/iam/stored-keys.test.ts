@@ -1,5 +1,4 @@
 import { readAccessKeys } from "../../src/core/access-key.ts";
-import { CaskError } from "../../src/core/errors.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { SealedKey } from "../../src/iam/iam-records.ts";
 import { IamRecords } from "../../src/iam/iam-records.ts";
@@ -11,6 +10,7 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { LinkedNodes } from "../support/metadata/linked-nodes.ts";
+import { type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 import { replicatorStub } from "../support/metadata/replicator.ts";
 import { failingAfter, recordsOf } from "../support/metadata/rows.ts";
 
@@ -192,6 +192,48 @@ test("nodes without stored keys ask nobody, and refuse unknown ones unless they 
   expect([send.mock.calls, answers()]).toEqual([[], ["absent", "absent", "unknown"]]);
 });
 
+describe("with slow disks", () => {
+  async function openPair() {
+    const nodes = await openObjectNodes({ quorum: 1 });
+    const { network } = nodes;
+    const keysOf = ({ metastore, replicator }: ObjectNode, secrets = ["old"]) =>
+      new StoredKeys({
+        ...network.parts,
+        metastore,
+        replicator,
+        view: () => network.viewOf(replicator.self),
+        configured,
+        secrets,
+      });
+    return { ...nodes, keysOf };
+  }
+
+  test("a majority has a key when it is added, sealed for a new secret, and removed", async () => {
+    const { a, b, keysOf, finish } = await openPair();
+    await keysOf(a).add(APP);
+    expect(keysOf(b).sealed()).toMatchObject([APP]);
+    await keysOf(a, ["new", "old"]).step();
+    expect(Object.keys(keysOf(b).sealed()[0]!.sealed)).toContain(new Seal("new").id);
+    await finish(keysOf(a).remove("app"));
+    expect(keysOf(b).sealed()).toEqual([]);
+  });
+
+  test("a key is taken back if no majority stores it", async () => {
+    const { a, b, keysOf, finish } = await openPair();
+    b.disk.isFull = true;
+    const refusal = await finish(
+      keysOf(a)
+        .add(APP)
+        .catch((error) => ({ error, pendingWrites: a.disk.pendingWrites })),
+    );
+    expect(refusal).toMatchObject({
+      error: { code: "TOO_FEW_COPIES", message: expect.stringContaining(". The key was not added") },
+      pendingWrites: 0,
+    });
+    expect(keysOf(a).sealed()).toEqual([]);
+  });
+});
+
 describe("the keys of a single node", () => {
   const ROW: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: {} };
   afterEach(() => jest.restoreAllMocks());
@@ -224,29 +266,24 @@ describe("the keys of a single node", () => {
     return { steps, log, replicator, all, keys };
   }
 
+  test("are at most 1,000, each for at most 100 buckets", async () => {
+    const key = { ...APP, name: "new", buckets: Array(100).fill("docs") };
+    expect(await setUp(Array(999).fill(ROW)).keys.add(key)).toMatchObject({ name: "new" });
+    await expect(setUp(Array(1_000).fill(ROW)).keys.add(key)).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  });
+
   test.each([
-    [999, 100, "put put spread"],
-    [1_000, 1, "!BAD_REQUEST"],
-    [0, 101, "!BAD_REQUEST"],
-  ])("beside %i keys, one for %i buckets: %s", async (count, buckets, expected) => {
-    const { steps, keys } = setUp(Array(count).fill(ROW));
-    expect(await steps.of(() => keys.add({ ...APP, name: "new", buckets: Array(buckets).fill("docs") }))).toBe(
-      expected,
-    );
+    ["the name anonymous", { name: "anonymous" }, "BAD_REQUEST"],
+    ["the name of a configured key", { name: "boss" }, "PRECONDITION_FAILED"],
+    ["no bucket", { buckets: [] }, "BAD_REQUEST"],
+    ["101 buckets", { buckets: Array(101).fill("docs") }, "BAD_REQUEST"],
+    ["an invalid bucket", { buckets: ["X"] }, "BAD_REQUEST"],
+  ])("can't have %s", async (_what, invalid, code) => {
+    await expect(setUp([]).keys.add({ ...APP, ...invalid })).rejects.toMatchObject({ code });
   });
 
-  test("are removed before that is spread, or when too few nodes have noted them", async () => {
-    const { steps, keys } = setUp([ROW]);
-    expect(await steps.of(() => keys.remove("app"))).toBe("atomically spread");
-    steps.answer("spread", new CaskError("TOO_FEW_COPIES", "too few"), 1);
-    expect(await steps.of(() => keys.add({ ...APP, name: "new" }))).toBe(
-      "put put spread spread atomically deleteObserved !TOO_FEW_COPIES",
-    );
-  });
-
-  test("are sealed for a new secret, and a failure of that does not end the lease", async () => {
+  test("keep their lease if they can't be sealed for a new secret", async () => {
     const { steps, log, replicator, keys } = setUp([ROW]);
-    expect(await steps.of(() => keys.step())).toBe("put spread");
     steps.answer("put", new Error("full"));
     expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
     replicator.pull = async () => ["b"];
@@ -255,7 +292,10 @@ describe("the keys of a single node", () => {
 
   test("are uncertain while their rows can't be read", async () => {
     const { steps, log, all, keys } = setUp([{ ...ROW, sealed: { seal: "" } }]);
-    expect([await steps.of(() => keys.step()), keys.isCertain]).toEqual(["", true]);
+    steps.answer("put", new Error("a sealed key needs no write"));
+    await keys.step();
+    expect(log.warn).not.toHaveBeenCalled();
+    expect(keys.isCertain).toBe(true);
     all.mockImplementation(() => {
       throw new Error("damaged");
     });

@@ -1,9 +1,10 @@
 import { CaskError, type ErrorCode } from "../../src/core/errors.ts";
 import type { ObjectVersion } from "../../src/metadata/object-version.ts";
 import { CacheObjects } from "../../src/objects/cache-objects.ts";
-import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { bodyOf, OBJECT, openObjectNodes, UNREAD_BODY } from "../support/metadata/object-nodes.ts";
 
 const never = () => new Promise<never>(() => undefined);
 const version = (id: string, ...keys: string[]) =>
@@ -89,29 +90,54 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   expect(written).toEqual(expected ?? ["abandon new"]);
 });
 
-test.each([
-  ["a", true, "open", "store publish write"],
-  ["a", false, "live", "store publish write"],
-  ["a", false, "gone", "store publish !INTERNAL"],
-  ["", true, "open", "!BAD_REQUEST"],
-])("the entry %j (published now: %s, %s) needs one replica", async (name, isPublished, state, expected) => {
-  const steps = new Steps();
-  const metastore = {
-    newId: () => "1",
-    write: (call: string) => steps.take(call, [], isPublished),
-    table: { version: () => ({ state }) },
-  };
-  const cacheObjects = new CacheObjects(
-    stub({
-      metastore,
-      objects: { uploads: steps.slow({ store: { row: {} } }) },
-      replicator: steps.slow({ write: new Error("ignored") }),
-      clock: new ManualClock(),
-    }),
-  );
-  expect(await steps.of(() => cacheObjects.put(stub({ name }), false, stub({}), signal))).toBe(expected);
-  if (!expected.includes("!"))
-    expect(steps.args).toMatchObject({ store: [{}, { quorum: 1 }, signal], write: [{ needs: "nothing", quorum: 1 }] });
+describe("an entry", () => {
+  test("is known to peers when it is acknowledged", async () => {
+    const { a, b } = await openObjectNodes();
+    await a.cacheObjects.put(OBJECT, false, bodyOf("new"), signal);
+    expect(await b.textOf(b.current())).toBe("new");
+  });
+
+  test.each([false, true])("needs only one node and one replica (written once: %s)", async (isOnce) => {
+    const { a, drives, partition, finish } = await openObjectNodes();
+    await partition();
+    drives[1].onPut = "failing";
+    await finish(a.cacheObjects.put(OBJECT, isOnce, bodyOf("new"), signal));
+    expect(await a.textOf(a.current())).toBe("new");
+  });
+
+  test("that is written once is abandoned if another upload was first", async () => {
+    const { a, b } = await openObjectNodes();
+    const complete = slow();
+    const uploading = whileBlocked(
+      complete,
+      () => a.cacheObjects.put(OBJECT, true, { ...bodyOf("second"), complete }, signal),
+      () => b.put("first"),
+    );
+    await expect(uploading).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+    expect(a.metastore.table.uploads("docs")).toEqual([]);
+    expect(await a.textOf(a.current())).toBe("first");
+    await expect(a.cacheObjects.put(OBJECT, true, UNREAD_BODY, signal)).rejects.toThrow("exists already");
+  });
+
+  test("succeeds if it is published during its upload, and fails if it is abandoned", async () => {
+    const { a, drives } = await openObjectNodes();
+    const drive = jest.fn(drives[0].put.bind(drives[0]));
+    drives[0].put = drive;
+    const newId = jest.spyOn(a.metastore, "newId");
+    const putDuring = (change: "publish" | "abandon") =>
+      whileBlocked(
+        drive,
+        () => a.cacheObjects.put(OBJECT, false, bodyOf("new"), signal),
+        () => a.metastore.write(change, newId.mock.results.at(-1)?.value),
+      );
+    await expect(putDuring("publish")).resolves.toBeUndefined();
+    await expect(putDuring("abandon")).rejects.toMatchObject({ code: "INTERNAL" });
+  });
+
+  test("ends when its client leaves", async () => {
+    const { a, expectAbortable } = await openObjectNodes();
+    await expectAbortable((client) => a.cacheObjects.put(OBJECT, false, bodyOf("new"), client));
+  });
 });
 
 test("asks for 1,000 keys at a time, and waits for no node that has failed", async () => {

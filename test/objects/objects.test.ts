@@ -1,135 +1,169 @@
 import { CaskError } from "../../src/core/errors.ts";
-import { keyOfBytes } from "../../src/core/key.ts";
-import type { ObjectVersion } from "../../src/metadata/object-version.ts";
-import { Objects } from "../../src/objects/objects.ts";
-import { Steps } from "../conformance/steps.ts";
-import { PUT_NOWHERE } from "../support/fakes/fake-put.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
-import { replicatorStub } from "../support/metadata/replicator.ts";
-import { recordsOf } from "../support/metadata/rows.ts";
+import { bodyOf, OBJECT, type ObjectNode, openObjectNodes, UNREAD_BODY } from "../support/metadata/object-nodes.ts";
+import { addObject } from "../support/metadata/rows.ts";
 
-describe("the steps of a change", () => {
-  const KEY = keyOfBytes(Buffer.from("a"));
-  const FILE = { bucket: "docs", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
-  const VERSION = stub<ObjectVersion>({ ...FILE, id: "1", details: {} });
-  const { signal } = new AbortController();
+const { signal } = new AbortController();
 
-  const setAttributes = (objects: Objects) => objects.setAttributes(async () => VERSION, { tags: {} });
-  const publish = (objects: Objects) => objects.uploads.publish({ expected: undefined, upload: async () => VERSION });
+test("an invalid bucket or object key is refused", async () => {
+  const { objects, multipart, cacheObjects } = (await openObjectNodes()).a;
+  const refusal = { code: "BAD_REQUEST" };
+  for (const invalid of [{ bucket: "X" }, { name: ".." }, { name: "" }]) {
+    const object = { ...OBJECT, ...invalid };
+    await expect(objects.put(object, UNREAD_BODY)).rejects.toMatchObject(refusal);
+    await expect(objects.remove(object.bucket, object.name)).rejects.toMatchObject(refusal);
+    await expect(multipart.begin(object)).rejects.toMatchObject(refusal);
+  }
+  await expect(cacheObjects.put({ ...OBJECT, name: ".." }, false, UNREAD_BODY, signal)).rejects.toMatchObject(refusal);
+  await expect(objects.findDeleted("X", "a")).rejects.toMatchObject(refusal);
+  await expect(objects.list("X", { limit: 1 })).rejects.toMatchObject(refusal);
+});
 
-  function setUp() {
-    const steps = new Steps();
-    const table = {
-      find: jest.fn().mockReturnValue(VERSION),
-      version: () => VERSION,
-      deletedVersion: () => VERSION,
-      hasDeleteMarker: jest.fn(),
-      knownDeletion: jest.fn(),
-      expired: () => ["1"],
-      list: () => ({ files: [] }),
-      listVersions: () => ({ files: [] }),
-    };
-    const clock = { exactMs: jest.fn().mockReturnValue(1), certainMs: () => 1 };
-    const metastore = {
-      records: recordsOf(steps),
-      ...steps.slow({ add: null }),
-      write: (name: string, ...args: unknown[]) =>
-        steps.take(name, args, name === "publish" ? { row: { ...VERSION, details: "{}" } } : true),
-      endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
-      newId: () => "1",
-      find: jest.fn().mockReturnValue(null),
-      table,
-      clock,
-    };
-    const nodes = ["b", "c"].map((baseUrl) => ({ baseUrl, version: "0.2.0" }));
-    const objects = new Objects(
-      stub({
-        clock: new ManualClock(),
-        replicator: replicatorStub(steps),
-        metastore,
-        ...steps.instant("onRemoval"),
-        buckets: {
-          ...steps.slow({ set: null, remove: null }),
-          ...steps.instant("checkQuota"),
-          deleted: { isOrphaned: () => false },
-          rule: () => ({ ttlSeconds: 1 }),
-          isPublic: () => false,
-          list: () => [],
-          settings: () => ({}),
-          history: () => ({}),
-          allowedAcl: () => undefined,
-          encrypts: () => false,
-          hasVersioning: () => false,
-        },
-        put: { ...PUT_NOWHERE, ...steps.slow({ receive: PUT_NOWHERE.receive, store: PUT_NOWHERE.store }) },
-        view: () => ({ nodes }),
-      }),
-    );
-    return { steps, objects, metastore, nodes };
+describe("an upload", () => {
+  /** Returns an object, and the state of the version that its upload makes. */
+  function watched({ metastore }: ObjectNode, expected?: string) {
+    const onBegin = jest.fn();
+    const id = () => onBegin.mock.lastCall[0] as string;
+    return { object: { ...OBJECT, expected, onBegin }, id, state: () => metastore.table.version(id())?.state };
   }
 
-  it.each<[string, (objects: Objects) => Promise<unknown>, string]>([
-    ["deleteBlob", (objects) => objects.deletedBlobs.add(KEY), "catchUp put onRemoval spread"],
-    ["allowBlob", (objects) => objects.deletedBlobs.allow(KEY), "catchUp delete spread"],
-    ["purgeDeleted", (objects) => objects.history.purgeDeleted(), "catchUp correctPast put onRemoval spread"],
-    ["setAttributes", (objects) => setAttributes(objects), "catchUp setAttributes spread"],
-    ["setBucket", (objects) => objects.bucketRequests.set("docs", { ttlSeconds: null }), "catchUp endAll set spread"],
-    ["removeBucket", (objects) => objects.bucketRequests.remove("docs"), "catchUp endAll remove spread"],
-    ["remove", (objects) => objects.remove("docs", "a"), "catchUp putDeleteMarker spread"],
-    ["findDeleted of an expired file", (objects) => objects.findDeleted("docs", "a"), "catchUp endAll"],
-  ])("wait for each other in %s", async (_name, change, expected) => {
-    const { steps, objects } = setUp();
-    expect(await steps.of(() => change(objects))).toBe(expected);
+  test("reports its replicas, and whether it overwrote an object", async () => {
+    const { a } = await openObjectNodes();
+    expect(await a.put("old")).toMatchObject({ isNew: true, copies: 2, replicas: 2, wanted: 2 });
+    expect(await a.put("newer")).toMatchObject({ isNew: false, version: { sizeBytes: 5 } });
   });
 
-  it("do not begin with an invalid bucket or object key", async () => {
-    const { steps, objects } = setUp();
-    for (const change of [
-      () => objects.put({ ...FILE, bucket: "A" }, stub({})),
-      () => objects.put({ ...FILE, name: "" }, stub({})),
-      () => objects.remove("A", "a"),
-      () => objects.remove("docs", ""),
-      () => objects.findDeleted("A", "a"),
-      () => objects.list("A", { limit: 1 }),
-    ])
-      expect(await steps.of(change)).toBe("!BAD_REQUEST");
+  test("stores its data while peers are still asked for their changes", async () => {
+    const { a, network, clock, drives } = await openObjectNodes({ quorum: 1 });
+    await a.put("old");
+    await clock.advance(10_000);
+    const peer = slow();
+    network.send = async function* (parts) {
+      await peer();
+      yield* [...parts];
+    };
+    await whileBlocked(
+      peer,
+      () => a.put("newer"),
+      () => {
+        expect(drives[0].blobs.size).toBe(2);
+        expect(a.current()?.sizeBytes).toBe(3);
+      },
+    );
   });
 
-  it("check the quota and the time before the body is read", async () => {
-    const { steps, objects, metastore } = setUp();
-    const put = () => steps.of(() => objects.put(FILE, stub({}), signal));
-    expect(await put()).toBe("catchUp+checkQuota+receive checkQuota store publish spread");
-    expect(steps.args).toMatchObject({ checkQuota: [{ bucket: "docs", name: "a" }, 1], store: [{}, { signal }] });
-    metastore.clock.exactMs.mockImplementation(() => {
-      throw new CaskError("DONT_KNOW", "");
+  test("over the quota is refused before its body is read, or as soon as its size is known", async () => {
+    const { a, drives } = await openObjectNodes();
+    await a.objects.bucketRequests.set("docs", { quotaBytes: 3 });
+    await expect(a.objects.put(OBJECT, UNREAD_BODY)).rejects.toThrow("quota");
+    await expect(a.objects.put(OBJECT, { ...bodyOf("four"), sizeBytes: undefined })).rejects.toThrow("quota");
+    expect(drives[0].blobs.size).toBe(0);
+  });
+
+  test("that will expire is refused before its body is read while the time is uncertain", async () => {
+    const { a } = await openObjectNodes();
+    await a.objects.bucketRequests.set("docs", { ttlSeconds: 1 });
+    jest.spyOn(a.metastore.clock, "exactMs").mockImplementation(() => {
+      throw new CaskError("DONT_KNOW", "clock skew");
     });
-    expect(await put()).toBe("catchUp !DONT_KNOW (unfinished)");
+    await expect(a.objects.put(OBJECT, UNREAD_BODY)).rejects.toThrow("clock skew");
   });
 
-  it("abandon an upload whose bytes or condition fail, and close the source of a copy", async () => {
-    const [{ steps, objects }, close] = [setUp(), jest.fn()];
-    steps.answer("decide", new CaskError("PRECONDITION_FAILED", ""));
-    const copy = () =>
-      steps.of(() =>
-        objects.writeOpened({ ...FILE, expected: "absent" }, stub({ kind: "stream", chunks: streamOf(), close }), {
-          signal,
-        }),
-      );
-    expect(await copy()).toMatch(/store decide abandon !PRECONDITION_FAILED$/);
-    steps.answer("store", new Error("full"));
-    expect(await copy()).toContain("store abandon !full");
-    expect([close.mock.calls.length, steps.args["store"]?.[1]]).toEqual([2, { signal }]);
+  test("stores no data if its body fails a check, or its pending version can't be recorded", async () => {
+    const { a, drives } = await openObjectNodes();
+    const checkStaged = () => Promise.reject(new Error("wrong checksum"));
+    await expect(a.objects.put(OBJECT, { ...bodyOf("new"), checkStaged })).rejects.toThrow("wrong checksum");
+    a.disk.isFull = true;
+    await expect(a.put("new", { expected: "absent" })).rejects.toMatchObject({ code: "NO_SPACE" });
+    expect(drives[0].blobs.size).toBe(0);
   });
 
-  it("say why they can't be made", async () => {
-    const { steps, objects, metastore } = setUp();
-    steps.answer("publish", false).answer("setAttributes", false);
-    await expect(publish(objects)).rejects.toMatchObject({ code: "INTERNAL" });
-    metastore.table.hasDeleteMarker.mockReturnValue(true);
-    await expect(publish(objects)).rejects.toMatchObject({ code: "NAME_DELETED" });
-    await expect(setAttributes(objects)).rejects.toThrow("replaced or deleted meanwhile");
-    metastore.find.mockReturnValue(VERSION);
-    expect(await steps.of(() => objects.findDeleted("docs", "a"))).toBe("catchUp spread !PRECONDITION_FAILED");
+  test("is left to the garbage collector if its condition or its replication fails", async () => {
+    const { a, drives, idle } = await openObjectNodes();
+    const conditional = watched(a, "present");
+    await expect(a.objects.put(conditional.object, bodyOf("new"))).rejects.toMatchObject({
+      code: "PRECONDITION_FAILED",
+    });
+    expect(conditional.state()).toBe("gone");
+    drives[1].onPut = "failing";
+    const plain = watched(a);
+    await expect(a.objects.put(plain.object, bodyOf("new"))).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
+    await idle();
+    expect(plain.state()).toBe("gone");
+  });
+
+  test("without a condition records a pending version only when it fails", async () => {
+    const { a, drives, idle } = await openObjectNodes();
+    const { object, state } = watched(a);
+    const drive = jest.fn(drives[0].put.bind(drives[0]));
+    drives[0].put = drive;
+    const uploading = whileBlocked(
+      drive,
+      () => a.objects.put(object, bodyOf("new")),
+      () => {
+        expect(state()).toBeUndefined();
+        jest.spyOn(a.metastore, "write").mockRejectedValueOnce(new Error("EIO"));
+      },
+    );
+    await expect(uploading).rejects.toThrow("EIO");
+    await idle();
+    expect(state()).toBe("open");
+  });
+
+  test("and a copy end when their client leaves", async () => {
+    const { a, expectAbortable } = await openObjectNodes();
+    const { version } = await a.put("old");
+    await expectAbortable((client) => a.objects.put(OBJECT, bodyOf("new"), client));
+    await expectAbortable((client) => a.objects.copy(version, OBJECT, client));
+    await expectAbortable((client) => a.objects.copy(version, OBJECT, client), "onGet");
+  });
+});
+
+test("a copy closes its source, also if it fails", async () => {
+  const { a, b } = await openObjectNodes();
+  const close = jest.fn();
+  const copy = () => {
+    const source = { kind: "stream", sizeBytes: 3, chunks: streamOf(Buffer.from("old")), close };
+    return a.objects.writeOpened({ ...OBJECT, expected: "absent" }, stub(source), { signal });
+  };
+  const copying = copy();
+  expect(close).not.toHaveBeenCalled();
+  await copying;
+  expect(await b.textOf(b.current())).toBe("old");
+  await expect(copy()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+  expect(close).toHaveBeenCalledTimes(2);
+});
+
+test("a change to a version that has ended says why it can't be made", async () => {
+  const { a } = await openObjectNodes();
+  const { version } = await a.put("old");
+  await a.put("new");
+  const publish = () => a.objects.uploads.publish({ expected: undefined, upload: async () => version });
+  await expect(publish()).rejects.toMatchObject({ code: "INTERNAL" });
+  expect(await a.objects.remove("docs", "a")).toBe(true);
+  await expect(publish()).rejects.toMatchObject({ code: "NAME_DELETED" });
+  await expect(a.objects.setAttributes(async () => version, { tags: {} })).rejects.toThrow(
+    "replaced or deleted meanwhile",
+  );
+});
+
+describe("undeleting", () => {
+  test("restores an expired object that the node has missed", async () => {
+    const { a, b, clock, withoutA, finish } = await openObjectNodes({ quorum: 1 });
+    await withoutA(() => b.put("old", { expiresMs: clock.wallMs() + 1_000 }));
+    await clock.advance(1_000);
+    const deleted = await a.objects.findDeleted("docs", "a");
+    await finish(a.objects.copy(deleted, OBJECT, signal));
+    expect(await a.textOf(a.current())).toBe("old");
+  });
+
+  test("is refused if there is a newer object, which is then on a quorum", async () => {
+    const { a, b } = await openObjectNodes();
+    await a.put("old");
+    await a.objects.remove("docs", "a");
+    await addObject(a.metastore, "docs", "a");
+    await expect(a.objects.findDeleted("docs", "a")).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+    expect(b.current()).not.toBeNull();
   });
 });

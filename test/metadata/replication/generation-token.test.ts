@@ -3,8 +3,8 @@ import { SystemRandom } from "../../../src/core/random.ts";
 import { GenerationToken } from "../../../src/metadata/replication/generation-token.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
-import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
@@ -84,17 +84,31 @@ it("renews the token at once after a change, then every second while metadata ch
 });
 
 it("saves a token only when the database has it, and ignores changes after the stop", async () => {
-  const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
-  const metastore = {
-    write: (name: string) => steps.take(name, []),
-    table: { isComplete: () => true, tokens: () => [] },
-    onChange: (): void => undefined,
-  };
-  const token = new GenerationToken(
-    stub({ ...parts, clock, log, metastore, identity: { namesToken: "lost", ...steps.slow({ setNamesToken: null }) } }),
+  const clock = new ManualClock();
+  const log = spyLog();
+  const metastore = await MetadataStore.open({ path: ":memory:", ...parts });
+  await metastore.write("markComplete");
+  const write = slow(metastore.write.bind(metastore));
+  metastore.write = write;
+  const identity = { namesToken: "lost", setNamesToken: slow() };
+  const token = new GenerationToken(stub({ ...parts, clock, log, metastore, identity }));
+  write.mockRejectedValueOnce(new Error("full"));
+  await expect(token.start()).rejects.toThrow("full");
+  await whileBlocked(
+    identity.setNamesToken,
+    () => token.start(),
+    () => {
+      expect(metastore.table.isComplete()).toBe(false);
+      expect(metastore.table.tokens()).toContain(identity.setNamesToken.mock.lastCall[0]);
+    },
   );
-  expect(await steps.of(() => token.start())).toBe("markIncomplete renewToken setNamesToken");
-  expect(await steps.of(() => token.stop())).toBe("renewToken setNamesToken");
+  await whileBlocked(
+    write,
+    () => token.stop(),
+    () => expect(identity.setNamesToken).toHaveBeenCalledTimes(1),
+  );
+  expect(identity.setNamesToken).toHaveBeenCalledTimes(2);
   metastore.onChange();
-  expect([clock.pendingTimers, log.warn.mock.calls.length]).toEqual([0, 1]);
+  expect(clock.pendingTimers).toBe(0);
+  expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("older than this node"));
 });

@@ -3,11 +3,11 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
-import { type TableWriter, WriterThread } from "../../../src/metadata/store/writer/thread.ts";
+import { type TableCall, type TableWriter, WriterThread } from "../../../src/metadata/store/writer/thread.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
-import { Steps } from "../../conformance/steps.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
+import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -53,18 +53,56 @@ describe("a metadata store", () => {
   });
 
   test.each([
-    ["nothing for an answer without news", 0, END, ""],
-    ["an empty answer with purges", 0, { ...END, purged: { a: 1 } }, "apply"],
-    ["an empty complete list", 0, { ...END, isComplete: true }, "apply"],
-    ["ten parts at a time", 11, END, `${Array(10).fill("stage").join("+")} stage apply`],
-    ["no part of an answer that ends early", 0, undefined, "stage discard !PEER_FAILED"],
-  ])("stores %s", async (_what, count, end, expected) => {
-    const steps = new Steps();
-    const { metastore } = withWriter(({ name }) => steps.take(name, []));
-    expect(
-      await steps.of(() => metastore.apply(streamOf(...Array(count).fill({ versions: [] }), { versions: [], end }))),
-    ).toBe(expected);
-    expect(metastore.recordChanges).toBe(end?.isComplete ? 1 : 0);
+    ["nothing for an answer without news", END, 0],
+    ["an empty answer with purges", { ...END, purged: { a: 1 } }, 1],
+    ["an empty complete list", { ...END, isComplete: true }, 1],
+  ])("stores %s", async (_what, end, writes) => {
+    const disk = slow(1);
+    const { metastore } = withWriter(disk);
+    expect(await metastore.apply(stub([{ versions: [], end }]))).toBe(writes);
+    expect(disk).toHaveBeenCalledTimes(writes);
+    expect(metastore.recordChanges).toBe(end.isComplete ? 1 : 0);
+  });
+
+  test("stores ten parts of a long answer at a time", async () => {
+    const disk = slow();
+    const { metastore } = withWriter(disk);
+    const answer = [...Array(11).fill({ versions: [] }), { versions: [], end: END }];
+    await whileBlocked(
+      disk,
+      () => metastore.apply(answer),
+      () => expect(disk).toHaveBeenCalledTimes(10),
+    );
+    expect(metastore.recordChanges).toBe(0);
+  });
+
+  test("applies no answer of which a part could not be stored", async () => {
+    const { metastore } = withWriter(slow().mockRejectedValueOnce(new Error("full")));
+    await expect(metastore.apply(stub([{ versions: [] }, { versions: [], end: END }]))).rejects.toThrow("full");
+  });
+
+  test("discards an answer that ends early, when its parts are stored", async () => {
+    let stagedParts = 0;
+    const disk = slow(({ name }: TableCall) => {
+      stagedParts = name === "discard" ? 0 : stagedParts + 1;
+    });
+    const { metastore } = withWriter(disk);
+    const applying = whileBlocked(
+      disk,
+      () => metastore.apply([{ versions: [] }]),
+      () => expect(disk).toHaveBeenCalledTimes(1),
+    );
+    await expect(applying).rejects.toMatchObject({ code: "PEER_FAILED" });
+    expect(stagedParts).toBe(0);
+  });
+
+  test("stays readable until its writer is closed", async () => {
+    const { metastore, close } = withWriter(slow());
+    await whileBlocked(
+      close,
+      () => metastore.close(),
+      () => expect(() => metastore.table.versionVector()).not.toThrow(),
+    );
   });
 
   test("opens a connection only for a long answer, and closes it", async () => {

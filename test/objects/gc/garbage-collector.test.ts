@@ -3,10 +3,12 @@ import type { Key } from "../../../src/core/key.ts";
 import { Backups, HOLD_MS } from "../../../src/objects/gc/backups.ts";
 import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { Steps } from "../../conformance/steps.ts";
+import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
+import { KEEP_MS, openObjectNodes } from "../../support/metadata/object-nodes.ts";
 import { replicatorStub } from "../../support/metadata/replicator.ts";
-import { addObject, recordsOf } from "../../support/metadata/rows.ts";
+import { addObject, failingAfter, recordsOf } from "../../support/metadata/rows.ts";
 
 const TWO_DAYS_MS = 2 * 86_400_000;
 
@@ -211,6 +213,70 @@ it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until i
   expect(removed).toEqual([key]);
 });
 
+it("replicates expiries and evictions, removes the data after the keep period, and the versions a day later", async () => {
+  const { a, b, clock, network, drives } = await openObjectNodes();
+  const stepAfter = async (ms: number) => {
+    await clock.advance(ms);
+    await network.round();
+    await a.removal.step(signal);
+    expect(a.disk.pendingWrites).toBe(0);
+  };
+  await a.objects.bucketRequests.set("docs", { ttlSeconds: 2 });
+  const { version } = await a.put("expired");
+  await stepAfter(3_000);
+  expect(b.metastore.find("docs", "a")).toBeNull();
+  await a.put("evicted", { bucket: "cache" });
+  await a.objects.bucketRequests.set("cache", { maxBytes: 1 });
+  await stepAfter(0);
+  expect(b.metastore.find("cache", "a")).toBeNull();
+  expect(await a.textOf(version)).toBe("expired");
+  await stepAfter(KEEP_MS + 1_000);
+  expect(drives[0].blobs.size).toBe(0);
+  expect(a.metastore.table.version(version.id)).not.toBeNull();
+  await stepAfter(TWO_DAYS_MS);
+  expect(a.metastore.table.version(version.id)).toBeNull();
+});
+
+it("waits for peers to store its expiries, so that they do not fall behind", async () => {
+  const { a, b, clock } = await openObjectNodes();
+  await a.put("expired", { expiresMs: clock.wallMs() });
+  const peerDisk = slow(b.metastore.write);
+  b.metastore.write = peerDisk;
+  await whileBlocked(peerDisk, () => a.removal.step(signal));
+});
+
+it("fails a step if any one of its writes fails", async () => {
+  async function withExpiredObjects() {
+    const { a, clock } = await openObjectNodes({ names: "a", quorum: 1 });
+    await a.objects.bucketRequests.set("docs", { ttlSeconds: 1, maxBytes: 100 });
+    await a.put("by the bucket's TTL");
+    await a.put("by its own expiry", { bucket: "other", expiresMs: clock.wallMs() });
+    await clock.advance(2_000);
+    return a;
+  }
+  const healthy = await withExpiredObjects();
+  const write = jest.spyOn(healthy.metastore, "write");
+  await healthy.removal.step(signal);
+  expect(write).toHaveBeenCalled();
+  for (const count of write.mock.calls.keys()) {
+    const { metastore, removal } = await withExpiredObjects();
+    await expect(failingAfter(metastore, count, () => removal.step(signal))).rejects.toThrow("full");
+  }
+});
+
+it("keeps deleted data for a backup that only a peer knows of", async () => {
+  const { a, b, clock, drives } = await openObjectNodes();
+  await b.removal.step(signal);
+  await b.put("old");
+  await a.objects.backups.hold("one");
+  await b.metastore.write("remove", "docs", "a");
+  await clock.advance(2 * KEEP_MS);
+  await a.objects.backups.hold("one");
+  jest.spyOn(b.metastore.clock, "certainMs").mockReturnValue(clock.wallMs());
+  await b.removal.step(signal);
+  expect(drives[0].blobs.size).toBe(1);
+});
+
 describe("a step of the removal", () => {
   const [DAY_MS, NOW_MS] = [86_400_000, 1e12];
 
@@ -220,8 +286,8 @@ describe("a step of the removal", () => {
       versionVector: jest.fn(() => ({ a: 1 })),
       hasEnded: () => true,
       hasOpenProposal: jest.fn(() => false),
-      deletedByKey: () => ["k"],
-      deletedBlobs: () => ["k"],
+      deletedByKey: () => ["recent"],
+      deletedBlobs: () => ["earlier"],
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
       purgedMs: () => 5,
@@ -251,20 +317,20 @@ describe("a step of the removal", () => {
         view: () => ({ self }),
       }),
     );
-    return { steps, log, table, clock, step: (given = signal) => steps.of(() => removal.step(given)) };
+    return { steps, log, table, clock, step: (given = signal) => removal.step(given) };
   }
 
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
-    expect(await step()).toBe(
-      "catchUp removeReplica majority removeReplica correctPast all endAll endDeleteMarkers shrink spread all beginRemoval endRemoval purge",
-    );
+    await step();
     expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
       [NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)],
       ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200],
     ]);
     expect(steps.args).toMatchObject({
+      correctPast: ["all"],
       endAll: [["old"]],
+      spread: [1],
       shrink: ["docs", 9],
       beginRemoval: [NOW_MS - 7, 200, 5, { a: 1 }],
       purge: [NOW_MS - 7 - DAY_MS, { a: 1 }, 200],
@@ -284,27 +350,31 @@ describe("a step of the removal", () => {
   it("goes on at once after it has ended many marks of deletions", async () => {
     const { steps, step } = setUp();
     steps.answer("endDeleteMarkers", 999);
-    await step();
-    expect(steps.result).toBe("busy");
+    expect(await step()).toBe("busy");
   });
 
   it("ends objects in place of a first node that lacks changes for 30 seconds", async () => {
-    const { table, clock, step } = setUp("c");
+    const { steps, table, clock, step } = setUp("c");
     table.versionVector.mockReturnValue({ a: 2 });
     const ends = [];
     for (const ms of [0, 29_999, 30_000]) {
       clock.wallMs = () => NOW_MS + ms;
-      ends.push((await step()).includes("endAll"));
+      await step();
+      ends.push("endAll" in steps.args);
     }
     expect(ends).toEqual([false, false, true]);
   });
 
   it("leaves it to the first live node to end objects, and checks old deletions once", async () => {
     const { steps, step } = setUp("c");
-    steps.answer("catchUp", ["b"], []);
-    expect([await step(), steps.result]).toEqual(["catchUp", { afterMs: 1_000 }]);
+    const removed: string[] = [];
+    steps.answer("catchUp", ["b"], []).answer("removeReplica", (key: string) => removed.push(key));
+    expect(await step()).toEqual({ afterMs: 1_000 });
+    expect(removed).toEqual([]);
     await step();
-    expect(await step()).toBe("removeReplica correctPast all beginRemoval endRemoval purge");
+    await step();
+    expect(removed.toSorted()).toEqual(["earlier", "recent", "recent"]);
+    expect(steps.args).not.toHaveProperty("endAll");
   });
 
   it.each([
@@ -314,8 +384,7 @@ describe("a step of the removal", () => {
   ])("with one expired object and a %s of %i is %s", async (name, count, result) => {
     const { steps, step } = setUp();
     steps.answer(name, count);
-    await step();
-    expect(steps.result).toBe(result);
+    expect(await step()).toBe(result);
   });
 
   it("notes only the versions whose replicas are gone", async () => {

@@ -1,8 +1,9 @@
 import { silentLogger } from "../../../src/core/log.ts";
 import { Orphans } from "../../../src/objects/gc/orphans.ts";
 import { encodeFooter } from "../../../src/replica/footer.ts";
-import { listOf, Steps } from "../../conformance/steps.ts";
+import { listOf } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 
 const { signal } = new AbortController();
@@ -74,7 +75,10 @@ describe("the footers of replicas", () => {
     );
 
   function withBlobs(...blobs: Buffer[]) {
-    const [steps, log, close] = [new Steps(), spyLog(), jest.fn()];
+    const log = spyLog();
+    const close = jest.fn();
+    const sleep = slow();
+    const waits = { clients: slow(), rate: slow(), members: slow([]), disk: slow(true), quorum: slow() };
     const get = async (key: number) => ({
       sizeBytes: blobs[key]?.length,
       chunks: (start: number) => streamOf(blobs[key]?.subarray(start)),
@@ -83,34 +87,40 @@ describe("the footers of replicas", () => {
     const found = new Orphans(
       stub({
         log,
-        clock: steps.slow({ sleep: null }),
-        rate: steps.slow({ take: null }),
-        foreground: steps.slow({ yieldTo: null }),
+        clock: { sleep },
+        rate: { take: waits.rate },
+        foreground: { yieldTo: waits.clients },
         metastore: {
-          ...steps.slow({ write: true }),
+          write: waits.disk,
           clock: { wallMs: () => 0 },
           table: { version: () => null, isUntrackedContent: () => false, bornMs: () => Number.MAX_VALUE },
           isDeleted: () => false,
         },
-        replicator: { write: () => steps.take("acknowledged", []), ...steps.slow({ pull: [] }) },
+        replicator: { write: waits.quorum, pull: waits.members },
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
       }),
     );
-    return { steps, log, close, found };
+    return { waits, sleep, log, close, found };
   }
 
-  test("are read at a limited rate, a long one twice, and restored after all members were asked", async () => {
-    const { steps, log, close, found } = withBlobs(footer("a", { metadata: { a: "x".repeat(4_096) } }));
-    expect(await steps.of(() => listOf(found.scan({ restore: true, bucket: null }, signal)))).toBe(
-      "yieldTo take take pull write acknowledged",
-    );
-    expect([steps.args["yieldTo"], steps.args["take"], close.mock.calls.length]).toEqual([
-      [signal],
-      [131_072, signal],
-      2,
-    ]);
-    expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("restored the metadata of 1 object")]]);
-  });
+  test.each(["clients", "rate", "members", "disk", "quorum"] as const)(
+    "are restored after waiting for the %s, and a long one is read twice",
+    async (awaited) => {
+      const { waits, log, close, found } = withBlobs(footer("a", { metadata: { a: "x".repeat(4_096) } }));
+      await whileBlocked(
+        waits[awaited],
+        () => listOf(found.scan({ restore: true, bucket: null }, signal)),
+        () => {
+          if (awaited === "members") expect(waits.disk).not.toHaveBeenCalled();
+          if (awaited === "disk") expect(waits.quorum).not.toHaveBeenCalled();
+        },
+      );
+      expect(waits.clients).toHaveBeenCalledWith(signal);
+      expect(waits.rate).toHaveBeenLastCalledWith(131_072, signal);
+      expect(close).toHaveBeenCalledTimes(2);
+      expect(log.warn.mock.calls).toEqual([[{}, expect.stringContaining("restored the metadata of 1 object")]]);
+    },
+  );
 
   test("are counted if they are damaged or belong to parts, and chosen by their bucket", async () => {
     const { log, found } = withBlobs(
@@ -128,15 +138,15 @@ describe("the footers of replicas", () => {
   });
 
   test("are checked again after a minute if metadata is lost, or may be", async () => {
-    const { steps, found } = withBlobs(footer("a"));
-    steps.answer("pull", ["b"]);
-    expect([await found.check(signal), found.lastCheck, steps.args["sleep"]]).toEqual([
+    const { waits, sleep, found } = withBlobs(footer("a"));
+    waits.members.mockResolvedValue(["b"]);
+    expect([await found.check(signal), found.lastCheck, sleep.mock.lastCall]).toEqual([
       { afterMs: 60_000 },
       { found: 0, of: 0 },
       [1_000, signal],
     ]);
-    steps.answer("pull", []);
-    expect([await found.check(signal), found.lastCheck, steps.args["write"]]).toEqual([
+    waits.members.mockResolvedValue([]);
+    expect([await found.check(signal), found.lastCheck, waits.disk.mock.lastCall]).toEqual([
       { afterMs: 60_000 },
       { found: 1, of: 1 },
       undefined,

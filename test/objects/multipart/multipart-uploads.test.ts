@@ -1,138 +1,208 @@
 import { hash } from "node:crypto";
-import { Keyring } from "../../../src/encryption/keyring.ts";
-import { ABORTED, UNFINISHED } from "../../../src/metadata/object-version.ts";
+import { partsOf } from "../../../src/metadata/internal-objects.ts";
+import { etagOf, UNFINISHED } from "../../../src/metadata/object-version.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
-import { restoreObject } from "../../../src/objects/restore.ts";
-import { Uploads } from "../../../src/objects/uploads.ts";
-import { Steps } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { replicatorStub } from "../../support/metadata/replicator.ts";
+import { bodyOf, OBJECT, type ObjectNode, openObjectNodes, UNREAD_BODY } from "../../support/metadata/object-nodes.ts";
+import { addObject, failingAfter } from "../../support/metadata/rows.ts";
 
-const UPLOAD = {
-  bucket: "docs",
-  name: "a",
-  state: "open",
-  sizeBytes: UNFINISHED,
-  details: { sha1: "", checksums: { mode: "m" } },
-};
-const FINISHED = { ...UPLOAD, state: "live", details: { parts: [{}] } };
 const { signal } = new AbortController();
 
-/** The upload "1" has so many parts of one byte. */
-function setUp(partsCount = 1) {
-  const steps = new Steps();
-  const parts = Array.from({ length: partsCount }, (_, i) => ({
-    name: `parts/1/${String(i + 1).padStart(5, "0")}`,
-    sizeBytes: 1,
-    details: { etag: "ab", parts: [] },
-  }));
-  const list = jest.fn((_bucket, { from, limit }) => ({
-    files: parts.filter(({ name }) => name >= from).slice(0, limit),
-    folders: [],
-    next: null,
-  }));
-  const version = jest.fn().mockReturnValue(UPLOAD);
-  const own = {
-    metastore: {
-      write: (name: string, ...args: unknown[]) => steps.take(name, args, { row: { details: "{}" } }),
-      newId: () => "1",
-      clock: { wallMs: () => 0 },
-      table: { version, list, uploads: () => [], knownDeletion: jest.fn() },
-    },
-    replicator: replicatorStub(steps),
-  };
-  const objects = {
-    ...steps.slow({ writeOpened: {} }),
-    uploads: Object.assign(new Uploads(stub({ ...own, buckets: { hasVersioning: () => false } })), {
-      ...steps.slow({ write: {} }),
-      modifiedMs: () => 0,
-      aclOf: jest.fn(),
-    }),
-    buckets: steps.instant("checkQuota"),
-    keyring: new Keyring(),
-    keySelector: { choose: jest.fn(), assertOptional: jest.fn() },
-    content: () => steps.slow({ openRange: {} }),
-  };
-  const uploads = new MultipartUploads(stub({ ...own, objects }));
-  const complete = (number = 1, expected?: string) =>
-    uploads.complete({ id: "1", parts: [{ number, etag: "ab" }], expected, check: async () => ({ sum: "s" }) });
-  return { steps, uploads, version, list, complete };
+/** Two nodes, and an upload with one part. */
+async function setUp(quorum = 2) {
+  const nodes = await openObjectNodes({ quorum });
+  const { multipart } = nodes.a;
+  const id = await multipart.begin({ ...OBJECT, checksums: { mode: "m" } });
+  const etag = etagOf(await multipart.putPart({ id, number: 1 }, bodyOf("one")));
+  const complete = (node: ObjectNode, more = {}) =>
+    node.multipart.complete({
+      id,
+      parts: [{ number: 1, etag }],
+      expected: undefined,
+      check: async () => ({ sum: "s" }),
+      ...more,
+    });
+  return { ...nodes, id, complete };
 }
 
-test.each<[string, (uploads: MultipartUploads) => Promise<unknown>, string]>([
-  ["begin", (uploads) => uploads.begin(stub(UPLOAD)), "begin spread"],
-  ["begin in an invalid bucket", (uploads) => uploads.begin(stub({ ...UPLOAD, bucket: "A" })), "!BAD_REQUEST"],
-  ["begin without a name", (uploads) => uploads.begin(stub({ ...UPLOAD, name: "" })), "!BAD_REQUEST"],
-  ["list", (uploads) => uploads.list("docs"), "catchUp"],
-  ["part 10,001", (uploads) => uploads.putPart({ id: "1", number: 10_001 }, stub({})), "!BAD_REQUEST"],
-  ["part 1.5", (uploads) => uploads.putPart({ id: "1", number: 1.5 }, stub({})), "!BAD_REQUEST"],
-  ["a restored part", (uploads) => uploads.putPart({ id: "1", number: 1, isRestored: true }, stub({})), "write"],
-])("%s waits for each of its steps", async (_what, work, expected) => {
-  const { steps, uploads } = setUp();
-  expect(await steps.answer("endParts", false, true).of(() => work(uploads))).toBe(expected);
+test("an upload, its parts and its abort are each on a quorum when they are acknowledged", async () => {
+  const { a, b } = await openObjectNodes();
+  const id = await a.multipart.begin(OBJECT);
+  expect(b.metastore.table.uploads("docs")).toMatchObject([{ id }]);
+  await a.multipart.putPart({ id, number: 1 }, bodyOf("one"));
+  expect(b.multipart.parts(id)).toMatchObject([{ number: 1 }]);
+  await a.multipart.abort(id);
+  expect(b.metastore.table.uploads("docs")).toEqual([]);
+  expect(b.multipart.parts(id)).toEqual([]);
 });
 
-test("an abort looks for completions when its change is settled, and then ends the parts", async () => {
-  const { steps, uploads, version } = setUp(0);
-  version.mockReturnValue({ ...UPLOAD, sizeBytes: ABORTED });
-  expect(await steps.answer("endParts", false, true).of(() => uploads.abort("1"))).toBe(
-    "abandon spread catchUp spread endParts endParts spread",
+test("a node finds, lists and completes what it has missed", async () => {
+  const { a, b, id, complete, withoutA } = await setUp(1);
+  const missed = await withoutA(() => b.multipart.begin(OBJECT));
+  expect(await a.multipart.find(missed)).toMatchObject({ id: missed });
+  await withoutA(() => b.multipart.begin(OBJECT));
+  expect(await a.multipart.list("docs")).toHaveLength(3);
+  const part = await withoutA(() => b.multipart.putPart({ id, number: 2 }, bodyOf("two")));
+  expect(await a.textOf(await complete(a, { parts: [{ number: 2, etag: etagOf(part) }] }))).toBe("two");
+});
+
+test("an upload or part is called missing only if no unreachable node may know it", async () => {
+  const { a, id, complete, partition, finish } = await setUp(1);
+  const otherPart = { parts: [{ number: 1, etag: "other" }] };
+  await expect(a.multipart.abort("unknown")).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await expect(complete(a, otherPart)).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  await partition();
+  await expect(finish(a.multipart.find("unknown"))).rejects.toMatchObject({ code: "DONT_KNOW" });
+  await expect(finish(a.multipart.copyPart(stub({ id: "unknown" }), signal))).rejects.toThrow(": b");
+  await expect(finish(complete(a, otherPart))).rejects.toThrow("may know part 1: b");
+  expect(await finish(complete(a))).toMatchObject({ id });
+});
+
+test("parts have numbers from 1 to 10,000, and a copied one has the bytes of its range", async () => {
+  const { a, id } = await setUp();
+  for (const number of [0, 1.5, 10_001])
+    await expect(a.multipart.putPart({ id, number }, UNREAD_BODY)).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  const source = await a.multipart.putPart({ id, number: 10_000 }, bodyOf("abcdef"));
+  const copied = await a.multipart.copyPart({ id, number: 2, source, range: { start: 2, end: 4 } }, signal);
+  expect(await a.textOf(copied)).toBe("cde");
+  expect(a.multipart.parts(id).map(({ number }) => number)).toEqual([1, 2, 10_000]);
+});
+
+test("a part's pending version is written with a sync, because no footer can recover it", async () => {
+  const { a, id } = await setUp();
+  const write = jest.spyOn(a.metastore, "write");
+  const part = await a.multipart.putPart({ id, number: 2 }, bodyOf("two"));
+  expect(write).toHaveBeenCalledWith("begin", expect.objectContaining({ id: part.id }));
+});
+
+test("the upload or copy of a part ends when its client leaves", async () => {
+  const { a, id, expectAbortable } = await setUp();
+  const { version: source } = await a.put("old");
+  await expectAbortable((client) => a.multipart.putPart({ id, number: 2 }, bodyOf("two"), client));
+  await expectAbortable((client) => a.multipart.copyPart({ id, number: 2, source, range: null }, client));
+});
+
+test("a part and a completion need room in the quota", async () => {
+  const { a, id, complete } = await setUp();
+  await a.objects.bucketRequests.set("docs", { quotaBytes: 2 });
+  await expect(a.multipart.putPart({ id, number: 2 }, UNREAD_BODY)).rejects.toThrow("quota");
+  await expect(complete(a)).rejects.toThrow("quota");
+});
+
+test("a completion finds a part behind 500 others, replicates the object, and ends all parts", async () => {
+  const { a, b, id, complete } = await setUp();
+  for (let number = 2; number <= 500; number++) {
+    const { bucket, name } = partsOf(id).at(String(number).padStart(5, "0"));
+    await addObject(a.metastore, bucket, name);
+  }
+  const etag = etagOf(await a.multipart.putPart({ id, number: 501 }, bodyOf("last")));
+  await complete(a, { parts: [{ number: 501, etag }] });
+  expect(a.multipart.parts(id)).toEqual([]);
+  expect(b.current()?.details).toMatchObject({
+    etag: `${hash("md5", Buffer.from(etag, "hex"))}-1`,
+    checksums: { sum: "s" },
+  });
+  expect(await b.textOf(b.current())).toBe("last");
+});
+
+test("an upload whose check or condition fails is unfinished again, and keeps its parts", async () => {
+  const { a, id, complete } = await setUp();
+  await expect(complete(a, { check: () => Promise.reject(new Error("wrong checksum")) })).rejects.toThrow(
+    "wrong checksum",
   );
+  await expect(complete(a, { expected: "present" })).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+  expect(await a.multipart.find(id)).toMatchObject({ sizeBytes: UNFINISHED, details: { checksums: { mode: "m" } } });
+  expect(await a.textOf(await complete(a))).toBe("one");
 });
 
-test("a part needs room in the quota, and a copied one has the size of its range", async () => {
-  const { steps, uploads } = setUp();
-  await uploads.putPart({ id: "1", number: 10_000 }, stub({}), signal);
-  await uploads.copyPart(stub({ id: "1", number: 1, source: {}, range: { start: 2, end: 4 } }), signal);
-  expect(steps.args).toMatchObject({
-    checkQuota: [UPLOAD, 0],
-    write: [{ name: "parts/1/10000" }, {}, signal],
-    writeOpened: [{ name: "parts/1/00001" }, { sizeBytes: 3 }, { signal }],
+test("the pending version of a single PUT is no multipart upload, and a version without parts no completed one", async () => {
+  const { a } = await openObjectNodes();
+  const id = a.metastore.newId();
+  await a.objects.uploads.store({ id, object: OBJECT }, bodyOf("new"));
+  await expect(a.multipart.abort(id)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  await expect(a.multipart.copyPart(stub({ id }), signal)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  expect(a.metastore.table.version(id)?.state).toBe("open");
+  await addObject(a.metastore, "docs", "empty");
+  expect(await a.multipart.finished(a.current("empty")!.id)).toBeNull();
+});
+
+test("an upload keeps its parts until a retry has replicated the object", async () => {
+  const { a, b, id, complete, finish, clock } = await setUp();
+  a.metastore.watchers.add(() => {
+    b.disk.isFull = a.current() !== null;
   });
-  expect(uploads.parts("1")).toMatchObject([{ number: 1 }]);
+  await expect(finish(complete(a))).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
+  expect(a.multipart.parts(id)).toHaveLength(1);
+  a.metastore.watchers.clear();
+  b.disk.isFull = false;
+  await clock.advance(10_000);
+  await a.multipart.finished(id);
+  expect(b.current()).toMatchObject({ id });
+  expect(a.multipart.parts(id)).toEqual([]);
 });
 
-test("the parts are read in steps of 500, and end after the object is published", async () => {
-  const { steps, complete, list } = setUp(501);
-  steps.answer("catchUp", ["b"]);
-  expect(await steps.of(() => complete(501))).toBe("catchUp checkQuota finish publish spread endParts");
-  expect(list.mock.calls.map(([, { from }]) => from)).toEqual(["parts/1/00001", "parts/1/00501"]);
-  expect(steps.args).toMatchObject({
-    finish: ["1", { sizeBytes: 1, details: expect.stringContaining(`${hash("md5", Buffer.of(0xab))}-1`) }],
-    publish: ["1"],
-  });
+test("the retry of a conditional completion needs a majority, also with a low quorum", async () => {
+  const { a, id, complete, partition, finish } = await setUp(1);
+  await partition();
+  await finish(complete(a));
+  expect(await finish(complete(a))).toMatchObject({ id });
+  await expect(finish(complete(a, { expected: "absent" }))).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
 });
 
-test("a multipart upload that could not be published is unfinished again, unlike a single PUT", async () => {
-  const { steps, uploads, complete, version } = setUp();
-  await complete();
-  const details = JSON.parse((steps.args["finish"] as [string, { details: string }])[1].details);
-  version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details });
-  expect(await uploads.find("1")).toMatchObject(UPLOAD);
-  version.mockReturnValue({ ...UPLOAD, sizeBytes: 1, details: { sha1: "ab" } });
-  for (const work of [() => uploads.abort("1"), () => uploads.copyPart(stub({ id: "1" }), signal)])
-    expect(await steps.of(work)).toBe("spread !NOT_FOUND");
+test.each([undefined, "absent"])(
+  "a completion succeeds if a peer completes the upload meanwhile (condition: %s)",
+  async (expected) => {
+    const { a, b, id, complete } = await setUp();
+    const check = slow();
+    expect(
+      await whileBlocked(
+        check,
+        () => complete(a, { check, expected }),
+        () => complete(b),
+      ),
+    ).toMatchObject({ id });
+    expect(a.multipart.parts(id)).toEqual([]);
+  },
+);
+
+test("a completion fails if a peer aborts the upload meanwhile", async () => {
+  const { a, b, id, complete } = await setUp();
+  const check = slow();
+  const completing = whileBlocked(
+    check,
+    () => complete(a, { check }),
+    () => b.multipart.abort(id),
+  );
+  await expect(completing).rejects.toMatchObject({ code: "NOT_FOUND" });
+  expect(a.current()).toBeNull();
 });
 
-test("an upload or part that silent nodes may know is not called missing", async () => {
-  const { steps, uploads, complete, version } = setUp();
-  steps.answer("catchUp", ["b", "c"]);
-  await expect(complete(2)).rejects.toThrow("may know part 2: b, c");
-  version.mockReturnValue(null);
-  await expect(uploads.find("1")).rejects.toThrow(": b, c");
+test("a retry finds the object if the node has missed the completion", async () => {
+  const { a, b, id, complete, withoutA } = await setUp(1);
+  await withoutA(() => complete(b));
+  expect(await a.multipart.finished(id)).toMatchObject({ id });
 });
 
-test.each([
-  [FINISHED, undefined, "spread endParts"],
-  [FINISHED, "absent", "spread endParts"],
-  [{ ...FINISHED, details: { parts: [] } }, undefined, "spread !NOT_FOUND"],
-  [{ ...FINISHED, state: "gone" }, undefined, "catchUp spread !NOT_FOUND"],
-])("an upload that a peer has ended succeeds only if it became an object (%#)", async (later, expected, rest) => {
-  const { steps, complete, version } = setUp();
-  version.mockReturnValueOnce(UPLOAD).mockReturnValue(later);
-  expect(await steps.answer("finish", false).of(() => complete(1, expected))).toBe(`catchUp checkQuota finish ${rest}`);
-  expect(steps.args["spread"]).toEqual([expected && "majority"]);
+test("an abort that can't be stored keeps the parts", async () => {
+  const { a, id, complete } = await setUp();
+  await expect(failingAfter(a.metastore, 0, () => a.multipart.abort(id))).rejects.toThrow("full");
+  expect(await a.textOf(await complete(a))).toBe("one");
+});
+
+test("an upload is reported as ended only when a quorum knows that", async () => {
+  const { a, b, id } = await setUp();
+  await a.metastore.write("abandon", id);
+  await expect(a.multipart.find(id)).rejects.toMatchObject({ code: "NOT_FOUND" });
+  expect(b.metastore.table.uploads("docs")).toEqual([]);
+});
+
+test("an abort fails, and the object stays, if the node has missed a completion", async () => {
+  const { a, b, id, complete, withoutA, finish } = await setUp(1);
+  await withoutA(() => complete(b));
+  await expect(finish(a.multipart.abort(id))).rejects.toMatchObject({ code: "NOT_FOUND" });
+  expect(await a.textOf(a.current())).toBe("one");
 });
 
 test("a completion that has waited too long for an earlier one is not made, and the next one is", async () => {
@@ -149,46 +219,4 @@ test("a completion that has waited too long for an earlier one is not made, and 
   expect(later).not.toHaveBeenCalled();
   first.resolve("first");
   expect([await results[0], await results[2], later.mock.calls.length]).toEqual(["first", "later", 1]);
-});
-
-describe("an object from a backup", () => {
-  function restore(steps: Steps, file: object) {
-    const store = (_file: unknown, { complete }: { complete(): Promise<void> }) =>
-      complete().then(() => ({ details: {} }));
-    const parts = steps.slow({
-      put: store,
-      begin: "1",
-      putPart: store,
-      complete: null,
-      abort: new Error("ignored"),
-      end: null,
-    });
-    return steps.of(() =>
-      restoreObject(
-        stub(file),
-        stub({ ...parts, take: jest.fn() }),
-        stub({ objects: { ...parts, buckets: { hasVersioning: () => false } }, multipart: parts, signal }),
-      ),
-    );
-  }
-
-  test("has one part if it has a hash", async () => {
-    const steps = new Steps();
-    for (const partBytes of [[], [1, 1]]) expect(await restore(steps, { sha1: "ab", partBytes })).toBe("!BAD_REQUEST");
-    expect([await restore(steps, { sha1: "ab", partBytes: [1] }), steps.args["put"]?.[2]]).toEqual(["put end", signal]);
-  });
-
-  test("ends with its last part, and is aborted if it can't be completed", async () => {
-    const steps = new Steps().answer("complete", new Error("full"));
-    expect(await restore(steps, { sha1: "", partBytes: [1, 1] })).toBe(
-      "begin putPart putPart end complete abort !full",
-    );
-    expect(steps.args["putPart"]).toMatchObject([{ number: 2, isRestored: true }, {}, signal]);
-  });
-});
-
-test("an upload that another node completed before this one fetched its changes succeeds", async () => {
-  const { steps, complete, version } = setUp();
-  version.mockReturnValue(FINISHED);
-  expect([await steps.of(() => complete()), steps.result]).toEqual([expect.stringMatching(/endParts$/), FINISHED]);
 });

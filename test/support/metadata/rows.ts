@@ -15,7 +15,7 @@ export function matchesChecksum(table: MetadataTable, id: string): boolean {
   return table.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
 }
 
-/** Stands in for `Records` in tests of the order of steps. It is always empty. */
+/** Stands in for `Records` in tests with a stubbed metadata store. It is always empty. */
 export function recordsOf(steps: Steps) {
   const reads = {
     corrupt: [],
