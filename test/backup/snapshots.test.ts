@@ -14,9 +14,9 @@ import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
 import type { BackupLine } from "../../src/protocol/backup.ts";
-import { Steps } from "../conformance/steps.ts";
 import { nameFound } from "../support/backup/find.ts";
-import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -332,27 +332,40 @@ test("a target that fails during a read is not taken for a damaged snapshot", as
 });
 
 test("a lock is written before others are read, and deleted after its last renewal", async () => {
-  const [steps, manual] = [new Steps(), new ManualClock()];
-  const timer = jest.spyOn(manual, "timer");
-  const slow = {
-    list: () => each(["locks/a.json"]),
+  const manual = new ManualClock();
+  const locks = new Set(["locks/stale.json"]);
+  const remote = {
+    list: jest.fn(() => each([...locks])),
     exists: async () => true,
-    ...steps.slow({ put: null, get: each([Buffer.from('{"renewedMs":0}')]), delete: null }),
+    get: slow(each([Buffer.from('{"renewedMs":0}')])),
+    put: slow((path: string) => locks.add(path)),
+    delete: slow((path: string) => locks.delete(path)),
   };
-  const renew = async () => timer.mock.calls[0]?.[1]();
-  expect(await steps.of(() => Lock.hold(stub(slow), "removal", manual, renew))).toBe("put get delete put delete");
-  expect(steps.args["delete"]).toEqual([expect.stringMatching(/^locks\/removal-\w{16}\.json$/)]);
+  const renewal = slow((path: string) => locks.add(path));
+  const hold = () =>
+    Lock.hold(stub(remote), "removal", manual, async () => {
+      expect([...locks]).toEqual([expect.stringMatching(/^locks\/removal-\w{16}\.json$/)]);
+      remote.put = renewal;
+      await manual.advance(60_000);
+    });
+  await whileBlocked(remote.put, hold, () => expect(remote.list).not.toHaveBeenCalled());
+  expect(locks.size).toBe(0);
+  remote.put = slow((path: string) => locks.add(path));
+  await whileBlocked(renewal, hold, settle);
+  expect(locks.size).toBe(0);
 });
 
-test("a removal deletes one file after the other, and stops when its lock is lost", async () => {
-  const [steps, manual] = [new Steps(), new ManualClock()];
+test.each([1, 2])("a removal deletes nothing more when its lock is lost after %i files", async (count) => {
+  const manual = new ManualClock();
   for (const text of ["a", "b"]) await store(text);
   for (const name of ["2026-01-01T00-00-00.000Z", NAME]) await writeSnapshot(target, name, each(BLOBS));
-  Object.assign(target, steps.slow({ put: null, delete: null }), { exists: async () => true });
-  const remove = () => steps.of(() => removeOld(target, [], { clock: manual }));
-  expect(await remove()).toBe("put delete delete delete delete");
-  steps.answer("delete", () => jest.spyOn(manual, "wallMs").mockReturnValue(2e12));
-  expect(await remove()).toBe("put delete delete !STORAGE_FAILED");
+  const deleted: string[] = [];
+  target.exists = async () => true;
+  target.delete = slow((path: string) => {
+    if (deleted.push(path) === count) jest.spyOn(manual, "wallMs").mockReturnValue(2e12);
+  });
+  await expect(removeOld(target, [], { clock: manual })).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  expect(deleted.slice(count)).toEqual([expect.stringMatching(/^locks\//)]);
 });
 
 test("an empty cluster is no obstacle while no snapshot is removed", async () => {

@@ -5,9 +5,10 @@ import { UnknownMembers } from "../../src/blobs/unknown-members.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { BlobBody } from "../../src/peer/peer.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
-import { listOf, Steps, systemError } from "../conformance/steps.ts";
+import { listOf, systemError } from "../conformance/steps.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import type { ViewOptions } from "../support/fakes/views.ts";
 import { viewOf } from "../support/fakes/views.ts";
@@ -39,19 +40,29 @@ describe.each([0, 800])("a client that leaves after %i ms", (ms) => {
 });
 
 test("a download that is continued closes each sender, and blames none for the hash", async () => {
-  const steps = new Steps();
   async function* broken(...chunks: Buffer[]) {
     yield* chunks;
     throw systemError("EIO");
   }
   const sender = (...chunks: Buffer[]) =>
-    stub<BlobBody>({ chunks: broken(...chunks), ...steps.instant("close", "hashed") });
-  const open = () => continuedBody(sender(BYTES), 3, (from) => stub(steps.take("rest", [from], sender())));
-  const [body, closed] = [open(), open()];
-  expect([await steps.of(() => listOf(body.chunks)), steps.args["rest"]]).toEqual(["close rest close !EIO", [7]]);
-  expect(await steps.of(() => body.hashed("corrupt"))).toBe("");
-  expect(await steps.of(async () => closed.close())).toBe("close");
-  expect(await steps.of(() => listOf(closed.chunks))).toBe("close !EIO");
+    stub<BlobBody>({ chunks: broken(...chunks), close: jest.fn(), hashed: jest.fn() });
+  const first = sender(BYTES);
+  const second = sender();
+  const openRest = slow(second);
+  const body = continuedBody(first, 3, openRest);
+  await expect(listOf(body.chunks)).rejects.toThrow("EIO");
+  await body.hashed("corrupt");
+  for (const { close, hashed } of [first, second]) {
+    expect(close).toHaveBeenCalledTimes(1);
+    expect(hashed).not.toHaveBeenCalled();
+  }
+
+  const unread = sender(BYTES);
+  const closed = continuedBody(unread, 3, openRest);
+  closed.close();
+  expect(unread.close).toHaveBeenCalled();
+  await expect(listOf(closed.chunks)).rejects.toThrow("EIO");
+  expect(openRest.mock.calls.map(([from]) => from)).toEqual([7]);
 });
 
 test("holders are tried in the order: this node, healthy, suspect, dead", () => {
@@ -61,12 +72,15 @@ test("holders are tried in the order: this node, healthy, suspect, dead", () => 
 });
 
 test("a node with other members is asked once for all searches, and again if it failed", async () => {
-  const steps = new Steps().answer("meet", systemError("EIO"), null);
+  const meet = slow(null).mockRejectedValueOnce(systemError("EIO"));
   const view = viewOf({ peers: [stub({ uuid: "a" })] });
-  const unknown = new UnknownMembers(stub({ view: () => view, ...steps.slow({ meet: null }) }));
+  const unknown = new UnknownMembers(stub({ view: () => view, meet }));
   const learn = () => unknown.learn([{ node: view.ownNode, status: { state: "absent", members: "other" } }], view);
-  for (const expected of ["meet", "meet", ""])
-    expect(await steps.of(() => Promise.all([learn(), learn()]))).toBe(expected);
+  await Promise.all([learn(), learn()]);
+  expect(meet).toHaveBeenCalledTimes(1);
+  await whileBlocked(meet, () => Promise.race([learn(), learn()]));
+  await learn();
+  expect(meet).toHaveBeenCalledTimes(2);
 });
 
 function getFrom(count: number, options: Partial<ViewOptions> = {}) {

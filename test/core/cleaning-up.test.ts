@@ -5,8 +5,9 @@ import { hedge } from "../../src/core/async/hedge.ts";
 import { SharedRun } from "../../src/core/async/shared-run.ts";
 import { groupsOf } from "../../src/core/groups.ts";
 import { readFully } from "../../src/core/threads/read-thread.ts";
-import { listOf, Steps } from "../conformance/steps.ts";
+import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 const late = () => new Error("late");
@@ -32,17 +33,30 @@ test.each<[string, (signal: AbortSignal, clock: ManualClock) => unknown]>([
 });
 
 test("a reader with timeouts closes its source, unless that hangs", async () => {
-  const steps = new Steps().answer("next", { value: 1 }, { done: true }, late());
-  const source = { [Symbol.asyncIterator]: () => steps.slow({ next: null, return: {} }) };
-  const read = () => steps.of(() => listOf(eachWithTimeout(stub<AsyncIterable<number>>(source), (step) => step)));
-  expect([await read(), steps.result, await read()]).toEqual(["next next return", [1], "next !late"]);
+  const next = jest
+    .fn()
+    .mockResolvedValueOnce({ value: 1 })
+    .mockResolvedValueOnce({ done: true })
+    .mockRejectedValue(late());
+  const close = slow({});
+  const source = { [Symbol.asyncIterator]: () => ({ next, return: close }) };
+  const read = () => listOf(eachWithTimeout(source, (step) => step));
+  expect(await whileBlocked(close, read)).toEqual([1]);
+  await expect(read()).rejects.toThrow("late");
+  expect(close).toHaveBeenCalledTimes(1);
 });
 
 test("callers during a run share the next one, also if the first fails", async () => {
-  const steps = new Steps().answer("run", late(), 2, 3);
-  const shared = new SharedRun(() => steps.take("run", []));
-  expect(await steps.of(() => Promise.all([shared.run().catch(() => 1), shared.run(), shared.run()]))).toBe("run run");
-  expect([steps.result, await shared.run()]).toEqual([[1, 2, 2], 3]);
+  let runs = 0;
+  const work = slow(() => (++runs === 1 ? Promise.reject(late()) : runs));
+  const shared = new SharedRun(work);
+  const results = await whileBlocked(
+    work,
+    () => Promise.all([shared.run().catch(() => "failed"), shared.run(), shared.run()]),
+    () => expect(work).toHaveBeenCalledTimes(1),
+  );
+  expect(results).toEqual(["failed", 2, 2]);
+  expect(await shared.run()).toBe(3);
 });
 
 test("groups are filled exactly to their limits, and a larger item is alone", () => {

@@ -14,9 +14,10 @@ import { buildReplicas } from "../../src/node/replicas.ts";
 import { GoPeer } from "../../src/peer/go-peer.ts";
 import { parseNodeInfo } from "../../src/peer/protocol.ts";
 import { systemFiles } from "../../src/storage/fs/file-system.ts";
-import { Steps, systemError } from "../conformance/steps.ts";
+import { systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -104,7 +105,7 @@ test("authorities are replaced in place, unless their file is invalid", async ()
 });
 
 describe("the parts of a node", () => {
-  async function dependenciesOf(steps: Steps) {
+  async function dependenciesOf(close = { client: slow(), peer: slow() }) {
     const { config } = loadConfig({
       CASK_BACKEND: "memory",
       CASK_STATE_DIR: await folders.make(),
@@ -113,8 +114,8 @@ describe("the parts of a node", () => {
     const machine = {
       fileSystem: systemFiles,
       bindGossipPort: async () => null,
-      makeClient: () => steps.slow({ close: null }),
-      makePeer: () => steps.slow({ close: null }),
+      makeClient: () => ({ close: close.client }),
+      makePeer: () => ({ close: close.peer }),
     };
     return stub<Required<NodeDependencies>>({
       config,
@@ -126,37 +127,42 @@ describe("the parts of a node", () => {
   }
 
   test("know of lost segments and of the free space before the start, also if the disk fails", async () => {
-    const steps = new Steps();
-    const dependencies = await dependenciesOf(steps);
+    const dependencies = await dependenciesOf();
     const opened = {
-      backend: { store: "s", ...steps.slow({ space: { freeBytes: 7 } }) },
-      segments: { hasLost: true, ...steps.slow({ noteLoss: systemError("EIO") }) },
+      backend: { store: "s", space: slow({ freeBytes: 7 }) },
+      segments: { hasLost: true, noteLoss: jest.fn().mockRejectedValue(systemError("EIO")) },
     };
-    expect(await steps.of(() => buildReplicas(dependencies, stub(opened), stub({})))).toBe("noteLoss space");
-    expect(steps.result).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });
+    const replicas = await whileBlocked(opened.segments.noteLoss, () =>
+      buildReplicas(dependencies, stub(opened), stub({})),
+    );
+    expect(replicas).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });
     expect(dependencies.log.error).toHaveBeenCalledTimes(1);
   });
 
-  test("count members that come and go, but no suspicion, and close all connections", async () => {
-    const [steps, metrics] = [new Steps(), new Metrics()];
-    const members = await buildMembers(
-      await dependenciesOf(steps),
-      stub({
-        metrics,
-        replicas: { identity: { uuid: "a" }, writes: {}, localPeer: {} },
-        known: { members: [] },
-        knownMembers: steps.slow({ save: null }),
-        hasData: () => false,
-      }),
-    );
-    const counts = [];
-    for (const state of ["alive", "suspect", "alive", "dead", "alive", "left"] as const) {
-      await members.cluster.observed(parseNodeInfo({ uuid: "b", base_url: "http://b" }), state);
-      counts.push(`${(await metrics.joins.get()).values[0]?.value} ${(await metrics.leaves.get()).values[0]?.value}`);
-    }
-    expect(counts).toEqual(["1 0", "1 0", "1 0", "1 1", "2 1", "2 2"]);
-    expect(await steps.of(() => members.close())).toBe("close close");
-  });
+  test.each(["client", "peer"] as const)(
+    "count members that come and go, but no suspicion, and close the connections of a %s",
+    async (owner) => {
+      const metrics = new Metrics();
+      const close = { client: slow(), peer: slow() };
+      const members = await buildMembers(
+        await dependenciesOf(close),
+        stub({
+          metrics,
+          replicas: { identity: { uuid: "a" }, writes: {}, localPeer: {} },
+          known: { members: [] },
+          knownMembers: { save: slow() },
+          hasData: () => false,
+        }),
+      );
+      const counts = [];
+      for (const state of ["alive", "suspect", "alive", "dead", "alive", "left"] as const) {
+        await members.cluster.observed(parseNodeInfo({ uuid: "b", base_url: "http://b" }), state);
+        counts.push(`${(await metrics.joins.get()).values[0]?.value} ${(await metrics.leaves.get()).values[0]?.value}`);
+      }
+      expect(counts).toEqual(["1 0", "1 0", "1 0", "1 1", "2 1", "2 2"]);
+      await whileBlocked(close[owner], () => members.close());
+    },
+  );
 });
 
 test("a node has 1.5 s to announce that it leaves", async () => {

@@ -11,7 +11,7 @@ import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
-import { Steps } from "../conformance/steps.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -74,22 +74,34 @@ describe("the life of a node", () => {
     );
   });
 
-  it("ends with everything closed if a part can't be built", async () => {
-    const steps = new Steps();
-    const load = jest.spyOn(Placements, "load").mockRejectedValue(new Error("damaged"));
-    const watch = (name: string, part: object, method: string) => {
-      const prototype = stub<Record<string, () => Promise<void>>>(part);
-      const real = prototype[method]!;
-      jest.spyOn(prototype, method).mockImplementation(async function (this: unknown) {
-        await Promise.all([steps.take(name, []), real.call(this)]);
-      });
-    };
-    watch("port", NetTransport.prototype, "stop");
-    watch("names", MetadataStore.prototype, "close");
-    watch("storage", MemoryBackend.prototype, "close");
-    expect(await steps.of(() => startNode(MEMBER))).toBe("port names storage !damaged");
-    expect(existsSync(load.mock.lastCall![0])).toBe(false);
-  });
+  it.each(["port", "metadata", "storage"])(
+    "ends with everything closed if a part can't be built, also a slow %s",
+    async (slowest) => {
+      const closed = new Set<string>();
+      const close = slow();
+      const load = jest.spyOn(Placements, "load").mockRejectedValue(new Error("damaged"));
+      const watch = (name: string, part: object, method: string) => {
+        const prototype = stub<Record<string, () => Promise<void>>>(part);
+        const real = prototype[method]!;
+        jest.spyOn(prototype, method).mockImplementation(async function (this: unknown) {
+          await real.call(this);
+          if (name === slowest) await close();
+          closed.add(name);
+        });
+      };
+      watch("port", NetTransport.prototype, "stop");
+      watch("metadata", MetadataStore.prototype, "close");
+      watch("storage", MemoryBackend.prototype, "close");
+      const starting = whileBlocked(
+        close,
+        () => startNode(MEMBER),
+        () => expect(existsSync(load.mock.lastCall![0])).toBe(true),
+      );
+      await expect(starting).rejects.toThrow("damaged");
+      expect(closed).toEqual(new Set(["port", "metadata", "storage"]));
+      expect(existsSync(load.mock.lastCall![0])).toBe(false);
+    },
+  );
 
   it("has background work at fixed intervals", async () => {
     const start = jest.spyOn(Worker.prototype, "start");

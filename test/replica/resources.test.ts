@@ -11,9 +11,10 @@ import { receiveUpload, type StageInTimeOptions, stageInTime, stageUpload } from
 import { readVerified, verify } from "../../src/replica/verify.ts";
 import { DamagedReplica, type Generation } from "../../src/storage/backend.ts";
 import { inMemory, MemoryBackend } from "../../src/storage/memory.ts";
-import { listOf, Steps, systemError } from "../conformance/steps.ts";
+import { listOf, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 
@@ -23,31 +24,42 @@ const EIO = systemError("EIO");
 
 describe("staging", () => {
   function setUp() {
-    const steps = new Steps();
-    const backend = steps.slow({ stage: steps.slow({ write: null, abort: null }) });
-    const upload = (body: object) =>
-      steps.of(() =>
-        receiveUpload(stub({ backend, maxBytes: 4, sizeBytes: 4, complete: async () => undefined, ...body })).then(
-          (received) => received.seal(BYTES),
-        ),
+    const written: Uint8Array[] = [];
+    const stage = { write: slow((chunk: Uint8Array) => written.push(chunk)), abort: slow() };
+    const backend = { stage: slow(stage) };
+    const upload = async (body: object) => {
+      const received = await receiveUpload(
+        stub({ backend, maxBytes: 4, sizeBytes: 4, complete: async () => undefined, ...body }),
       );
-    return { steps, backend, upload };
+      return received.seal(BYTES);
+    };
+    return { written, stage, backend, upload };
   }
 
-  test("ends when the footer is written, and fails with it", async () => {
-    const { steps, upload } = setUp();
-    expect(await upload({ chunks: streamOf(BYTES) })).toBe("stage write write");
-    expect([steps.result, steps.args["stage"]]).toMatchObject([
-      { hasFooter: true, key: keyOfBytes(Buffer.from("abcdabcd")) },
-      [4],
-    ]);
-    steps.answer("write", null, EIO);
-    expect(await upload({ chunks: streamOf(BYTES) })).toBe("stage write write abort !EIO");
-    expect(await upload({ whole: async () => BYTES })).toBe("stage write abort !EIO");
+  test("ends when the footer is written", async () => {
+    const { written, stage, backend, upload } = setUp();
+    expect(await upload({ chunks: streamOf(BYTES) })).toMatchObject({
+      hasFooter: true,
+      key: keyOfBytes(Buffer.from("abcdabcd")),
+    });
+    expect(written.join("")).toBe("abcdabcd");
+    expect(backend.stage).toHaveBeenCalledWith(4);
+    expect(stage.abort).not.toHaveBeenCalled();
+  });
+
+  test.each([
+    ["a chunk", { chunks: streamOf(BYTES) }, false],
+    ["the footer", { chunks: streamOf(BYTES) }, true],
+    ["a small body", { whole: async () => BYTES }, false],
+  ])("removes its stage before it fails, if %s can't be written", async (_what, body, isFirstWritten) => {
+    const { stage, upload } = setUp();
+    if (isFirstWritten) stage.write.mockResolvedValueOnce(undefined);
+    stage.write.mockRejectedValueOnce(EIO);
+    await expect(whileBlocked(stage.abort, () => upload(body))).rejects.toBe(EIO);
   });
 
   test("limits the time of the disk but not of the source, and discards what ends late", async () => {
-    const { steps, backend } = setUp();
+    const { stage, backend } = setUp();
     const clock = new ManualClock();
     const options = stub<StageInTimeOptions>({ backend, clock, late: () => new CaskError("STORAGE_FAILED", "late") });
     async function* read() {
@@ -57,29 +69,29 @@ describe("staging", () => {
     }
     await Promise.all([stageInTime(KEY, { sizeBytes: 4, read }, options), clock.advance(20_000)]);
     expect(clock.pendingTimers).toBe(0);
-    steps.answer("write", () => clock.sleep(5_001));
+    stage.write.mockImplementation(() => clock.sleep(5_001));
     for (const source of [{ sizeBytes: 4, read: () => streamOf(BYTES) }, sourceOfBytes(BYTES)]) {
-      expect(
-        await steps.of(() =>
-          Promise.all([expect(stageInTime(KEY, source, options)).rejects.toThrow("late"), clock.advance(5_001)]),
-        ),
-      ).toBe("stage write abort");
+      stage.abort.mockClear();
+      await Promise.all([expect(stageInTime(KEY, source, options)).rejects.toThrow("late"), clock.advance(5_001)]);
+      expect(stage.abort).toHaveBeenCalledTimes(1);
     }
-    expect(steps.args["write"]).toEqual([BYTES]);
+    expect(stage.write.mock.lastCall).toEqual([BYTES]);
   });
 });
 
 describe("pooled buffers return", () => {
   function pooled(...texts: string[]) {
-    const [steps, pool] = [new Steps(), new BufferPool(2, 2)];
+    const pool = new BufferPool(2, 2);
+    const hashed = slow();
+    const close = jest.fn();
     const pieces = texts.map((each) => pooledBytes(pool, Buffer.alloc(2, each)));
     const body = stub<BlobBody>({
       sizeBytes: 4,
       chunks: streamOf(...pieces),
-      ...steps.slow({ hashed: null }),
-      ...steps.instant("close"),
+      hashed,
+      close,
     });
-    return { steps, pool, pieces, body };
+    return { hashed, close, pool, pieces, body };
   }
 
   test.each<[string, (body: BlobBody) => Promise<unknown>, unknown]>([
@@ -94,20 +106,31 @@ describe("pooled buffers return", () => {
     ["copying", async (body) => Buffer.concat(await listOf(copiesOf(body.chunks))), BYTES],
     ["a look for a footer", (body) => new FooterCheck().has(KEY, 4, () => body.chunks), false],
   ])("after %s", async (_name, read, expected) => {
-    const { steps, pool, body } = pooled("ab", "cd");
-    expect(await steps.of(() => read(body))).not.toMatch(/\+|unfinished/);
-    expect([steps.result, pool.free.length]).toEqual([expected, 2]);
+    const { pool, body } = pooled("ab", "cd");
+    expect(await read(body)).toEqual(expected);
+    expect(pool.free).toHaveLength(2);
+  });
+
+  test("after the sender has learned the result of the hash", async () => {
+    for (const read of [verify, readVerified]) {
+      const { hashed, pool, body } = pooled("ab", "cd");
+      await whileBlocked<unknown>(hashed, () => read(body, KEY));
+      expect(pool.free).toHaveLength(2);
+    }
   });
 
   test("after a corrupt replica was reported", async () => {
-    const { steps, pool, body } = pooled("ab", "xx");
-    expect([await steps.of(() => readVerified(body, KEY)), pool.free.length]).toEqual(["hashed close !CORRUPT", 2]);
+    const { hashed, close, pool, body } = pooled("ab", "xx");
+    await expect(whileBlocked(hashed, () => readVerified(body, KEY))).rejects.toMatchObject({ code: "CORRUPT" });
+    expect(close).toHaveBeenCalled();
+    expect(pool.free).toHaveLength(2);
   });
 
   test("from a stream that nobody reads", async () => {
-    const { steps, pool, body } = pooled("ab");
+    const { close, pool, body } = pooled("ab");
     closeOpened(await openStream(body, KEY));
-    expect([steps.args["close"], pool.free.length]).toEqual([[], 1]);
+    expect(close).toHaveBeenCalled();
+    expect(pool.free).toHaveLength(1);
   });
 
   test("when the last of two readers is done", async () => {
@@ -131,77 +154,87 @@ test("only the end of a blob is read to look for a footer, and only once", async
 
 describe("the local peer", () => {
   function setUp() {
-    const [steps, clock, log] = [new Steps(), new ManualClock(), spyLog()];
+    const clock = new ManualClock();
+    const log = spyLog();
+    const onQuarantined = jest.fn();
+    const stage = { write: slow(), commit: slow("stored"), abort: slow() };
     const blob = { ...inMemory(BYTES, "g" as Generation), close: jest.fn(async () => undefined) };
     const backend = {
       wasHere: () => false,
-      ...steps.slow({
-        get: blob,
-        stat: blob,
-        delete: true,
-        quarantine: true,
-        isQuarantined: false,
-        tryReadSmall: { bytes: Buffer.from("x") },
-        stage: steps.slow({ write: null, commit: "stored", abort: null }),
-      }),
+      get: slow(blob),
+      stat: slow(blob),
+      delete: slow(true),
+      quarantine: slow(true),
+      isQuarantined: slow(false),
+      tryReadSmall: slow({ bytes: Buffer.from("x") }),
+      stage: slow(stage),
     };
     const writes = {
       isWriteable: true,
       charge: () => undefined,
       durable: (commit: unknown) => commit,
-      ...steps.instant("begun"),
+      begun: jest.fn(),
     };
     return {
-      steps,
+      backend,
+      stage,
+      writes,
+      onQuarantined,
       clock,
       log,
       blob,
-      peer: new LocalPeer(
-        stub({ backend, writes, clock, log, isIncomplete: () => false, ...steps.instant("onQuarantined") }),
-      ),
+      peer: new LocalPeer(stub({ backend, writes, clock, log, isIncomplete: () => false, onQuarantined })),
     };
   }
 
   test("does nothing for a caller that has given up", async () => {
-    const { steps, peer } = setUp();
+    const { backend, peer } = setUp();
     const signal = AbortSignal.abort(new Error("gone"));
     for (const work of [
       () => peer.put(KEY, sourceOfBytes(BYTES), signal),
       () => peer.get(KEY, undefined, signal),
       () => peer.has([KEY], signal),
     ])
-      expect(await steps.of(work)).toBe("!gone");
+      await expect(work()).rejects.toThrow("gone");
+    for (const access of [backend.stage, backend.get, backend.stat]) expect(access).not.toHaveBeenCalled();
   });
 
   test("settles an uncertain deletion before it stores the blob again", async () => {
-    const { steps, peer, clock } = setUp();
-    expect(await steps.answer("delete", EIO, true).of(() => peer.remove(KEY))).toBe("stat delete !EIO");
-    expect(await steps.of(() => peer.put(KEY, sourceOfBytes(BYTES)))).toBe("begun stage write delete commit abort");
+    const { backend, stage, writes, peer, clock } = setUp();
+    const put = () => peer.put(KEY, sourceOfBytes(BYTES));
+    backend.delete.mockRejectedValueOnce(EIO);
+    await expect(peer.remove(KEY)).rejects.toBe(EIO);
+    const receipt = await whileBlocked(backend.delete, put, () => expect(stage.commit).not.toHaveBeenCalled());
+    expect(receipt.outcome).toBe("stored");
+    expect(writes.begun).toHaveBeenCalled();
+    await whileBlocked(stage.abort, put);
     expect([peer.activeCommits, await peer.has([KEY])]).toMatchObject([0, [{ verifiedAtMs: clock.wallMs() }]]);
     await peer.remove(KEY);
     expect(await peer.has([KEY])).toMatchObject([{ verifiedAtMs: null }]);
   });
 
   test("closes a replica that opens late, or lacks the range", async () => {
-    const { steps, peer, clock, blob, log } = setUp();
+    const { backend, peer, clock, blob, log } = setUp();
     blob.close.mockRejectedValueOnce(EIO);
-    for (const end of [0, 4]) expect(await steps.of(() => peer.get(KEY, { start: 1, end }))).toBe("get !BAD_RANGE");
-    steps.answer("get", () => clock.sleep(5_001).then(() => blob));
+    for (const end of [0, 4])
+      await expect(peer.get(KEY, { start: 1, end })).rejects.toMatchObject({ code: "BAD_RANGE" });
+    backend.get.mockImplementation(() => clock.sleep(5_001).then(() => blob));
     await Promise.all([expect(peer.get(KEY)).rejects.toThrow("within 5000 ms"), clock.advance(5_001)]);
     expect([blob.close.mock.calls.length, log.warn.mock.calls.length]).toEqual([3, 1]);
   });
 
   test("counts a damaged replica only if it is in quarantine", async () => {
-    const { steps, peer, log, blob } = setUp();
-    expect([await steps.of(() => peer.tryReadSmall(KEY, 1, 9)), steps.result, steps.args["tryReadSmall"]]).toEqual([
-      "tryReadSmall quarantine onQuarantined",
-      null,
-      [KEY, 9],
-    ]);
-    steps.answer("get", new DamagedReplica("short", blob.generation)).answer("quarantine", false, EIO, true);
-    for (const end of ["!STORAGE_FAILED", "!STORAGE_FAILED", "onQuarantined isQuarantined"])
-      expect(await steps.of(() => peer.get(KEY))).toBe(`get quarantine ${end}`);
-    expect([peer.quarantinedCount, log.error.mock.calls.length]).toEqual([2, 3]);
+    const { backend, onQuarantined, peer, log, blob } = setUp();
+    expect(await peer.tryReadSmall(KEY, 1, 9)).toBeNull();
+    expect(backend.tryReadSmall).toHaveBeenCalledWith(KEY, 9);
+    expect(peer.quarantinedCount).toBe(1);
+    backend.get.mockRejectedValue(new DamagedReplica("short", blob.generation));
+    backend.quarantine.mockResolvedValueOnce(false).mockRejectedValueOnce(EIO);
+    for (let i = 0; i < 2; i++) await expect(peer.get(KEY)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    expect(await whileBlocked(backend.isQuarantined, () => peer.get(KEY))).toBeNull();
+    expect(peer.quarantinedCount).toBe(2);
+    expect(onQuarantined).toHaveBeenCalledTimes(2);
+    expect(log.error).toHaveBeenCalledTimes(3);
   });
 });
 

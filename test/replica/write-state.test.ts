@@ -2,9 +2,9 @@ import { CaskError } from "../../src/core/errors.ts";
 import { STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { COMMIT_TIMEOUT_MS, CONFLICT_READ_ONLY_MS, DISK_STALL_MS, WriteState } from "../../src/replica/write-state.ts";
-import { Steps } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
-import { stub } from "../support/fakes/stub.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
+import { spyLog, stub } from "../support/fakes/stub.ts";
 
 const KEEP = 1_000_000_000;
 
@@ -310,45 +310,54 @@ describe("another process with the same UUID", () => {
   });
 });
 
-function withSteps() {
-  const [steps, clock] = [new Steps(), new ManualClock()];
-  const backend = steps.slow({ space: { freeBytes: 100 }, probe: null });
+function withSlowDisk() {
+  const clock = new ManualClock();
+  const log = spyLog();
+  const backend = { space: slow({ freeBytes: 100 }), probe: slow() };
   return {
-    steps,
+    backend,
     clock,
-    writes: new WriteState(
-      stub({ backend, clock, keepFreeBytes: 100, writeable: true, log: steps.instant("info", "warn", "error") }),
-    ),
+    log,
+    writes: new WriteState(stub({ backend, clock, keepFreeBytes: 100, writeable: true, log })),
   };
 }
 
 test("each change of the state is logged once, and a full disk is no second failure", async () => {
-  const { steps, writes } = withSteps();
-  const check = async () => [await steps.of(() => writes.check()), writes.isHanging];
-  expect(await check()).toEqual(["space", false]);
+  const { backend, log, writes } = withSlowDisk();
+  const linesAfterCheck = async () => {
+    await whileBlocked(backend.probe, () => writes.check());
+    expect(writes.isHanging).toBe(false);
+    return {
+      errors: log.error.mock.calls.length,
+      warnings: log.warn.mock.calls.length,
+      infos: log.info.mock.calls.length,
+    };
+  };
+  await whileBlocked(backend.space, () => writes.check());
+  expect(backend.probe).not.toHaveBeenCalled();
   await writes.admit(1);
-  steps.answer("probe", new CaskError("NO_SPACE", "full"));
-  for (const expected of ["space probe error", "space probe"]) expect(await check()).toEqual([expected, false]);
-  steps.answer("space", { freeBytes: 99 });
-  for (const expected of ["space warn probe info", "space probe"]) expect(await check()).toEqual([expected, false]);
-  steps.answer("space", { freeBytes: 200 }).answer("probe", null);
-  expect(await check()).toEqual(["space info probe", false]);
+  backend.probe.mockRejectedValue(new CaskError("NO_SPACE", "full"));
+  for (let i = 0; i < 2; i++) expect(await linesAfterCheck()).toEqual({ errors: 1, warnings: 0, infos: 0 });
+  backend.space.mockResolvedValue({ freeBytes: 99 });
+  for (let i = 0; i < 2; i++) expect(await linesAfterCheck()).toEqual({ errors: 1, warnings: 1, infos: 1 });
+  backend.space.mockResolvedValue({ freeBytes: 200 });
+  backend.probe.mockResolvedValue(undefined);
+  expect(await linesAfterCheck()).toEqual({ errors: 1, warnings: 1, infos: 2 });
 });
 
 test("an upload must leave 64 MiB of the space that was just read", async () => {
-  const { steps, writes } = withSteps();
-  steps.answer("space", { freeBytes: 67_108_864 });
-  expect([await steps.of(() => writes.admit(2e6)), await steps.of(() => writes.admit(undefined))]).toEqual([
-    "space !NO_SPACE",
-    "",
-  ]);
+  const { backend, writes } = withSlowDisk();
+  backend.space.mockImplementation(slow({ freeBytes: 67_108_864 }));
+  await expect(writes.admit(2e6)).rejects.toMatchObject({ code: "NO_SPACE" });
+  await writes.admit(undefined);
+  expect(backend.space).toHaveBeenCalledTimes(1);
 });
 
 test.each([
   ["alone", 6_000],
   ["beside others", 60_000],
 ])("a commit of 20 MB that hangs %s fails after %i ms", async (how, ms) => {
-  const { clock, writes } = withSteps();
+  const { clock, writes } = withSlowDisk();
   const failure = writes.durable(new Promise(() => undefined), 2e7).catch(() => clock.nowMs());
   for (let i = 0; i < 30; i++) {
     await clock.advance(5_000);
@@ -358,7 +367,7 @@ test.each([
 });
 
 test("a conflict ends after 30 s", async () => {
-  const { clock, writes } = withSteps();
+  const { clock, writes } = withSlowDisk();
   writes.noteConflict();
   await clock.advance(30_000);
   expect(writes.isWriteable).toBe(true);

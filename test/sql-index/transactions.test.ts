@@ -1,114 +1,165 @@
+import { setImmediate } from "node:timers/promises";
 import { Thread } from "../../src/core/threads/thread.ts";
+import { openDatabase } from "../../src/sql-index/database.ts";
 import { isoTime, SqlIndex } from "../../src/sql-index/sql-index.ts";
 import type { Batch } from "../../src/sql-index/tables.ts";
 import { IndexTables } from "../../src/sql-index/tables.ts";
 import { IndexThread } from "../../src/sql-index/thread.ts";
-import { Steps, systemError } from "../conformance/steps.ts";
+import { systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const { signal } = new AbortController();
 afterEach(() => jest.restoreAllMocks());
 
-test("each statement of a transaction waits for the one before, as a remote database needs it", async () => {
-  const steps = new Steps();
-  const query = (sql: string) => steps.take(sql.split(" ")[0]!, [], [{ files_by: "a", batch: "7", key: "k" }]);
-  expect(await steps.of(() => IndexTables.open(stub({ beginAlone: "BEGIN", run: query, query })))).toBe(
-    "BEGIN CREATE SELECT DROP DELETE COMMIT",
-  );
-  const tables = steps.result as IndexTables;
-  const write = (changes: object, states?: []) =>
-    steps.of(() => tables.write(stub({ node: { node: "a" }, states, replicas: changes, files: changes })));
-  expect(await write({ rows: [], gone: [] })).toBe("BEGIN INSERT UPDATE SELECT COMMIT");
-  expect(await write({ rows: [["k"]], gone: ["l"] }, [])).toBe(
-    `BEGIN INSERT UPDATE SELECT ${"DELETE INSERT ".repeat(3)}COMMIT`,
-  );
-  expect(steps.result).toEqual({ batch: 7, writesFiles: true });
-  expect(await steps.of(() => tables.removeNode("b", ""))).toBe("SELECT BEGIN DELETE COMMIT");
-  expect(await steps.answer("SELECT", []).of(() => tables.removeNode("b", "k"))).toBe(
-    "SELECT BEGIN DELETE DELETE COMMIT",
-  );
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+test("each change is committed when it resolves, by a database that takes one statement at a time", async () => {
+  const path = `${await folders.make()}/index.sqlite`;
+  const database = await openDatabase(path);
+  const reader = await openDatabase(path);
+  let isBusy = false;
+  async function remotely<T>(statement: () => Promise<T>): Promise<T> {
+    if (isBusy) throw new Error("another statement is running");
+    isBusy = true;
+    await setImmediate();
+    isBusy = false;
+    return statement();
+  }
+  const tables = await IndexTables.open({
+    beginAlone: database.beginAlone,
+    run: (sql) => remotely(() => database.run(sql)),
+    query: (sql, ...values) => remotely(() => database.query(sql, ...values)),
+  });
+  const rowsOf = (table: string) => reader.query(`SELECT * FROM cask_${table}`);
+  expect(await rowsOf("index")).toHaveLength(1);
+
+  const write = (id: string, gone: string[]) =>
+    tables.write({
+      node: { node: "a", url: "http://a", zone: "", replication: 1, updated: isoTime(0) },
+      silentSince: isoTime(0),
+      states: [{ node: id, state: "alive", since: isoTime(0) }],
+      replicas: { rows: [[id, 1]], gone },
+      files: { rows: [[id, 1, "hash", "docs", "a", 1, isoTime(0)]], gone },
+    });
+  await write("old", []);
+  expect(await write("new", ["old"])).toEqual({ batch: 2, writesFiles: true });
+  expect(await rowsOf("replicas")).toMatchObject([{ key: "new" }]);
+  expect(await rowsOf("file_blobs")).toMatchObject([{ version: "new" }]);
+  expect(await rowsOf("node_states")).toMatchObject([{ node: "new" }]);
+
+  expect(await tables.removeNode("a", "")).toBe("new");
+  expect(await rowsOf("replicas")).toEqual([]);
+  expect(await tables.removeNode("a", "new")).toBeNull();
+  expect(await rowsOf("nodes")).toEqual([]);
+  expect(await rowsOf("node_states")).toEqual([]);
 });
 
-test("the index yields to clients, writes twice a minute when idle, and keeps changes that failed", async () => {
-  const [steps, clock] = [new Steps(), new ManualClock()];
-  let batch = 0;
-  steps
-    .answer("write", () => ({ batch: ++batch, writesFiles: true }))
-    .answer("nodes", ["a", "b"], [])
-    .answer("removeNode", "k", null);
-  jest
-    .spyOn(IndexThread.prototype, "call")
-    .mockImplementation((_signal, name, ...args) => stub(steps.take(name, args, [])));
-  const source = { isReady: () => true, list: () => [], rows: async (id: string) => (id === "k" ? [[id]] : []) };
-  const index = new SqlIndex(
-    stub({
-      clock,
-      replicas: source,
-      files: source,
-      self: () => ({ node: "a" }),
-      states: () => [],
-      isRemoved: (node: string) => node === "b",
-      ...steps.slow({ yieldTo: null }),
-    }),
-  );
-  const stepAfter = (ms: number) => clock.advance(ms).then(() => steps.of(() => index.step(signal)));
-  expect([await stepAfter(0), steps.result]).toEqual([
-    "yieldTo compare write nodes removeNode yieldTo removeNode yieldTo",
-    "busy",
-  ]);
-  expect(steps.args["write"]).toMatchObject([{ silentSince: isoTime(clock.wallMs() - 90_000) }]);
-  expect([await stepAfter(29_999), steps.result, await stepAfter(1)]).toEqual([
-    "yieldTo compare",
-    "idle",
-    "write nodes",
-  ]);
-  index.noteReplica("k");
-  index.noteFile("v");
-  steps.answer("write", systemError("EIO"), { batch: 1, writesFiles: true });
-  expect([await stepAfter(0), index.status().waiting]).toEqual(["write !EIO", 2]);
-  expect([await stepAfter(0), await stepAfter(0)]).toEqual(["write", "yieldTo compare yieldTo compare"]);
+describe("the index", () => {
+  const STATES = [{ node: "a", state: "alive" }];
+
+  function setUp(writesFiles = true) {
+    const clock = new ManualClock();
+    let batch = 0;
+    const database = {
+      write: slow(() => ({ batch: ++batch, writesFiles })),
+      compare: slow([]),
+      nodes: slow(["a"]),
+      removeNode: slow((_node: string, after: string) => (after === "" ? "k" : null)),
+    };
+    jest.spyOn(IndexThread.prototype, "call").mockImplementation((_signal, name, ...args) => database[name](...args));
+    const source = { isReady: () => true, list: () => [], rows: async (id: string) => (id === "k" ? [[id]] : []) };
+    const yieldTo = slow();
+    const index = new SqlIndex(
+      stub({
+        clock,
+        replicas: source,
+        files: source,
+        self: () => ({ node: "a" }),
+        states: () => STATES,
+        isRemoved: (node: string) => node === "b",
+        yieldTo,
+      }),
+    );
+    const stepAfter = (ms: number) => clock.advance(ms).then(() => index.step(signal));
+    const lastBatch = () => database.write.mock.lastCall[0] as Batch;
+    return { clock, database, yieldTo, index, stepAfter, lastBatch };
+  }
+
+  test("yields to clients before it compares, and while it deletes the rows of a removed node", async () => {
+    const { database, yieldTo, stepAfter } = setUp();
+    await whileBlocked(
+      yieldTo,
+      () => stepAfter(0),
+      () => expect(database.compare).not.toHaveBeenCalled(),
+    );
+    await whileBlocked(database.compare, () => stepAfter(0));
+    database.nodes.mockResolvedValue(["a", "b"]);
+    await whileBlocked(
+      yieldTo,
+      () => stepAfter(30_000),
+      () => expect(database.removeNode).toHaveBeenCalledTimes(1),
+    );
+    expect(database.removeNode.mock.calls).toEqual([
+      ["b", ""],
+      ["b", "k"],
+    ]);
+  });
+
+  test("writes twice a minute when it is idle", async () => {
+    const { clock, database, stepAfter, lastBatch } = setUp();
+    expect(await stepAfter(0)).toBe("busy");
+    expect(lastBatch().silentSince).toBe(isoTime(clock.wallMs() - 90_000));
+    expect(await stepAfter(29_999)).toBe("idle");
+    expect(database.write).toHaveBeenCalledTimes(1);
+    await stepAfter(1);
+    expect(database.write).toHaveBeenCalledTimes(2);
+  });
+
+  test("keeps changes that failed, and compares both tables if the database has lost a transaction", async () => {
+    const { database, index, stepAfter } = setUp();
+    await stepAfter(0);
+    index.noteReplica("k");
+    index.noteFile("v");
+    database.write.mockRejectedValueOnce(systemError("EIO")).mockResolvedValueOnce({ batch: 1, writesFiles: true });
+    await expect(stepAfter(0)).rejects.toThrow("EIO");
+    expect(index.status().waiting).toBe(2);
+    await stepAfter(0);
+    expect(index.status().waiting).toBe(0);
+    database.compare.mockClear();
+    await stepAfter(0);
+    expect(database.compare.mock.calls.map(([, table]) => table).sort()).toEqual(["files", "replicas"]);
+    expect(database.nodes).toHaveBeenCalledTimes(1);
+  });
+
+  test("writes 2,000 changes at a time before it compares, and the states only if the database may lack them", async () => {
+    const { database, index, lastBatch } = setUp(false);
+    const step = async (changes: number) => {
+      for (let i = 0; i < changes; i++) index.noteReplica(`${i}`);
+      const next = await index.step(signal);
+      return { next, waiting: index.status().waiting, states: lastBatch().states };
+    };
+    expect(await step(0)).toEqual({ next: "idle", waiting: 0, states: STATES });
+    expect(await step(4_000)).toEqual({ next: "busy", waiting: 2_000, states: undefined });
+    database.write.mockResolvedValueOnce({ batch: 9, writesFiles: false });
+    expect(await step(0)).toEqual({ next: "busy", waiting: 0, states: undefined });
+    expect(await step(2_000)).toEqual({ next: "busy", waiting: 0, states: STATES });
+    expect(database.compare).toHaveBeenCalledTimes(1);
+    expect(database.nodes).not.toHaveBeenCalled();
+  });
 });
 
 test("a database that is silent for 30 seconds is disconnected", async () => {
-  const [steps, clock] = [new Steps(), new ManualClock()];
+  const clock = new ManualClock();
+  const close = slow();
   jest.spyOn(Thread.prototype, "ask").mockImplementation(() => clock.sleep(1e6));
-  jest.spyOn(Thread.prototype, "close").mockImplementation(() => stub(steps.take("close", [])));
+  jest.spyOn(Thread.prototype, "close").mockImplementation(close);
   const thread = new IndexThread("", clock);
-  const calling = steps.of(() => thread.call(signal, "nodes"));
-  await clock.advance(30_000);
-  expect(await calling).toMatch(/^close !.* within 30 s$/);
-  expect(await steps.of(() => thread.close())).toBe("");
-});
-
-test("writes 2,000 changes at a time before it compares, and the states only if the database may lack them", async () => {
-  const steps = new Steps().answer("write", ...[1, 2, 9, 10].map((batch) => ({ batch, writesFiles: false })));
-  jest
-    .spyOn(IndexThread.prototype, "call")
-    .mockImplementation((_signal, name, ...args) => stub(steps.take(name, args, [])));
-  const source = { isReady: () => true, list: () => [], rows: async () => [] };
-  const states = [{ node: "a", state: "alive" }];
-  const index = new SqlIndex(
-    stub({
-      clock: new ManualClock(),
-      replicas: source,
-      files: source,
-      self: () => ({}),
-      states: () => states,
-      yieldTo: jest.fn(),
-    }),
-  );
-  const step = async (changes: number) => {
-    for (let i = 0; i < changes; i++) index.noteReplica(`${i}`);
-    return [
-      await steps.of(() => index.step(signal)),
-      steps.result,
-      index.status().waiting,
-      (steps.args["write"]![0] as Batch).states,
-    ];
-  };
-  expect(await step(0)).toEqual(["compare write", "idle", 0, states]);
-  expect(await step(4_000)).toEqual(["write", "busy", 2_000, undefined]);
-  expect(await step(0)).toEqual(["write", "busy", 0, undefined]);
-  expect(await step(2_000)).toEqual(["write", "busy", 0, states]);
+  const calling = whileBlocked(close, () => thread.call(signal, "nodes"));
+  await Promise.all([expect(calling).rejects.toThrow("within 30 s"), clock.advance(30_000)]);
+  await thread.close();
+  expect(close).toHaveBeenCalledTimes(1);
 });
