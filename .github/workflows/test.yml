@@ -12,15 +12,13 @@ concurrency:
   cancel-in-progress: true
 jobs:
   checks:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0, persist-credentials: false }
-      - uses: actions/setup-node@v4
-        with: { node-version: 24, cache: npm }
-      - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      - uses: ./.github/actions/as-root
+        with: { command: .ci/run }
   image:
     runs-on: ubuntu-latest
     timeout-minutes: 20

@@ -1,7 +1,7 @@
 /**
  * `npm run campaign check-clients [-- --sdks | NAME…]`: runs real clients of S3 and of build caches on three real
- * nodes with access keys, and compares all bytes. Clients that are not installed are skipped. Exits
- * with code 1 if one fails. `--sdks` runs one client of each family of SDKs, with smaller files.
+ * nodes with access keys, and compares all bytes. Exits with code 1 if one fails. `--sdks` selects one client of each
+ * family of SDKs, with smaller files. A selected client must be installed; without a selection, missing ones are skipped.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -19,6 +19,7 @@ import { freePorts } from "../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, type Status, until } from "../support/processes/processes.ts";
 
 const [KEY, SECRET] = ["clients", "secret-of-clients"];
+const CLIENTS = [...S3_TOOLS, AWS_SDK, ...OTHER_SDKS, ...APPLICATIONS, MOVE, ...BUILD_CACHES];
 const SDKS = ["pyarrow", "obstore", "rclone", "mc", "boto3", AWS_SDK.name, "aws-sdk-ruby", "fog-aws", "minio-js"];
 const isShort = process.argv.includes("--sdks");
 const FILES: Readonly<Record<string, number>> = {
@@ -30,6 +31,9 @@ const FILES: Readonly<Record<string, number>> = {
 };
 
 const wanted = isShort ? SDKS : process.argv.slice(2);
+for (const name of wanted) {
+  if (!CLIENTS.some((client) => client.name === name)) throw new Error(`there is no client named ${name}`);
+}
 const root = await mkdtemp(join(tmpdir(), "cask-clients-")); // too large for a folder in memory
 const files = join(root, "files");
 await mkdir(join(files, "folder"), { recursive: true });
@@ -48,7 +52,7 @@ try {
   await Promise.all(cluster.nodes.map(untilMet));
   const s3 = ports.map((port) => `http://127.0.0.1:${port}`) as unknown as ClientRun["s3"];
   const caches = cluster.nodes.map(({ url }) => `${url}/cache`) as unknown as ClientRun["caches"];
-  for (const client of [...S3_TOOLS, AWS_SDK, ...OTHER_SDKS, ...APPLICATIONS, MOVE, ...BUILD_CACHES]) {
+  for (const client of CLIENTS) {
     if (wanted.length > 0 && !wanted.includes(client.name)) continue;
     const folder = await mkdtemp(join(root, "client-"));
     if (!(await passes(client, { s3, caches, key: KEY, secret: SECRET, files, folder }))) failed++;
@@ -69,14 +73,19 @@ function untilMet(node: NodeProcess): Promise<void> {
   });
 }
 
-async function passes({ name, command, library, check }: CheckedClient, run: ClientRun): Promise<boolean> {
-  if (command !== null && pathOf(command) === null) {
-    console.log(`${name}: skipped, because ${command} is not installed`);
-    return true;
-  }
-  if (library && spawnSync(library[0], library.slice(1)).status !== 0) {
-    console.log(`${name}: skipped, because this fails: ${library.join(" ")}`);
-    return true;
+function whyUnavailable({ command, library }: CheckedClient): string | null {
+  if (command !== null && pathOf(command) === null) return `${command} is not installed`;
+  if (library && spawnSync(library[0], library.slice(1)).status !== 0) return `this fails: ${library.join(" ")}`;
+  return null;
+}
+
+async function passes(client: CheckedClient, run: ClientRun): Promise<boolean> {
+  const { name, check } = client;
+  const reason = whyUnavailable(client);
+  if (reason) {
+    const isRequired = wanted.includes(name);
+    console.log(`${name}: ${isRequired ? "FAILED" : "skipped"}, because ${reason}`);
+    return !isRequired;
   }
   const startedMs = performance.now();
   try {

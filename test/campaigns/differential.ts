@@ -20,10 +20,7 @@ const { values } = parseArgs({
     seed: { type: "string" },
   },
 });
-if (spawnSync("minio", ["--version"]).error) {
-  console.log("skipped: minio is not installed");
-  process.exit();
-}
+if (spawnSync("minio", ["--version"]).error) throw new Error("minio is not installed");
 
 const counts = { requests: 0, successful: 0, unlisted: 0 };
 const listed = new Map(Object.keys(DIFFERENCES).map((name) => [name, 0]));

@@ -23,9 +23,8 @@ const RECORDER = `exec 3>&1 >&2
   mc() { command "$MC" "$@"; code=$?; echo "mc $1: $code" >>codes; return $code; }
   . "$0"; cat codes >&3; rm codes`;
 
-if (["minio", "mc"].some((program) => spawnSync(program, ["--version"]).error)) {
-  console.log("skipped: minio or mc is not installed");
-  process.exit();
+for (const program of ["minio", "mc"]) {
+  if (spawnSync(program, ["--version"]).error) throw new Error(`${program} is not installed`);
 }
 
 const names = await readdir(SCRIPTS);

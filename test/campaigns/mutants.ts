@@ -30,7 +30,7 @@ process.exitCode = missed.length === 0 ? 0 : 1;
 function hunt(mutant: Mutant): string | null {
   const folder = mkdtempSync(path.join(tmpdir(), "cask-mutant-"));
   try {
-    for (const name of ["src", "test", "package.json", "jest.config.json", "tsconfig.json"]) {
+    for (const name of ["src", "test", "package.json", "jest.config.js", "tsconfig.json"]) {
       cpSync(path.join(ROOT, name), path.join(folder, name), { recursive: true });
     }
     symlinkSync(path.join(ROOT, "node_modules"), path.join(folder, "node_modules"));

@@ -36,9 +36,7 @@ const hasVersitygw = spawnSync("versitygw", ["--version"]).status === 0;
 export const FAKE_S3: S3ServerKind = { name: "the fake", missing: null, start: startFake };
 export const VERSITYGW: S3ServerKind = {
   name: "versitygw",
-  missing: hasVersitygw
-    ? null
-    : "versitygw is not installed (go install github.com/versity/versitygw/cmd/versitygw@latest)",
+  missing: hasVersitygw ? null : "versitygw is not installed",
   start: startVersitygw,
 };
 

@@ -1,0 +1,30 @@
+# shellcheck shell=bash
+# What .ci/run and .ci/nightly share: a folder for the tools of .ci/install-tools, and timed stages.
+
+tools=$(mktemp -d)
+export PATH="$tools/python/bin:$tools/conda/bin:$tools/go:$PATH"
+export ALLOWED_SKIPS=.ci/allowed-skips
+
+summary=""
+trap 'rm -rf "$tools"; printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
+
+# stage NAME COMMAND...: the first stage that fails ends the run.
+stage() {
+  local name=$1
+  local started=$SECONDS
+  local status=0
+  shift
+  printf '\n=== %s\n' "$name"
+  "$@" || status=$?
+  [ "$status" = 0 ] || name="$name: FAILED"
+  summary+=$(printf '%5d s  %s' $((SECONDS - started)) "$name")$'\n'
+  [ "$status" = 0 ] || exit "$status"
+}
+
+# campaign NAME OPTIONS...: runs one on the build that `npm ci` has made.
+campaign() {
+  local name=$1
+  shift
+  NODE_PATH="$tools/js/node_modules" stage "campaign $name" \
+    timeout "${campaign_timeout:-5m}" npm exec -- node "test/campaigns/$name.ts" "$@"
+}

@@ -1,0 +1,21 @@
+name: as-root
+description: Runs a script of .ci/ as root, which the tests of power cuts, full disks and partitions need.
+inputs:
+  command:
+    description: The script and its arguments
+    required: true
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-node@v4
+      with: { node-version: 24 }
+    - uses: actions/setup-go@v5
+      with: { go-version: "1.26", cache: false }
+    - uses: mamba-org/setup-micromamba@v2
+    - shell: bash
+      env:
+        COMMAND: ${{ inputs.command }}
+      # Git refuses a repository of another user, and sudo resets PATH.
+      run: |
+        sudo git config --system --add safe.directory '*'
+        sudo env "PATH=$PATH" CI=true bash -c "$COMMAND"

@@ -1,0 +1,30 @@
+/** `.ci/run` sets this to the list of tests that may be skipped. Any other skipped test then fails the run. */
+const allowedSkips = process.env.ALLOWED_SKIPS;
+
+const inCi = {
+  reporters: ["default", ["<rootDir>/test/support/skip-guard.ts", { allowedSkips }]],
+  // Prints the time of every file.
+  slowTestThreshold: 0,
+};
+
+// biome-ignore lint/style/noDefaultExport: jest requires it
+export default {
+  testEnvironment: "<rootDir>/test/support/jest-environment.ts",
+  testEnvironmentOptions: { globalsCleanup: "off" },
+  // The watch mode sees changes only below these.
+  roots: ["<rootDir>/src", "<rootDir>/test"],
+  testMatch: ["**/*.test.ts"],
+  extensionsToTreatAsEsm: [],
+  setupFiles: ["<rootDir>/test/support/erase-released.ts"],
+  setupFilesAfterEnv: ["<rootDir>/test/support/equal-buffers.ts"],
+  testTimeout: 60_000,
+  maxWorkers: 2,
+  transformIgnorePatterns: ["/node_modules/(?!@noble/|envalid/|client-zip/|jose/)"],
+  transform: {
+    "^.+\\.ts$|/(@noble|envalid|client-zip|jose)/.+\\.js$": [
+      "@swc/jest",
+      { jsc: { parser: { syntax: "typescript" }, target: "es2023" }, module: { type: "commonjs" } },
+    ],
+  },
+  ...(allowedSkips && inCi),
+};
