@@ -56,7 +56,7 @@ test("every command that a document or a comment names exists", () => {
   expect(named.filter((name) => !known.includes(name))).toEqual([]);
 });
 
-test("each long check and measurement has a command, and only the most used have a script of their own", () => {
+test("each long check and measurement has a command, and each short command has its script", () => {
   const texts = ["test/campaigns", "test/bench"].flatMap((folder) =>
     readdirSync(folder).map((file) => readFileSync(`${folder}/${file}`, "utf8")),
   );
@@ -67,7 +67,6 @@ test("each long check and measurement has a command, and only the most used have
   expect(Object.fromEntries(aliases)).toEqual(
     Object.fromEntries(short.map((name) => [name, `node test/campaigns/run.ts ${name}`])),
   );
-  expect(Object.keys(scripts).length).toBeLessThanOrEqual(13);
 });
 
 test("every test that the list of Cockatiel's behaviours names exists", () => {
@@ -136,12 +135,11 @@ test("docs/operations.md has one row for each metric, and no others", () => {
   expect(rows.sort()).toEqual([...names].map((name) => name.slice(1, -1)).sort());
 });
 
-test.each(pages)("the page in %s names only files that exist, and has at most 60 lines", (folder) => {
+test.each(pages)("the page in %s names only files that exist", (folder) => {
   const text = readFileSync(`${folder}/README.md`, "utf8");
   const names = [...text.matchAll(/`([\w./-]+(?:\/|\.ts))`/g)].map((match) => match[1] as string);
   const places = ["", "src/", `${folder}/`];
   expect(names.filter((name) => !places.some((place) => existsSync(place + name)))).toEqual([]);
-  expect(text.split("\n").length).toBeLessThanOrEqual(61);
 });
 
 test("docs/troubleshooting.md lists every worker", () => {

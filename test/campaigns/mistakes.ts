@@ -42,8 +42,6 @@ const { values } = parseArgs({
 const ROOT = path.resolve(import.meta.dirname, "../..");
 const NOT_COPIED = ["node_modules", ".git", "dist"];
 const JEST = [path.join(ROOT, "node_modules/jest/bin/jest.js"), "--runInBand", "--forceExit"];
-/** mutants.test.ts notices that the text of a line has changed, whatever it does. */
-const LEFT_OUT = /[.]slow[.]|sim\/mutants[.]test/;
 /** Some mistakes make a test wait for ever, or repeat something without an end. */
 const TIMEOUT_MS = 25_000;
 /** For test files that were not measured. */
@@ -120,7 +118,7 @@ function allTests(): ReachedLines[] {
   };
   const names = readdirSync(path.join(folder, "test"), { recursive: true })
     .map((name) => `test/${name}`)
-    .filter((name) => name.endsWith(".test.ts") && !LEFT_OUT.test(name));
+    .filter((name) => name.endsWith(".test.ts") && !name.includes(".slow."));
   const known = read();
   const others = names.filter((name) => !known.has(name) && !name.startsWith("test/e2e/"));
   if (others.length > 0) {
