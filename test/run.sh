@@ -1,5 +1,6 @@
 #!/bin/sh
-# The steps of `npm test`, or with the argument "slow" those of `npm run test:slow`. The first one that fails ends the run.
+# The steps of `npm test`, or with an argument those of `npm run test:slow` or `npm run test:watch`.
+# The first one that fails ends the run.
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -eu
 
@@ -9,11 +10,18 @@ slow='[.]slow[.]'
 # The workers of Jest already use all cores, so more threads for collecting only cost time.
 heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 --single-threaded-gc'
 
+if [ "${1-}" = watch ]; then
+  shift
+  # Leaves out the tests that run the build instead of the source.
+  exec jest --watch --testPathIgnorePatterns="test/e2e|test/compatibility|$slow" -- "$@"
+fi
+
 if [ "${1-}" = slow ]; then
   npm run --silent types
   # The ways to install cask take minutes, and need no cores of their own.
   node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
-  exec jest --runInBand --testPathIgnorePatterns=test/e2e/deploy/package -- "test/e2e/.*$slow"
+  # These mostly wait for timers of real nodes, so three files share two cores.
+  exec jest --maxWorkers=3 --testPathIgnorePatterns=test/e2e/deploy/package -- "test/e2e/.*$slow"
 fi
 
 # The build checks the types of the source. Tests with real processes start its output.

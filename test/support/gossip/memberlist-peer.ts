@@ -1,6 +1,6 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { until } from "../processes/processes.ts";
@@ -17,7 +17,10 @@ export function whyNoMemberlist(): string | null {
   if (existsSync(BINARY)) return null;
   try {
     mkdirSync(join(BINARY, ".."), { recursive: true });
-    execFileSync("go", ["build", "-o", BINARY, "."], { cwd: SOURCE, stdio: "pipe", timeout: 300_000 });
+    // Another test file may be building or running it at the same time.
+    const built = `${BINARY}.${process.pid}`;
+    execFileSync("go", ["build", "-o", built, "."], { cwd: SOURCE, stdio: "pipe", timeout: 300_000 });
+    renameSync(built, BINARY);
     return null;
   } catch (error) {
     return `needs Go, and its modules: ${String((error as Error).message).split("\n")[0]}`;

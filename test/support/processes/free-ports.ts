@@ -7,8 +7,8 @@ import { createServer } from "node:net";
  * parallel use different parts.
  */
 const FIRST_PORT = 10_000;
-const PORTS_OF_ONE = 6_000;
-const PARTS = 3;
+const PORTS_OF_ONE = 2_250;
+const PARTS = 8;
 
 const part = Number(process.env["JEST_WORKER_ID"] ?? 0) % PARTS;
 let next = process.pid % PORTS_OF_ONE;
