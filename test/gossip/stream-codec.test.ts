@@ -214,9 +214,11 @@ describe("the decoder", () => {
   test("uses little CPU time for a sender of single bytes", () => {
     const values = Buffer.concat([hex("0681a178dcf000"), Buffer.alloc(61_440, 1)]);
     const reader = new StreamReader(null, "listener");
-    const begunMs = performance.now();
+    const before = process.cpuUsage();
     for (const byte of values) reader.push(Uint8Array.of(byte));
-    expect(performance.now() - begunMs).toBeLessThan(2_000);
+    // CPU time does not grow while other programs have the cores.
+    const usedMs = process.cpuUsage(before).user / 1_000;
+    expect(usedMs).toBeLessThan(2_000);
   });
 });
 

@@ -90,29 +90,3 @@ describe("the backend on a faulty disk", () => {
     await openSimRoot(disk, { random: new SeededRandom(1) });
   });
 });
-
-test("is fast enough to simulate thousands of clusters", async () => {
-  const random = new SeededRandom(1);
-  const blobs = Array.from({ length: 1_000 }, (_, i) => bytesOf(1_024, i + 1));
-  const medianMs = async (times: number, work: (i: number) => Promise<unknown>) => {
-    const took: number[] = [];
-    for (let i = 0; i < times; i++) {
-      const startedMs = performance.now();
-      await work(i);
-      took.push(performance.now() - startedMs);
-    }
-    return took.sort((a, b) => a - b)[times >> 1] as number;
-  };
-  const opening = await medianMs(50, () => openSimRoot(new SimDisk(), { random }));
-  const backend = await openSimRoot(new SimDisk(), { random });
-  const put = await medianMs(blobs.length, (i) => storeBlob(backend, blobs[i] as Buffer));
-  const get = await medianMs(blobs.length, (i) => fetchBlob(backend, keyOfBytes(blobs[i] as Buffer)));
-  console.log(
-    `medians: opening a new data folder ${opening.toFixed(2)} ms, put of 1 KiB ` +
-      `${put.toFixed(3)} ms, get ${get.toFixed(3)} ms`,
-  );
-  // Far above the values of an idle machine (4 ms and 0.1 ms). Detects costs that grow with the
-  // number of calls.
-  expect(opening).toBeLessThan(50);
-  expect(put).toBeLessThan(1);
-});

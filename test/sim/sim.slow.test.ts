@@ -1,13 +1,14 @@
 import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { runSeed } from "../support/sim/run-seed.ts";
-import { simulateFor } from "../support/sim/simulate-for.ts";
 
-const BUDGET_MS = 45_000;
+// Thousands of errors are expected, and their stack traces would take much of the time.
+Error.stackTraceLimit = 0;
 
-test.each([1, 1_001])(
-  "from seed %i on, clusters with all faults at once lose no acknowledged blob, return no wrong byte, and complete their repair",
-  async (firstSeed) => {
-    expect(await simulateFor(BUDGET_MS, firstSeed)).toBeGreaterThan(3);
+// `npm run sim -- --seed N` replays a seed. The nightly workflow runs many more.
+test.each([1, 2, 3, 4, 5, 6])(
+  "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
+  async (seed) => {
+    expect((await runSeed({ seed })).breaches).toEqual([]);
   },
   180_000,
 );
@@ -33,15 +34,6 @@ test.each([7, 8])(
     expect(again.digest).toBe(first.digest);
     expect(again.history).toEqual(first.history);
     expect(other.digest).not.toBe(first.digest);
-  },
-  180_000,
-);
-
-// 1 is for named files, 4 is for blobs.
-test.each([1, 4])(
-  "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
-  async (seed) => {
-    expect((await runSeed({ seed })).breaches).toEqual([]);
   },
   180_000,
 );

@@ -8,7 +8,7 @@ import { allPoints, type Point, tryPoint, whyNoSweep } from "../support/storage/
  */
 const seed = Number(process.env["SEED"] ?? Math.floor(new SystemRandom().next() * 2 ** 32));
 const TIERS = ["files", "segments"] as const;
-const BUDGET_MS = 15_000;
+const POINTS_COUNT = 32;
 const AT_ONCE_COUNT = 2;
 const KINDS: ReadonlyArray<Point["how"]> = ["signal=KILL", "error=EIO", "error=ENOSPC"];
 /**
@@ -24,15 +24,12 @@ if (reason) console.log(`crash-sweep: skipped, ${reason}`);
   "a store that is killed at any system call, or in which any call fails, keeps acknowledged blobs and has no partial ones",
   async () => {
     const points = await sample();
-    const startedMs = performance.now();
-    const queue = points.values();
+    const queue = points.slice(0, POINTS_COUNT).values();
     const faults: string[] = [];
-    let [tried, reached] = [0, 0];
+    let reached = 0;
     const lanes = Array.from({ length: AT_ONCE_COUNT }, async () => {
       for (const point of queue) {
-        if (performance.now() - startedMs > BUDGET_MS) return;
         const result = await tryPoint(point);
-        tried++;
         if (result.reached) reached++;
         faults.push(
           ...result.faults.map((fault) => `${point.tiers}, ${point.how} at ${point.call} ${point.when}: ${fault}`),
@@ -40,14 +37,11 @@ if (reason) console.log(`crash-sweep: skipped, ${reason}`);
       }
     });
     await Promise.all(lanes);
-    const seconds = Math.round((performance.now() - startedMs) / 1000);
-    console.log(
-      `crash-sweep (seed ${seed}): tried ${tried} of ${points.length} points, ${reached} reached, in ${seconds} s`,
-    );
+    console.log(`crash-sweep (seed ${seed}): tried ${POINTS_COUNT} of ${points.length} points, ${reached} reached`);
     expect(faults).toEqual([]);
-    expect(reached).toBeGreaterThan(tried * 0.9);
+    expect(reached).toBeGreaterThan(POINTS_COUNT * 0.9);
   },
-  4 * BUDGET_MS,
+  240_000,
 );
 
 /** Returns all points in the order in which they are tried. */

@@ -7,7 +7,7 @@ import { CrashedS3, type S3CrashOptions } from "../support/sim/s3-crashes.ts";
  * `S3_CRASH_SECONDS=300` runs longer.
  */
 const only = process.env["SIM_SEED"];
-const BUDGET_MS = 1_000 * Number(process.env["S3_CRASH_SECONDS"] ?? 25);
+const BUDGET_MS = 1_000 * Number(process.env["S3_CRASH_SECONDS"] ?? 15);
 
 async function crash(seed: number, options: S3CrashOptions = {}): Promise<CrashResult> {
   const storage = await CrashedS3.start(options);

@@ -1,16 +1,12 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
 if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not installed");
-
-/** Longer than `proxy_cache_valid` of replaceable files. */
-const RECHECKED_MS = 2_100;
 
 (hasNginx ? describe : describe.skip)("nginx with the configuration in docs/tls.md", () => {
   const folders = new TemporaryFolders();
@@ -46,18 +42,26 @@ const RECHECKED_MS = 2_100;
     return { status: answer.status, cache: answer.headers.get("x-cache"), text: await answer.text() };
   }
 
-  test("keeps a file, and notices its replacement and its deletion after two seconds", async () => {
+  /** Returns the first response for which nginx has asked cask again. */
+  async function getRechecked(path: string) {
+    let response = await get(path);
+    const isRechecked = async () => {
+      if (response.cache === "HIT") response = await get(path);
+      return response.cache !== "HIT";
+    };
+    await until("the copy in the cache has expired", isRechecked, 10_000);
+    return response;
+  }
+
+  test("keeps a file, and notices its replacement and its deletion within seconds", async () => {
     await put("a.txt", "one");
     expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "MISS", text: "one" });
     expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "HIT", text: "one" });
-    await sleep(RECHECKED_MS);
-    expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "REVALIDATED", text: "one" });
+    expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "REVALIDATED", text: "one" });
     await put("a.txt", "two");
-    await sleep(RECHECKED_MS);
-    expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "EXPIRED", text: "two" });
+    expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "EXPIRED", text: "two" });
     await fetch(`${cluster.node(1).url}/files/public/a.txt`, { method: "DELETE" });
-    await sleep(RECHECKED_MS);
-    expect((await get("/files/public/a.txt")).status).toBe(404);
+    expect((await getRechecked("/files/public/a.txt")).status).toBe(404);
   });
 
   test("answers ranges and conditional requests from its copy", async () => {

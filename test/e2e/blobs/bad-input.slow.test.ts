@@ -148,11 +148,11 @@ describe("a malformed form is answered with 400", () => {
     await raw([raws, bytes.subarray(0, 250_000), 50], { end: true });
   });
 
-  test("without delay if it has 10,000 parts", async () => {
-    const body = Buffer.concat([...Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x")), END]);
-    const startedMs = performance.now();
-    expect((await raw([head("POST", "/", { ...MULTIPART, "content-length": body.length }), body])).status).toBe(400);
-    expect(performance.now() - startedMs).toBeLessThan(5_000);
+  test("before its end if it has 10,000 parts", async () => {
+    const parts = Buffer.concat(Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x")));
+    const headers = { ...MULTIPART, "content-length": parts.length + END.length };
+    // The end is never sent, so a node that waited for it would answer 408.
+    expect((await raw([head("POST", "/", headers), parts])).status).toBe(400);
   });
 });
 
@@ -198,11 +198,10 @@ describe("a slow client", () => {
     expect(multipart.status).toBe(408);
   });
 
-  test("that never completes its headers is disconnected", async () => {
-    const startedMs = performance.now();
-    await raw(["GET / HTTP/1.1\r\nx: "]);
-    expect(performance.now() - startedMs).toBeLessThan(5_000);
-  });
+  // Without CASK_READ_TIMEOUT, Node.js would wait for a minute, which is longer than this test may take.
+  test("that never completes its headers receives 408", async () => {
+    expect((await raw(["GET / HTTP/1.1\r\nx: "])).status).toBe(408);
+  }, 20_000);
 });
 
 describe("the cluster secret", () => {

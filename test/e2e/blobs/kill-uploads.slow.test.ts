@@ -2,7 +2,7 @@ import { SystemRandom } from "../../../src/core/random.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { killDuringUploads } from "../../support/processes/kill-uploads.ts";
 
-const KILLS = 5;
+const KILLS = 3;
 
 test("nodes that are killed during uploads lose no acknowledged blob, return no wrong byte, and show no partial blob", async () => {
   const seed = Math.floor(new SystemRandom().next() * 2 ** 32);

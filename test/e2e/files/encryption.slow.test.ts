@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 import { rm, writeFile } from "node:fs/promises";
 import { request } from "node:http";
 import { dirname, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { Cask } from "../../../src/client/cask.ts";
 import { runCask } from "../../support/backup/cask-command.ts";
@@ -70,7 +69,7 @@ test("no folder, bucket or backup has plaintext after all APIs, a kill, a new di
     await runCask(first.url, "wait");
 
     const time = new Date().toISOString();
-    await sleep(1_100);
+    await until("that time is in the past", async () => new Date().toISOString() > time);
     await put(`${first.url}/files/docs/a`, MARKER);
     await runCask(first.url, "rollback", "docs/", "--to", time, "--yes");
     await runCask(first.url, "backup", join(folder, "backup"));

@@ -1,7 +1,6 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { encodeMessage, encodeStreamMessage } from "../../../src/gossip/wire/message-codec.ts";
 import { type PacketMessage, type PushPull, VSN } from "../../../src/gossip/wire/messages.ts";
 import { ProcessCluster, SECRET, type Status, until } from "../../support/processes/processes.ts";
@@ -20,6 +19,10 @@ function aliveNamed(node: string, incarnation: number): PacketMessage {
   return { type: "alive", incarnation, node, addr: Uint8Array.of(127, 0, 0, 1), port: 1, meta, vsn: VSN };
 }
 
+async function receivedPings(): Promise<number> {
+  return (await cluster.node(0).status()).gossip?.messagesIn["ping"]?.count ?? 0;
+}
+
 /** Sends packets from one port, and returns the responses. */
 async function sendPackets(packets: readonly Uint8Array[]): Promise<Buffer[]> {
   const socket = createSocket("udp4");
@@ -27,8 +30,10 @@ async function sendPackets(packets: readonly Uint8Array[]): Promise<Buffer[]> {
   socket.on("message", (bytes) => void answers.push(bytes));
   socket.bind(0, "127.0.0.1");
   await once(socket, "listening");
-  for (const packet of packets) socket.send(packet, gossipPort(0), "127.0.0.1");
-  await sleep(500);
+  for (const packet of packets) await new Promise((sent) => socket.send(packet, gossipPort(0), "127.0.0.1", sent));
+  // The node reads its socket in order, so it has handled these packets once it has a later ping of its peer.
+  const before = await receivedPings();
+  await until("the node has received a later packet", async () => (await receivedPings()) > before);
   await new Promise<void>((done) => socket.close(() => done()));
   return answers;
 }

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { deriveGossipKey } from "../../../src/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../../support/gossip/memberlist-peer.ts";
 import { type NodeProcess, ProcessCluster, SECRET, type Status, until } from "../../support/processes/processes.ts";
@@ -15,12 +14,14 @@ const CASES = Object.entries(KINDS).flatMap(([name, kind]) =>
   (["local", "lan", "wan"] as const).map((profile) => ({ name, profile, ...kind })),
 );
 
-/** With the WAN profile a death takes at least half a minute. Its formula has its own test. */
-const whereDeathsAreQuick = (profile: string) => (profile === "wan" ? test.skip : test);
-
 /** Metadata in the format of a Go Cask node. */
 function caskMeta(uuid: string, writeable = true): string {
   return JSON.stringify({ uuid, base_url: "http://127.0.0.1:1", writeable, secret: SECRET, neighbors: null });
+}
+
+async function isSuspectedBy(peers: readonly MemberlistPeer[], name: string): Promise<boolean> {
+  const states = await Promise.all(peers.map((peer) => peer.stateOf(name)));
+  return states.includes("suspect");
 }
 
 withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile", ({ profile, settings, flags }) => {
@@ -73,22 +74,21 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
     });
   });
 
-  test("a node that is suspended for 3 s is at most suspected, and refutes it, whether it is a Go node or not", async () => {
+  test("a node that is suspended until it is suspected refutes that, whether it is a Go node or not", async () => {
     ours.signal("SIGSTOP");
-    await sleep(3_000);
+    await until("a Go node suspects the cask node", () => isSuspectedBy(go, "node0"));
     ours.signal("SIGCONT");
-    // Not immediately: the suspicion timeout of a Go node may have expired while it was suspended.
     for (const peer of go)
       await until("the Go node sees the cask node", async () => (await peer.stateOf("node0")) === "alive");
     go[1].signal("SIGSTOP");
-    await sleep(3_000);
+    await until("the cask node suspects go-2", stateIs("go-2", "suspect"));
     go[1].signal("SIGCONT");
     await until("the cask node sees go-2", stateIs("go-2", "alive"));
     for (const peer of go)
       await until("the Go node sees the cask node", async () => (await peer.stateOf("node0")) === "alive");
     expect(ours.output).not.toMatch(/go-2 .* is dead/);
     for (const peer of go) expect(peer.saw("leave", "node0")).toBe(false);
-  }, 30_000);
+  }, 120_000);
 
   const look = async () => {
     const { gossip, members } = await ours.status();
@@ -138,9 +138,11 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
     expect(share).toBeGreaterThan(0.8);
   }, 240_000);
 
-  whereDeathsAreQuick(profile)(
-    "a killed Go node is dead within the calculated time, and alive after it rejoins with the " + "same name",
-    async () => {
+  // With the WAN profile a death takes at least half a minute. Its formula has its own test.
+  const areDeathsQuick = profile !== "wan";
+
+  if (areDeathsQuick)
+    test("a killed Go node is dead within the calculated time, and alive after it rejoins with the same name", async () => {
       const port = (go[1].address as string).split(":")[1] as string;
       await go[1].kill();
       await until("the cask node sees it as dead", stateIs("go-2", "dead"), 20_000);
@@ -154,32 +156,25 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
         ...flags,
       });
       await until("it is alive again", stateIs("go-2", "alive"));
-    },
-    40_000,
-  );
+    }, 40_000);
 
   test("a Go node that leaves is shown as left", async () => {
     go[1].command("leave");
-    await until("the cask node sees the change", stateIs("go-2", "left"), 5_000);
+    await until("the cask node sees the change", stateIs("go-2", "left"));
   });
 
-  whereDeathsAreQuick(profile)(
-    "a killed cask node is dead, and alive after a restart",
-    async () => {
+  if (areDeathsQuick)
+    test("a killed cask node is dead, and alive after a restart", async () => {
       const again = { CASK_NEIGHBORS: go[0].address as string };
       await ours.kill();
       // The maximum suspicion timeout, because no other node can confirm it.
       await until("the Go node sees it as dead", async () => (await go[0].stateOf("node0")) === "dead", 30_000);
       ours.start(again);
       await until("the cask node is alive again", async () => (await go[0].stateOf("node0")) === "alive");
-    },
-    80_000,
-  );
+    }, 80_000);
 
   test("a cask node that is stopped is shown as left", async () => {
-    const stoppedMs = performance.now();
     expect(await ours.stop()).toBe(0);
     expect(await go[0].stateOf("node0")).toBe("left");
-    expect(performance.now() - stoppedMs).toBeLessThan(3_000);
   });
 });

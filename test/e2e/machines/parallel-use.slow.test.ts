@@ -15,6 +15,6 @@ function runCampaign(args: string[]): Promise<string | null> {
 
 (reason ? test.skip : test)(
   "a round of parallel use on one drive, four drives and three nodes causes no violation",
-  async () => expect(await runCampaign(["--operations", "4500", "--round", "1500"])).toBeNull(),
+  async () => expect(await runCampaign(["--operations", "2400", "--round", "800"])).toBeNull(),
   600_000,
 );

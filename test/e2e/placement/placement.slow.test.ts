@@ -1,7 +1,6 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import type { PlacementTable } from "../../../src/placement/table.ts";
 import { type NodeProcess, type NodeSettings, ProcessCluster, post, until } from "../../support/processes/processes.ts";
-import { type Load, restart, underLoad } from "../../support/processes/rolling-restart.ts";
+import { type Load, restart, underLoad, untilServed } from "../../support/processes/rolling-restart.ts";
 import { bytesOf } from "../../support/storage/store-blob.ts";
 
 /** Exactly two replicas, so that the blobs of each node follow from the table. */
@@ -12,7 +11,7 @@ const SETTINGS = {
   CASK_RECONCILE_INTERVAL: "1",
 };
 const PHASE_MAX_MS = 90_000;
-const POLL_MS = 500;
+const REQUESTS_PER_SECOND = 20;
 const BLOBS_COUNT = 400;
 const BLOB_BYTES = 30_000;
 
@@ -36,7 +35,7 @@ async function storeBlobs({ acknowledged }: Load, nodes: readonly NodeProcess[])
 async function restartAll(load: Load, nodes: readonly NodeProcess[], settings: NodeSettings): Promise<void> {
   for (const node of nodes) {
     await restart(load, node, settings);
-    await sleep(1_000);
+    await untilServed(load, REQUESTS_PER_SECOND);
   }
 }
 
@@ -46,7 +45,6 @@ async function tableOf(nodes: readonly NodeProcess[]): Promise<PlacementTable> {
   await until(
     `a table for ${nodes.length} nodes`,
     async () => {
-      await sleep(POLL_MS);
       const shown = await Promise.all(
         nodes.map((node) => node.json<{ id: string | null; table: PlacementTable }>("/placement/")),
       );
@@ -65,7 +63,6 @@ function ownersOf(key: string, { nodes, partitions }: PlacementTable): string[] 
 /** Waits until each blob lies on the nodes that the table names, and on no others. */
 async function untilInPlace({ acknowledged }: Load, nodes: readonly NodeProcess[], table: PlacementTable) {
   const inPlace = async () => {
-    await sleep(POLL_MS);
     const sizes = await Promise.all(nodes.map(async (node) => [node.name, await node.copies.sizes()] as const));
     return [...acknowledged.keys()].every((key) => {
       const holders = sizes.filter(([, held]) => held.has(key as never)).map(([name]) => name);
@@ -87,7 +84,7 @@ test("a cluster changes from ring to table and back under load, a node joins, an
   const fourth = cluster.node(3);
   for (const node of three) node.start();
   await cluster.untilMet(three);
-  const report = await underLoad(cluster, 20, async (load) => {
+  const report = await underLoad(cluster, REQUESTS_PER_SECOND, async (load) => {
     load.restarting.add(fourth);
     await storeBlobs(load, three);
     await restartAll(load, three, { CASK_PLACEMENT: "table" });

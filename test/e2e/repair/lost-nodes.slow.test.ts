@@ -3,17 +3,8 @@ import { keyOfBytes } from "../../../src/core/key.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 import { expectAll, storeSome } from "../../support/processes/stored-files.ts";
 
-const GET_LIMIT_MS = 10_000;
-const PUT_LIMIT_MS = 5_000;
-
 let cluster: ProcessCluster;
 afterEach(() => cluster.stop());
-
-async function timed<T>(work: Promise<T>): Promise<{ result: T; ms: number }> {
-  const startedMs = performance.now();
-  const result = await work;
-  return { result, ms: performance.now() - startedMs };
-}
 
 test("a blob with one replica, from the time when its node was alone, is not reported as absent when that node dies", async () => {
   cluster = await ProcessCluster.prepare(3, { CASK_REPAIR_RATE: "1" });
@@ -43,21 +34,20 @@ test("with CASK_REPLICATION=2, uploads succeed with two replicas while one of th
   }
 }, 60_000);
 
-test("with one node suspended, no GET takes longer than 2 s and no PUT longer than 5 s", async () => {
+// test/blobs/ checks with a manual clock how long a silent node may delay them.
+test("with one node suspended, downloads and uploads go on", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2" });
   const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   const files = await storeSome(first);
   third.signal("SIGSTOP");
-  for (const node of [first, second]) expect(await expectAll(node, files)).toBeLessThan(GET_LIMIT_MS);
+  for (const node of [first, second]) await expectAll(node, files);
   // There are fewer silent nodes than replicas, so "absent" is certain even with one suspended
   // node.
-  const absent = await timed(fetchFile(first, keyOfBytes(Buffer.from("never stored"))));
-  expect(absent.result.status).toBe(404);
-  expect(absent.ms).toBeLessThan(GET_LIMIT_MS);
+  const absent = await fetchFile(first, keyOfBytes(Buffer.from("never stored")));
+  expect(absent.status).toBe(404);
   for (let i = 0; i < 8; i++) {
-    const { result, ms } = await timed(post(i % 2 ? first : second, Buffer.from(`with one node suspended ${i}`)));
+    const result = await post(i % 2 ? first : second, Buffer.from(`with one node suspended ${i}`));
     expect(result).toMatchObject({ status: 200, success: true });
-    expect(ms).toBeLessThan(PUT_LIMIT_MS);
   }
 }, 60_000);
 
@@ -66,11 +56,10 @@ test("with two of three nodes silent, an unknown key is answered with 503, and w
   const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   for (const node of [second, third]) node.signal("SIGSTOP");
   const key = keyOfBytes(Buffer.from("never stored"));
-  const { result, ms } = await timed(fetch(`${first.url}/file/${key}/`, { headers: { accept: "application/json" } }));
+  const result = await fetch(`${first.url}/file/${key}/`, { headers: { accept: "application/json" } });
   expect(result.status).toBe(503);
   expect(result.headers.get("retry-after")).toBe("2");
   expect(await result.json()).toMatchObject({ error: { code: "DONT_KNOW" } });
-  expect(ms).toBeLessThan(GET_LIMIT_MS);
   for (const node of [second, third]) node.signal("SIGCONT");
   await until("all nodes respond again", async () => (await fetchFile(first, key)).status === 404);
 }, 60_000);

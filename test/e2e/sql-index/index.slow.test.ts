@@ -1,11 +1,11 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { answersForExample, EXAMPLE_ANSWERS, untilIndexed } from "../../support/processes/index-queries.ts";
 import { PASSWORD, PostgresServer, whyNoPostgres } from "../../support/processes/postgres.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 
 if (whyNoPostgres) console.warn(`skipped the tests of the index in PostgreSQL: ${whyNoPostgres}`);
 
-const REQUEST_LIMIT_MS = 2_000;
+/** Shorter than the timeout of a database call, so that a request that waits for a frozen database fails the test. */
+const STORED_WITHIN_MS = 25_000;
 
 (whyNoPostgres ? describe.skip : describe)("the index in PostgreSQL", () => {
   let postgres: PostgresServer;
@@ -22,18 +22,18 @@ const REQUEST_LIMIT_MS = 2_000;
     await postgres?.remove();
   });
 
-  /**
-   * Stores and fetches blobs until the work is done. No request may fail or wait for the database.
-   */
+  async function untilStored(count: number): Promise<void> {
+    const wanted = stored + count;
+    await until(`${count} more blobs are stored`, async () => stored >= wanted, STORED_WITHIN_MS);
+  }
+
+  /** Stores and fetches blobs until the work is done. No request may fail. */
   async function underLoad(work: Promise<unknown>): Promise<void> {
     let isDone = false;
     const clients = cluster.nodes.slice(0, 2).map(async (node) => {
       while (!isDone) {
-        const startedMs = performance.now();
         const { status, key } = await post(node, Buffer.from(`blob ${stored++}`));
         expect([status, (await fetchFile(node, key)).status]).toEqual([200, 200]);
-        expect(performance.now() - startedMs).toBeLessThan(REQUEST_LIMIT_MS);
-        await sleep(5);
       }
     });
     const working = work.finally(() => {
@@ -43,12 +43,12 @@ const REQUEST_LIMIT_MS = 2_000;
   }
 
   test("has all replicas after the server was stopped, killed or frozen, and no request notices", async () => {
-    await underLoad(sleep(1_000));
+    await underLoad(untilStored(50));
     await untilIndexed(cluster, query);
     const faults = [
       async () => {
         await postgres.stop();
-        await sleep(2_000);
+        await untilStored(200);
         await postgres.resume();
       },
       async () => {
@@ -57,7 +57,7 @@ const REQUEST_LIMIT_MS = 2_000;
       },
       async () => {
         postgres.freeze();
-        await sleep(4_000);
+        await untilStored(200);
         postgres.freeze("SIGCONT");
       },
     ];
@@ -71,19 +71,17 @@ const REQUEST_LIMIT_MS = 2_000;
     await postgres.stop();
     await postgres.backUp();
     await postgres.resume();
-    const before = stored;
-    await underLoad(sleep(2_000));
+    await underLoad(untilStored(100));
     await untilIndexed(cluster, query);
     await postgres.stop();
     await postgres.restore();
     await postgres.resume();
-    expect(stored).toBeGreaterThan(before);
     await untilIndexed(cluster, query);
   }, 240_000);
 
   test("has all replicas after a node was killed, and after statements were lost", async () => {
     const third = cluster.node(2) as NodeProcess;
-    await underLoad(sleep(500).then(() => third.kill()));
+    await underLoad(untilStored(30).then(() => third.kill()));
     await query("DELETE FROM cask_replicas WHERE node = 'node2' AND key < 'sha1:8'");
     third.start();
     await cluster.untilMet();

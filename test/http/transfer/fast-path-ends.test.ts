@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { SystemClock } from "../../../src/core/async/clock.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
@@ -120,8 +121,8 @@ describe("a client that disconnects while its request waits for a read", () => {
 describe("a client that does not read its response", () => {
   test("is disconnected after the timeout and counted as aborted", async () => {
     const fastPath = await serving({ stallMs: STALL_MS });
-    const { client, pool } = await stalledClient(fastPath);
     const begunMs = performance.now();
+    const { client, pool } = await stalledClient(fastPath);
     expect(pool.take()).toBeNull();
     await until("the client is disconnected", async () => fastPath.endOf(client).destroyed, PATIENCE_MS);
     expect(performance.now() - begunMs).toBeGreaterThan(STALL_MS / 2);
@@ -233,44 +234,46 @@ describe("the timeout that a handler sets for its response applies even after a 
 });
 
 describe("a server that shuts down", () => {
-  async function stopMs(fastPath: FastPathServer): Promise<number> {
-    const begunMs = performance.now();
-    await fastPath.server.stop();
-    return performance.now() - begunMs;
+  /** The timeout that closes all connections never comes, so a stop ends only if they close by themselves. */
+  class NoStopTimeout extends SystemClock {
+    override timer(ms: number, then: () => void): () => void {
+      return ms === STOP_TIMEOUT_MS ? () => undefined : super.timer(ms, then);
+    }
   }
+  const clock = new NoStopTimeout();
 
   test("sends the rest of a response, then closes the connection", async () => {
-    const fastPath = await serving();
+    const fastPath = await serving({ clock });
     const { client, bytes } = await stalledClient(fastPath);
-    const stopped = stopMs(fastPath);
+    const stopped = fastPath.server.stop();
     await sleep(100); // Node.js has checked for idle connections by now
     expect(fastPath.endOf(client).destroyed).toBe(false);
     client.socket.resume();
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
     await client.closed;
-    expect(await stopped).toBeLessThan(STOP_TIMEOUT_MS / 2);
+    await stopped;
     expect(fastPath.answered).toEqual(["200"]);
   });
 
   test("answers requests that wait for a read, then closes the connection", async () => {
-    const fastPath = await serving();
+    const fastPath = await serving({ clock });
     const bytes = randomBytes(1_000);
     let answer: (bytes: Buffer | null) => void = () => undefined;
     fastPath.read = () => new Promise((resolve) => (answer = resolve));
     const client = await fastPath.activeClient();
     await fastPath.sendPiece(client, fetchOf(keyOfBytes(bytes)));
     fastPath.add(bytes);
-    const stopped = stopMs(fastPath);
+    const stopped = fastPath.server.stop();
     expect(await client.answer()).toMatchObject({ status: 200, head: expect.stringContaining("Connection: close") });
     answer(bytes); // too late, because the handler has answered
     await client.closed;
     expect(client.received).toHaveLength(0);
-    expect(await stopped).toBeLessThan(STOP_TIMEOUT_MS / 2);
+    await stopped;
     expect([fastPath.answered, fastPath.handled]).toEqual([[], [`GET /file/${keyOfBytes(bytes)}/`]]);
   });
 
   test("sends the rest of one response and answers waiting requests on another connection", async () => {
-    const fastPath = await serving();
+    const fastPath = await serving({ clock });
     const { client, bytes } = await stalledClient(fastPath);
     fastPath.read = () => new Promise(() => undefined);
     const other = await RawClient.at(fastPath.port);
@@ -279,19 +282,19 @@ describe("a server that shuts down", () => {
     fastPath.blobs.delete(key);
     await fastPath.sendPiece(other, fetchOf(key));
     fastPath.blobs.set(key, Buffer.from("it"));
-    const stopped = stopMs(fastPath);
+    const stopped = fastPath.server.stop();
     expect((await other.answer())?.body.toString()).toBe("it");
     await other.closed;
     client.socket.resume();
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
     await client.closed;
-    expect(await stopped).toBeLessThan(STOP_TIMEOUT_MS / 2);
+    await stopped;
   });
 
   test("accepts no new connection while it sends the rest of a response", async () => {
-    const fastPath = await serving();
+    const fastPath = await serving({ clock });
     const { client } = await stalledClient(fastPath);
-    const stopped = stopMs(fastPath);
+    const stopped = fastPath.server.stop();
     const late = new RawClient(connect(fastPath.port, "127.0.0.1"));
     const taken = new Promise((resolve) => late.socket.once("connect", () => resolve("taken")));
     const outcome = await Promise.race([late.closed.then(() => "refused"), taken]);
@@ -303,13 +306,13 @@ describe("a server that shuts down", () => {
   });
 
   test("stops using the fast path, and closes a connection that continues to send requests", async () => {
-    const fastPath = await serving();
+    const fastPath = await serving({ clock });
     const { client: stalled } = await stalledClient(fastPath);
     const client = await RawClient.at(fastPath.port);
     const key = fastPath.add(Buffer.from("it"));
     for (let i = 0; i < 2; i++) await client.ask(fetchOf(key));
     const looked = fastPath.looked;
-    const stopped = stopMs(fastPath);
+    const stopped = fastPath.server.stop();
     expect((await client.ask(fetchOf(key)))?.head).toContain("Connection: close");
     expect(fastPath.looked).toBe(looked);
     await client.closed;

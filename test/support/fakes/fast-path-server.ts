@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { SystemClock } from "../../../src/core/async/clock.ts";
+import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { HttpServer, type ServerOptions } from "../../../src/http/server/server.ts";
@@ -11,6 +11,7 @@ import { serveBlob } from "../../../src/http/transfer/serve-content.ts";
 import { RawClient } from "../processes/raw-client.ts";
 
 export interface FastPathServerOptions {
+  readonly clock?: Clock;
   /** If false, node:http answers everything. */
   readonly hasFastPath?: boolean;
   readonly stallMs?: number;
@@ -47,6 +48,7 @@ export class FastPathServer {
     headTimeoutMs = 30_000,
     tls,
     handler,
+    clock = new SystemClock(),
   }: FastPathServerOptions = {}) {
     this.stallMs = stallMs;
     const blobs: FastPathSource = {
@@ -66,7 +68,7 @@ export class FastPathServer {
       port: 0,
       headTimeoutMs,
       tls,
-      clock: new SystemClock(),
+      clock,
       fastPath: hasFastPath ? { blobs, stallMs } : undefined,
     });
   }

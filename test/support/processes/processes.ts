@@ -21,6 +21,8 @@ const ERASE_RELEASED = `data:text/javascript,${encodeURIComponent(
   BufferPool.erasesReleased = true;
   BufferPool.detectsWrites = true;`,
 )}`;
+const POLL_MIN_MS = 25;
+const POLL_MAX_MS = 250;
 export const SECRET = "a secret for tests";
 /** The variables that a process gets from the test that starts it. */
 export const INHERITED = { PATH: process.env["PATH"], NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] };
@@ -236,10 +238,11 @@ function settingsOf({ folder, i, gossipPort, urls, more }: Placing): NodeSetting
 
 /**
  * Waits for a condition, and treats an error as "not yet". Rejects after the timeout with the last
- * error.
+ * error. It asks less often as time passes, so that a long wait leaves the cores to other tests.
  */
 export async function until(what: string, condition: () => Promise<boolean>, timeoutMs = 60_000): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
+  const startedMs = performance.now();
+  const deadline = startedMs + timeoutMs;
   let trouble: unknown;
   while (performance.now() < deadline) {
     try {
@@ -248,7 +251,8 @@ export async function until(what: string, condition: () => Promise<boolean>, tim
     } catch (error) {
       trouble = error;
     }
-    await sleep(25);
+    const waitedMs = performance.now() - startedMs;
+    await sleep(Math.min(POLL_MIN_MS + waitedMs / 20, POLL_MAX_MS));
   }
   throw new Error(`waited ${timeoutMs} ms for: ${what}`, { cause: trouble });
 }

@@ -42,13 +42,13 @@ export async function rollingRestart(options: RollingOptions): Promise<RollingRe
   try {
     let restarts = 0;
     const report = await underLoad(cluster, options.requestsPerSecond, async (load) => {
-      await sleep(2_000);
+      await untilServed(load, 2 * options.requestsPerSecond);
       for (const settings of options.rounds) {
         for (const node of cluster.nodes) {
           const ms = await restart(load, node, settings);
           restarts++;
           options.onProgress?.(`${node.name} restarted in ${ms} ms`);
-          await sleep(1_000);
+          await untilServed(load, options.requestsPerSecond);
         }
       }
     });
@@ -108,6 +108,13 @@ export async function restart(
   await load.cluster.untilMet(load.cluster.nodes.filter((each) => each === node || !load.restarting.has(each)));
   load.restarting.delete(node);
   return Math.round(performance.now() - begunMs);
+}
+
+/** Resolves when `count` more requests have ended. */
+export async function untilServed(load: Load, count: number): Promise<void> {
+  const endedCount = () => load.count - load.underWay.size;
+  const wanted = endedCount() + count;
+  await until(`${count} more requests have ended`, async () => endedCount() >= wanted);
 }
 
 async function putLoad(load: Load, everyMs: number): Promise<void> {

@@ -11,16 +11,11 @@ export async function storeSome(node: NodeProcess, count = 12): Promise<Map<stri
   return files;
 }
 
-/**
- * Expects that a node returns all files, and returns the time of the slowest fetch in milliseconds.
- */
-export async function expectAll(node: NodeProcess, files: ReadonlyMap<string, Buffer>): Promise<number> {
-  let slowestMs = 0;
+/** Expects that a node returns all files. */
+export async function expectAll(node: NodeProcess, files: ReadonlyMap<string, Buffer>): Promise<void> {
   for (const [key, bytes] of files) {
-    const startedMs = performance.now();
     const { status, bytes: received } = await fetchFile(node, key);
-    slowestMs = Math.max(slowestMs, performance.now() - startedMs);
-    expect([status, received.equals(bytes)]).toEqual([200, true]);
+    expect(status).toBe(200);
+    expect(received.equals(bytes)).toBe(true);
   }
-  return slowestMs;
 }
