@@ -146,8 +146,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: "src/replica/local-peer.ts",
-        from: "this.commitStage(key, stage).finally",
-        to: "this.commitStage(actual, stage).finally",
+        from: "this.commitStage(key, stage, purpose).finally",
+        to: "this.commitStage(actual, stage, purpose).finally",
       },
     ],
   },
@@ -157,7 +157,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/replica/write-state.ts",
-        from: 'if (!writeable) return "CASK_WRITEABLE is false";',
+        from: 'if (!this.options.writeable) return "CASK_WRITEABLE is false";',
         to: "",
       },
     ],
@@ -200,7 +200,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/repair/trim.ts",
-        from: "vouches.confirmedBy(view.maxReplication)",
+        from: "vouches.confirmedBy(view.keptReplicas)",
         to: "vouches.confirmedBy(0)",
       },
     ],

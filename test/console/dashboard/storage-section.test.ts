@@ -135,7 +135,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       objects: {
         status: () => status.names,
         backups: { last: none },
-        buckets: { endedTotals: jest.fn(), totals: none },
+        buckets: { endedTotals: jest.fn(), totals: () => [] },
       },
       orphans: { lastCheck: { found: 0 } },
       erasure: { status: () => undefined },
