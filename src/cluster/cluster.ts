@@ -1,6 +1,6 @@
 import { withTimeout } from "../core/async/deadlines.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { CaskError, messageOf, SPACE_ADVICE } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import { isShortOf } from "../core/space-policy.ts";
 import type { Peer, RemotePeer } from "../peer/peer.ts";
@@ -241,7 +241,12 @@ export class Cluster {
     this.keyComparison = this.compareKeys();
     const { closedBecause, differing } = this.keyComparison;
     const consequence = (line: string) => `${line}; no replicas are deleted until then`;
-    this.warn([...disagreements.map(consequence), ...differing, ...(closedBecause === null ? [] : [closedBecause])]);
+    this.warn([
+      ...disagreements.map(consequence),
+      ...differing,
+      ...(closedBecause === null ? [] : [closedBecause]),
+      ...this.spaceWarnings(),
+    ]);
     const stable = [ringDigest, this.replication, this.maxReplication, ...disagreements].join(" ");
     if (stable !== this.stable.what) this.stable = { what: stable, sinceMs: nowMs };
     return clusterView({
@@ -262,6 +267,13 @@ export class Cluster {
       disagreements,
       joined: this.joined,
     });
+  }
+
+  private spaceWarnings(): string[] {
+    const { shortage } = this.options.state();
+    if (this.membership.all().length === 0 || !isShortOf("rebalance", shortage)) return [];
+    const work = isShortOf("repair", shortage) ? "repair" : "rebalancing";
+    return [`${work} onto this node is paused to leave its last space for uploads; ${SPACE_ADVICE}`];
   }
 
   private compareKeys(): KeyComparison {

@@ -100,7 +100,11 @@ export class WriteState {
 
   private volumeWith(freeBytes: number | null): VolumeSpace | null {
     if (freeBytes === null || this.space.freeBytes === null) return null;
-    return { freeBytes, totalBytes: this.space.totalBytes ?? freeBytes, keepFreeBytes: this.options.keepFreeBytes };
+    return {
+      freeBytes,
+      totalBytes: this.space.totalBytes ?? Number.POSITIVE_INFINITY,
+      keepFreeBytes: this.options.keepFreeBytes,
+    };
   }
 
   /** What this node tells its peers about its space. "upload" promises that it still takes a blob's last replica. */
@@ -188,20 +192,9 @@ export class WriteState {
   }
 
   private updateShortage(): void {
-    const { log } = this.options;
     const before = this.measuredShortage;
-    const shortage = this.measureShortage();
-    if (shortage === before) return;
-    this.measuredShortage = shortage;
-    this.onShortageChange();
-    const { freeBytes } = this;
-    if ((shortage === "rebalance" || shortage === "repair") && !isShortOf(shortage, before)) {
-      const work = shortage === "repair" ? "repair" : "rebalancing";
-      log.warn({ freeBytes }, `${work} onto this node is paused to leave its last space for uploads; ${SPACE_ADVICE}`);
-    }
-    if (isShortOf("rebalance", before) && !isShortOf("rebalance", shortage)) {
-      log.info({ freeBytes }, "this node has room for repair and rebalancing again");
-    }
+    this.measuredShortage = this.measureShortage();
+    if (this.measuredShortage !== before) this.onShortageChange();
   }
 
   private measureShortage(): Shortage | undefined {

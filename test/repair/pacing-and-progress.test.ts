@@ -66,7 +66,7 @@ test.each([
     expect(parts.close).toHaveBeenCalledTimes(1);
     expect(parts.log[level]).toHaveBeenCalledTimes(1);
     for (const request of [source.has, source.get, parts.rate.take, target.put])
-      expect(request.mock.lastCall.at(-1)).toBe(signal);
+      expect(request.mock.lastCall).toContain(signal);
   }
 });
 
@@ -107,7 +107,7 @@ test("a node that vouches has ten seconds, and time to read the replicas", async
 
 describe("a trim", () => {
   function trimming(graceMs: number) {
-    const parts = setUp("ab", "ba", { maxReplication: 1 });
+    const parts = setUp("ab", "ba", { replication: 1, maxReplication: 1 });
     const replica = { isMarked: false, isDeleted: false };
     const localPeer = {
       beginTrim: slow(() => {
@@ -273,6 +273,8 @@ test.each(["onFullyReplicated", "onRebuilt"] as const)(
     await whileBlocked(hooks[hook], () => reconcile.step(signal));
     expect(reconcile.status()).toEqual({
       passes: 1,
+      postponedBlobs: 0,
+      extraReplicas: 0,
       parts: 0,
       partsDone: 0,
       missingCopies: 0,

@@ -114,6 +114,8 @@ test("the status has the progress and the duration of a pass", async () => {
   await done;
   expect(reconcile.status()).toEqual({
     passes: 1,
+    postponedBlobs: 0,
+    extraReplicas: 0,
     parts: 0,
     partsDone: 0,
     missingCopies: 0,
