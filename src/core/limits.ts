@@ -20,8 +20,6 @@ export const READ_LARGE_CHUNKS_MAX_BYTES = 32 * MIB;
 /** Large uploads are collected in buffers of this size; the second constant is their number. */
 export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
 export const UPLOAD_BUFFERS_MAX_COUNT = 24;
-/** A full disk would stop the node, so uploads of unknown length must leave this much space. */
-export const STAGE_RESERVE_BYTES = 64 * MIB;
 /** Free space is checked after this much was written, counting all small uploads together. */
 export const SPACE_CHECK_EVERY_BYTES = 8 * MIB;
 

@@ -64,10 +64,38 @@ export function reserveFor(use: SpaceUse, volume: VolumeSize): number {
     case "rescue":
       return volume.keepFreeBytes / 2;
     case "stage":
-      return Math.min(64 * MIB, Math.floor(volume.totalBytes / 16));
+      return stageReserveOf(volume.totalBytes);
     case "reclaim":
       return 0;
   }
+}
+
+/** The reserve for "stage", for callers that don't know CASK_KEEP_FREE. */
+export function stageReserveOf(totalBytes: number): number {
+  return Math.min(64 * MIB, Math.floor(totalBytes / 16));
+}
+
+/** What compaction or a checkpoint may write before it frees anything. The other half is for concurrent deletions. */
+export function copyRoomOf(volume: VolumeSpace): number {
+  return Math.floor(roomFor("reclaim", volume) / 2);
+}
+
+/** The ballast file counts as free space, so it must lie within the reserve of every use but "reclaim". */
+export function ballastBytesOf(volume: VolumeSize): number {
+  return Math.floor(Math.min(reserveFor("rescue", volume), reserveFor("stage", volume) / 2));
+}
+
+/** Even the ballast is used up, or the volume never had one. */
+export function isExhausted(volume: VolumeSpace): boolean {
+  return roomFor("reclaim", volume) < MIB;
+}
+
+/**
+ * The size of a segment. Smaller ones need less room to be compacted, but a volume has only 2^24 segment ids. At this
+ * size, they last until a volume of up to 16 GiB has been overwritten 262,144 times.
+ */
+export function segmentBytesOf(totalBytes: number): number {
+  return Math.min(256 * MIB, Math.max(MIB, Math.floor(totalBytes / 64)));
 }
 
 /** With more free space than this, a volume accepts large uploads too, even if it was full before. */

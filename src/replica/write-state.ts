@@ -93,6 +93,11 @@ export class WriteState {
     return this.space.reclaimableBytes ?? 0;
   }
 
+  /** See `Space`. */
+  get soonFreeBytes(): number {
+    return this.space.soonFreeBytes ?? 0;
+  }
+
   /** The figures for the space policy, as of the last check. Null if the backend can't tell. */
   get volume(): VolumeSpace | null {
     return this.volumeWith(this.space.freeBytes);

@@ -105,6 +105,8 @@ export interface Space {
   readonly hasStages?: boolean;
   /** Deleted data that is still in segments. It becomes free when they are compacted. */
   readonly reclaimableBytes?: number;
+  /** The part of it that compaction is about to free, because the volume is short of space. */
+  readonly soonFreeBytes?: number;
 }
 
 /**

@@ -13,6 +13,7 @@ export interface BackendSettings {
   readonly CASK_BACKEND: "disk" | "memory" | "s3";
   readonly CASK_DISK_BACKEND_ROOT: string;
   readonly CASK_SEGMENT_THRESHOLD: number;
+  readonly CASK_KEEP_FREE: number;
   readonly CASK_REPAIR_RATE: number;
   readonly CASK_STATE_DIR: string;
   readonly CASK_S3_PREFIX: string;
@@ -42,6 +43,8 @@ export interface OpenedBackend {
     DiskBackend,
     "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known"
   > | null;
+  /** Frees some space on a full disk. Returns false if no ballast is left. */
+  readonly releaseBallast?: () => Promise<boolean>;
 }
 
 export async function openBackend(config: BackendSettings, options: OpenBackendOptions): Promise<OpenedBackend> {
@@ -53,9 +56,10 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
         ...options,
         root: config.CASK_DISK_BACKEND_ROOT,
         segmentBlobMaxBytes: config.CASK_SEGMENT_THRESHOLD,
+        keepFreeBytes: config.CASK_KEEP_FREE,
         compactionRate: new RateLimit(config.CASK_REPAIR_RATE, options.clock),
       });
-      return { backend, s3Figures: () => null, segments: backend };
+      return { backend, s3Figures: () => null, segments: backend, releaseBallast: () => backend.releaseBallast() };
     }
     case "s3": {
       const { S3Backend } = await import("./s3/s3.ts"); // on demand, because the S3 library is large

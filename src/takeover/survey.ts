@@ -1,4 +1,5 @@
 /** Reads all metadata of a volume, and writes nothing. */
+
 import * as v from "valibot";
 import type { Config } from "../config/config.ts";
 import { diskOf } from "../config/minio/folder.ts";
@@ -6,7 +7,8 @@ import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { text } from "../core/json.ts";
-import { MIB, STAGE_RESERVE_BYTES } from "../core/limits.ts";
+import { MIB } from "../core/limits.ts";
+import { stageReserveOf } from "../core/space-policy.ts";
 import { readBuckets, type SourceBucket } from "./buckets.ts";
 import { readConfig } from "./content.ts";
 import { readIam, type SourceIam } from "./iam.ts";
@@ -102,9 +104,10 @@ export function checkSpace(
   config: Config,
   problems: Problems,
 ): string {
-  const [root, reserveBytes] = [config.CASK_DISK_BACKEND_ROOT, Math.max(config.CASK_KEEP_FREE, STAGE_RESERVE_BYTES)];
+  const root = config.CASK_DISK_BACKEND_ROOT;
+  const { freeBytes, sizeBytes: totalBytes } = diskOf(root);
+  const reserveBytes = Math.max(config.CASK_KEEP_FREE, stageReserveOf(totalBytes));
   const neededBytes = wanted.sizeBytes + wanted.versionCount * VERSION_OVERHEAD_BYTES + reserveBytes;
-  const { freeBytes } = diskOf(root);
   const figures = `the copy needs ${formatBytes(neededBytes)} of space, including a reserve of ${formatBytes(reserveBytes)}, and ${formatBytes(freeBytes)} are free`;
   if (neededBytes > freeBytes)
     problems.add(

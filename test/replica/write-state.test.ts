@@ -1,14 +1,21 @@
 import { CaskError } from "../../src/core/errors.ts";
-import { STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { COMMIT_TIMEOUT_MS, CONFLICT_READ_ONLY_MS, DISK_STALL_MS, WriteState } from "../../src/replica/write-state.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 
+/** On a volume of at least 1 GiB. */
+const STAGE_RESERVE_BYTES = 64 * 2 ** 20;
+
 const KEEP = 1_000_000_000;
 
-function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = {}) {
+function setUp({
+  writeable = true,
+  freeBytes = (10 * KEEP) as number | null,
+  totalBytes = null as number | null,
+} = {}) {
   const clock = new ManualClock();
   const disk = {
     freeBytes,
@@ -23,7 +30,7 @@ function setUp({ writeable = true, freeBytes = (10 * KEEP) as number | null } = 
     space: async () => {
       disk.looks++;
       if (disk.fails) throw new Error("the disk is gone");
-      return { freeBytes: disk.freeBytes, stagedBytes: disk.stagedBytes, hasStages: disk.hasStages, totalBytes: null };
+      return { freeBytes: disk.freeBytes, stagedBytes: disk.stagedBytes, hasStages: disk.hasStages, totalBytes };
     },
   };
   const log = silentLogger();
@@ -164,7 +171,7 @@ describe("free space", () => {
   });
 
   test("rejects an upload that does not fit before its body is read, while a small one can still be forwarded", async () => {
-    const { watch, look } = setUp();
+    const { watch, look } = setUp({ totalBytes: 2 ** 30 });
     await look(STAGE_RESERVE_BYTES + 5_000_000);
     await expect(watch.admit(6_000_000)).rejects.toMatchObject({ code: "NO_SPACE" });
     await watch.admit(4_000_000);
@@ -347,7 +354,7 @@ test("each change of the state is logged once, and a full disk is no second fail
 
 test("an upload must leave 64 MiB of the space that was just read", async () => {
   const { backend, writes } = withSlowDisk();
-  backend.space.mockImplementation(slow({ freeBytes: 67_108_864 }));
+  backend.space.mockImplementation(slow({ freeBytes: 67_108_864, totalBytes: 2 ** 30 }));
   await expect(writes.admit(2e6)).rejects.toMatchObject({ code: "NO_SPACE" });
   await writes.admit(undefined);
   expect(backend.space).toHaveBeenCalledTimes(1);

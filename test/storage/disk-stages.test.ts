@@ -1,7 +1,7 @@
 import { readdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { STAGE_RESERVE_BYTES, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SystemRandom } from "../../src/core/random.ts";
@@ -12,6 +12,9 @@ import { type DiskUnderTest, openDisk } from "../support/storage/disk-under-test
 import { openTiers } from "../support/storage/real-tiers.ts";
 import { bytesOf, fetchBlob, listKeys, storeBlob } from "../support/storage/store-blob.ts";
 import { type Call, systemError } from "../support/storage/watched-files.ts";
+
+/** On a volume of at least 1 GiB. */
+const STAGE_RESERVE_BYTES = 64 * 2 ** 20;
 
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
@@ -204,7 +207,12 @@ describe("a staged write in a pooled buffer", () => {
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();
     const backend = await openTiers(await folders.make(), "files", { random, onNotice: () => undefined, files });
-    expect(await backend.space()).toEqual({ freeBytes: 2_800, totalBytes: 3_200, stagedBytes: 0, hasStages: false });
+    expect(await backend.space()).toMatchObject({
+      freeBytes: 2_800,
+      totalBytes: 3_200,
+      stagedBytes: 0,
+      hasStages: false,
+    });
     await backend.close();
   });
 
@@ -212,7 +220,7 @@ describe("a staged write in a pooled buffer", () => {
     let [bavail, looks] = [STAGE_RESERVE_BYTES + WHOLE_BLOB_MAX_BYTES, 0];
     const statfs = async () => {
       looks++;
-      return { bavail, bfree: bavail, blocks: 2 * bavail, bsize: 1 };
+      return { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 };
     };
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();

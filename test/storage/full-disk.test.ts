@@ -10,8 +10,8 @@ import { bytesOf, fetchBlob, listKeys, readAndClose, storeBlob } from "../suppor
 
 const execute = promisify(execFile);
 const MIB = 1024 * 1024;
-/** More than a large blob must leave free. */
-const IMAGE_BYTES = 100 * MIB;
+/** So small that free space is checked for each upload. */
+const IMAGE_BYTES = 64 * MIB;
 const SMALL = bytesOf(5000, 1);
 const LARGE = bytesOf(3 * MIB, 2);
 const MORE = bytesOf(5000, 3);

@@ -3,6 +3,7 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
+import { Ballast } from "../../src/storage/disk/ballast.ts";
 import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import { FileStore } from "../../src/storage/disk/file-store.ts";
 import { Quarantine } from "../../src/storage/disk/quarantine.ts";
@@ -136,7 +137,8 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   const disk = {
     root: { settings: { format: 2 } },
     layout: {},
-    staging: { begin, ...steps.slow({ abortAll: null }) },
+    ballast: new Ballast(stub({ stat: async () => null }), ""),
+    staging: { begin, diskSpace: async () => null, ...steps.slow({ abortAll: null }) },
     ...steps.slow({ quarantineBytes: null, commit: null }),
     ...steps.instant("release"),
   };
@@ -179,7 +181,8 @@ describe("a disk", () => {
     const disk = {
       root: { settings: { format: 2 } },
       layout: {},
-      staging,
+      ballast: new Ballast(stub({ stat: async () => null }), ""),
+      staging: { ...staging, diskSpace: async () => null },
       keys: () => streamOf(KEY),
       fingerprints: { keys: () => streamOf() },
       ...steps.slow({ delete: true, probe: settle }),
@@ -295,7 +298,7 @@ describe("a staged upload", () => {
         budget,
         pool,
         large,
-        ...steps.slow({ freeBytes: 67_108_864 }),
+        ...steps.slow({ diskSpace: { freeBytes: 67_108_864, totalBytes: 2 ** 40 } }),
         ...steps.instant("onEnd"),
       }),
     );
@@ -321,7 +324,7 @@ describe("a staged upload", () => {
         layout: new Layout("/data"),
         budget: new ByteBudget(0),
         large: true,
-        freeBytes: async () => 2 ** 40,
+        diskSpace: async () => ({ freeBytes: 2 ** 40, totalBytes: 2 ** 40 }),
       }),
     );
     const syncsAfter = (bytes: number) =>
@@ -337,12 +340,12 @@ describe("a staged upload", () => {
     const { steps, stage, write } = stageOf(true);
     const calls: string[] = [];
     for (let i = 0; i < 4; i++) calls.push(await write(8_388_607), await write(1));
-    const round = "write datasync, freeBytes write, write datasync, freeBytes write";
+    const round = "write datasync, diskSpace write, write datasync, diskSpace write";
     expect(calls.join(", ")).toBe(`open ${round}, ${round}`);
     expect(steps.args["open"]).toEqual([expect.stringMatching(/^\/data\/stage\/\w{32}$/), expect.any(Number), 0o644]);
-    steps.answer("freeBytes", 67_108_863);
+    steps.answer("diskSpace", { freeBytes: 67_108_863, totalBytes: 2 ** 40 });
     expect([await write(8_388_608), await steps.of(() => stage.abort())]).toEqual([
-      "freeBytes !NO_SPACE",
+      "diskSpace !NO_SPACE",
       "close unlink onEnd",
     ]);
   });

@@ -1,6 +1,6 @@
 import { KeyedMutex } from "../../src/core/async/keyed-mutex.ts";
 import { hexOf, type Key, keyOfBytes } from "../../src/core/key.ts";
-import { MIB, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { MIB, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { openBlobFile } from "../../src/storage/disk/blob-file.ts";
@@ -40,6 +40,9 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 
+/** On a volume of at least 1 GiB. */
+const STAGE_RESERVE_BYTES = 64 * 2 ** 20;
+
 const BYTES = Buffer.from("abc");
 const KEY = keyOfBytes(BYTES);
 const EIO = systemError("EIO");
@@ -75,7 +78,7 @@ function setUp() {
       statfs: null,
     }),
   );
-  const free = (bavail: number) => steps.answer("statfs", { bavail, bfree: bavail, blocks: bavail, bsize: 1 });
+  const free = (bavail: number) => steps.answer("statfs", { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 });
   const budget = new ByteBudget(2 * MIB);
   const staging = new Staging(stub({ files, layout, random, budget, ...steps.instant("onNotice") }));
   return { steps, files, free, budget, staging };
@@ -313,7 +316,9 @@ describe("compaction", () => {
     const readRecords = (_segment: unknown, each: (record: object) => void) =>
       [1, 2, 9].map((segment) => each({ kind: "deletion", key: KEY, target: { segment } }));
     const segments = { set, ...steps.slow({ readRecords, move, deleteAgain: null, drop: null }) };
-    const compaction = new Compaction(stub({ segments, mutex: new KeyedMutex(), rate: steps.slow({ take: null }) }));
+    const compaction = new Compaction(
+      stub({ segments, volume: async () => null, mutex: new KeyedMutex(), rate: steps.slow({ take: null }) }),
+    );
     return { steps, set, step: () => steps.of(() => compaction.step(signal)) };
   }
 

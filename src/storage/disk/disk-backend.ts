@@ -5,6 +5,7 @@ import { CaskError } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { copyRoomOf, segmentBytesOf, type VolumeSpace } from "../../core/space-policy.ts";
 import type { Backend, CommitOutcome, Generation, Space, Stage, Stat, StoredBlob, WholeReplica } from "../backend.ts";
 import { commitOver, compare } from "../fs/commit-rule.ts";
 import { SEGMENTS_FORMAT } from "../fs/layout.ts";
@@ -17,6 +18,7 @@ import { BlobIndex } from "../segments/blob-index.ts";
 import { type Compacted, Compaction } from "../segments/compaction.ts";
 import { type RecordPlace, seenAt } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
+import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
 import { mergeKeys } from "./merge-keys.ts";
 import { writeSettings } from "./open-folder.ts";
@@ -25,6 +27,9 @@ export interface DiskBackendOptions extends FileStoreOptions {
   readonly clock: Pick<Clock, "wallMs">;
   /** Blobs up to this size go to segments. With 0 none do, but existing ones are still served. */
   readonly segmentBlobMaxBytes: number;
+  /** CASK_KEEP_FREE, of which the ballast is a part. Default: 0. */
+  readonly keepFreeBytes?: number;
+  /** By default, it follows from the size of the volume. */
   readonly maxSegmentBytes?: number;
   readonly checkpointEveryBytes?: number;
   /** Limit for copying during compaction. */
@@ -57,20 +62,34 @@ export class DiskBackend implements Backend {
     this.index = segments.set.index;
     this.known = { table: this.index, listedBefore: () => this.index.files(), list: () => this.allFiles() };
     const { mutex } = this;
-    this.compaction = new Compaction({ segments, mutex, rate: options.compactionRate, space: () => this.space() });
+    this.compaction = new Compaction({
+      segments,
+      mutex,
+      rate: options.compactionRate,
+      volume: () => volumeOf(disk, options),
+    });
   }
 
   /** Rejects with ROOT_IN_USE, BAD_ROOT, NO_SPACE or STORAGE_FAILED. */
   static async open(options: DiskBackendOptions): Promise<DiskBackend> {
     const disk = await FileStore.open(options);
     try {
-      const { files, layout } = disk;
+      const { files, layout, ballast } = disk;
+      await ballast.measure();
+      const volume = await volumeOf(disk, options);
+      // A start writes state files, and those of SQLite.
+      if (volume && volume.freeBytes - ballast.sizeBytes < BALLAST_STEP_BYTES / 4) await ballast.release();
       const settings = { ...disk.root.settings, format: SEGMENTS_FORMAT };
       // Older versions reject the folder from now on; they would take blobs in segments for absent.
       if (options.segmentBlobMaxBytes > 0 && disk.root.settings.format !== SEGMENTS_FORMAT)
         await writeSettings(files, layout, settings);
       const segments = await Segments.open({
+        ...(volume && { maxSegmentBytes: segmentBytesOf(volume.totalBytes) }),
         ...options,
+        hasRoomFor: async (bytes) => {
+          const now = await volumeOf(disk, options);
+          return !now || bytes <= Math.min(copyRoomOf(now), now.freeBytes - ballast.sizeBytes);
+        },
         files,
         root: layout.root,
         index: new BlobIndex(),
@@ -128,7 +147,7 @@ export class DiskBackend implements Backend {
       const place = this.segments.find(key);
       if (!place) return this.removeFile(key, () => this.disk.delete(key, generation));
       if (seenAt(place) !== generation) return false;
-      await this.segments.delete(key, place);
+      await this.disk.ballast.spendOn(() => this.segments.delete(key, place));
       return true;
     });
   }
@@ -167,17 +186,26 @@ export class DiskBackend implements Backend {
 
   async space(): Promise<Space> {
     const space = await this.track(() => this.disk.staging.space());
-    return { ...space, reclaimableBytes: this.segments.set.deletedBytes };
+    const soonFreeBytes = this.compaction.soonFreeBytes({ ...space, keepFreeBytes: this.options.keepFreeBytes ?? 0 });
+    return { ...space, reclaimableBytes: this.segments.set.deletedBytes, soonFreeBytes };
+  }
+
+  releaseBallast(): Promise<boolean> {
+    return this.track(() => this.disk.ballast.release());
   }
 
   probe(): Promise<void> {
     return this.track(() => this.disk.probe());
   }
 
+  /** Must be called every few seconds, because it also looks after the ballast and the checkpoint. */
   async compact(signal: AbortSignal): Promise<Compacted> {
-    const compacted = await this.compaction.step(signal);
+    const { ballast } = this.disk;
+    const volume = await volumeOf(this.disk, this.options);
+    if (volume) await ballast.rebuild(volume);
+    const compacted = await ballast.spendOn(() => this.compaction.step(signal));
     await this.segments.checkpointIfDue();
-    await this.segments.deleteLeftovers();
+    await ballast.spendOn(() => this.segments.deleteLeftovers());
     return compacted;
   }
 
@@ -380,4 +408,10 @@ export class DiskBackend implements Backend {
   private assertOpen(): void {
     if (this.closed) throw new CaskError("STORAGE_FAILED", `the data folder ${this.options.root} is closed`);
   }
+}
+
+/** Null if the file system does not tell. `space` reports that error. */
+async function volumeOf(disk: FileStore, { keepFreeBytes = 0 }: DiskBackendOptions): Promise<VolumeSpace | null> {
+  const space = await disk.staging.diskSpace().catch(() => null);
+  return space && space.totalBytes > 0 ? { ...space, keepFreeBytes } : null;
 }

@@ -13,6 +13,7 @@ import { type Layout, removeEmptyParents } from "../fs/layout.ts";
 import type { StagedBytes } from "../fs/staged-file.ts";
 import { Staging } from "../fs/staging.ts";
 import { isUnreadable, storageFailure } from "../fs/storage-error.ts";
+import { Ballast } from "./ballast.ts";
 import { type BlobFile, openBlobFile, statBlobFile, UnreadableFile } from "./blob-file.ts";
 import { FingerprintFiles } from "./fingerprint-files.ts";
 import { DiskListing } from "./listing.ts";
@@ -38,6 +39,7 @@ export class FileStore {
   private readonly options: Required<FileStoreOptions>;
   readonly root: OpenRoot;
   readonly quarantined: Quarantine;
+  readonly ballast: Ballast;
   readonly staging: Staging;
   readonly fingerprints: FingerprintFiles;
   readonly readBudget = new ByteBudget(READ_LARGE_CHUNKS_MAX_BYTES);
@@ -55,7 +57,11 @@ export class FileStore {
     const { layout } = root;
     this.fingerprints = new FingerprintFiles(files, layout, onNotice);
     const direct = directIo ? new DirectFiles(files) : null;
-    this.staging = new Staging({ files, direct, layout, random, budget, readBudget: this.readBudget, onNotice });
+    this.ballast = new Ballast(files, layout.ballast);
+    this.staging = new Staging(
+      { files, direct, layout, random, budget, readBudget: this.readBudget, onNotice },
+      this.ballast,
+    );
   }
 
   get files(): FileSystem {

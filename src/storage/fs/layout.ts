@@ -21,6 +21,7 @@ export class Layout {
   readonly root: string;
   readonly settings: string;
   readonly lock: string;
+  readonly ballast: string;
   readonly stage: string;
   readonly quarantine: string;
   readonly blobs: string;
@@ -30,6 +31,7 @@ export class Layout {
     this.root = root;
     this.settings = join(root, "cask.json");
     this.lock = join(root, "lock");
+    this.ballast = join(root, "ballast");
     this.stage = join(root, "stage");
     this.quarantine = join(root, "quarantine");
     this.blobs = join(root, "sha1");

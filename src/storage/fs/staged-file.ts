@@ -2,10 +2,11 @@ import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { CaskError, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { MIB, SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { MIB, SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { type BufferPool, isPooled } from "../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
+import { stageReserveOf } from "../../core/space-policy.ts";
 import type { CommitOutcome, Stage } from "../backend.ts";
 import type { DirectFiles } from "./direct-io.ts";
 import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
@@ -50,7 +51,7 @@ export interface DiskStageOptions {
   readonly readBudget: ByteBudget;
   /** The bytes are written to a file from the start. */
   readonly large: boolean;
-  readonly freeBytes: () => Promise<number>;
+  readonly diskSpace: () => Promise<{ freeBytes: number; totalBytes: number }>;
   readonly commit: (key: Key, staged: StagedBytes) => Promise<CommitOutcome>;
   readonly onEnd: (stage: DiskStage) => void;
   readonly onNotice: (message: string) => void;
@@ -234,8 +235,8 @@ export class DiskStage implements Stage, StagedBytes {
     this.uncheckedBytes += more;
     if (this.size + more <= WHOLE_BLOB_MAX_BYTES || this.uncheckedBytes < SPACE_CHECK_EVERY_BYTES) return;
     this.uncheckedBytes = 0;
-    const freeBytes = await this.options.freeBytes();
-    if (freeBytes < STAGE_RESERVE_BYTES)
+    const { freeBytes, totalBytes } = await this.options.diskSpace();
+    if (freeBytes < stageReserveOf(totalBytes))
       throw new CaskError("NO_SPACE", `only ${freeBytes} bytes are free on the disk; ${SPACE_ADVICE}`);
   }
 

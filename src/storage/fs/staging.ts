@@ -1,6 +1,7 @@
 import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
-import { SPACE_CHECK_EVERY_BYTES, STAGE_RESERVE_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { BufferPool } from "../../core/memory/buffer-pool.ts";
+import { stageReserveOf } from "../../core/space-policy.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
@@ -8,15 +9,20 @@ import { storageFailure } from "./storage-error.ts";
 /** Further stages allocate their own memory, and go through the page cache. */
 const POOLED_STAGES_MAX_COUNT = 24;
 
+/** With less free space, it is checked for each upload. */
+const PLENTY_BYTES = 8 * SPACE_CHECK_EVERY_BYTES;
+
 /** The staged uploads of a folder. They must leave some space on its disk. */
 export class Staging {
-  private readonly options: Omit<DiskStageOptions, "pool" | "large" | "freeBytes" | "commit" | "onEnd">;
+  private readonly options: Omit<DiskStageOptions, "pool" | "large" | "diskSpace" | "commit" | "onEnd">;
+  private readonly ballast: { readonly sizeBytes: number };
   private readonly pool: BufferPool;
   private readonly stages = new Set<DiskStage>();
   /** Bytes that may be accepted before free space is checked again. */
   private uncheckedBytes = 0;
 
-  constructor(options: Staging["options"]) {
+  constructor(options: Staging["options"], ballast = { sizeBytes: 0 }) {
+    this.ballast = ballast;
     this.options = options;
     this.pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, POOLED_STAGES_MAX_COUNT, { aligned: options.direct !== null });
   }
@@ -24,10 +30,10 @@ export class Staging {
   /** Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
   async begin(commit: DiskStageOptions["commit"], sizeHint?: number): Promise<Stage> {
     const large = sizeHint !== undefined && sizeHint > WHOLE_BLOB_MAX_BYTES;
-    if (sizeHint !== undefined) await this.mustFit(sizeHint, large ? STAGE_RESERVE_BYTES : 0);
-    const freeBytes = async () => (await this.diskSpace()).freeBytes;
+    if (sizeHint !== undefined) await this.mustFit(sizeHint, large);
+    const diskSpace = () => this.diskSpace();
     const onEnd = (ended: DiskStage) => this.stages.delete(ended);
-    const stage = new DiskStage({ ...this.options, pool: this.pool, large, freeBytes, commit, onEnd });
+    const stage = new DiskStage({ ...this.options, pool: this.pool, large, diskSpace, commit, onEnd });
     this.stages.add(stage);
     return stage;
   }
@@ -36,7 +42,7 @@ export class Staging {
     await Promise.all([...this.stages].map((stage) => stage.abort()));
   }
 
-  async space(): Promise<Space> {
+  async space(): Promise<Space & { freeBytes: number; totalBytes: number }> {
     const staged = [...this.stages].map((stage) => ({ stage, bytes: stage.uncommittedBytes }));
     const space = await this.diskSpace();
     // The bytes of a stage that was aborted meanwhile may already count as free.
@@ -44,23 +50,28 @@ export class Staging {
     return { ...space, stagedBytes, hasStages: staged.length > 0 };
   }
 
-  private async diskSpace(): Promise<{ freeBytes: number; totalBytes: number }> {
+  /** The ballast counts as free. */
+  async diskSpace(): Promise<{ freeBytes: number; totalBytes: number }> {
     const { files, layout } = this.options;
+    const ballastBeforeBytes = this.ballast.sizeBytes;
     try {
       const { bavail, bfree, blocks, bsize } = await files.statfs(layout.root);
       const used = blocks - bfree;
-      return { freeBytes: bavail * bsize, totalBytes: (used + bavail) * bsize };
+      // If it has changed meanwhile, the difference must not count twice.
+      const ballastBytes = Math.min(ballastBeforeBytes, this.ballast.sizeBytes);
+      return { freeBytes: bavail * bsize + ballastBytes, totalBytes: (used + bavail) * bsize };
     } catch (error) {
       throw storageFailure(error, `reading the free space of ${layout.root}`);
     }
   }
 
   /** Small blobs need no check while the last one found plenty of space. */
-  private async mustFit(bytes: number, reserveBytes: number): Promise<void> {
+  private async mustFit(bytes: number, isLarge: boolean): Promise<void> {
     this.uncheckedBytes -= bytes;
     if (this.uncheckedBytes >= 0 && bytes <= WHOLE_BLOB_MAX_BYTES) return;
-    const { freeBytes } = await this.diskSpace();
-    const roomy = freeBytes - reserveBytes - bytes > STAGE_RESERVE_BYTES;
+    const { freeBytes, totalBytes } = await this.diskSpace();
+    const reserveBytes = isLarge ? stageReserveOf(totalBytes) : 0;
+    const roomy = freeBytes - reserveBytes - bytes > PLENTY_BYTES;
     this.uncheckedBytes = roomy ? SPACE_CHECK_EVERY_BYTES : 0;
     if (bytes <= freeBytes - reserveBytes) return;
     const { root } = this.options.layout;

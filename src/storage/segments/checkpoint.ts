@@ -55,8 +55,27 @@ const HEAD_MAX_BYTES = 64 * 2 ** 20;
 const NEWLINE = 0x0a;
 
 /** Writes a new file and renames it over the old one. Returns its size in bytes. */
-export function writeCheckpoint(files: FileSystem, path: string, { segments, entries }: Checkpoint): Promise<number> {
-  return replaceFile(files, path, (handle) => writeTo(handle, { version: 1, segments }, entries));
+export async function writeCheckpoint(
+  files: FileSystem,
+  path: string,
+  { segments, entries }: Checkpoint,
+): Promise<number> {
+  try {
+    return await replaceFile(files, path, (handle) => writeTo(handle, { version: 1, segments }, entries));
+  } catch (error) {
+    await removeUnfinishedCheckpoint(files, path);
+    throw error;
+  }
+}
+
+/** It may hold the last space of the disk. Never rejects: the next checkpoint overwrites it. */
+async function removeUnfinishedCheckpoint(files: FileSystem, path: string): Promise<void> {
+  await files.unlink(`${path}.new`).catch(() => undefined);
+}
+
+/** An estimate, without the head. */
+export function checkpointBytesFor(entryCount: number): number {
+  return entryCount * ENTRY_BYTES;
 }
 
 async function writeTo(handle: FileHandle, head: CheckpointHead, entries: Checkpoint["entries"]): Promise<number> {

@@ -3,8 +3,14 @@ import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { groupsOf } from "../../core/groups.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
-import type { Space } from "../backend.ts";
-import { type RecordOf, type RecordPlace, recordBytes, SEGMENT_HEADER_BYTES } from "./record-format.ts";
+import { copyRoomOf, roomFor, type VolumeSpace } from "../../core/space-policy.ts";
+import {
+  RECORD_HEADER_BYTES,
+  type RecordOf,
+  type RecordPlace,
+  recordBytes,
+  SEGMENT_HEADER_BYTES,
+} from "./record-format.ts";
 import type { SegmentFile } from "./segment-set.ts";
 import type { Segments } from "./segments.ts";
 
@@ -14,11 +20,15 @@ const MOVED_TOGETHER = { maxBytes: 4 * MIB, maxCount: 64 };
 /** A segment is compacted if less of it is used. */
 const USED_MIN_SHARE = 0.5;
 
+/** On a volume without room for garbage, this share of deleted data suffices. Each freed byte costs up to 7 copied ones. */
+const DELETED_MIN_SHARE = 1 / 8;
+
 export interface CompactionOptions {
   readonly segments: Segments;
   readonly mutex: KeyedMutex;
   readonly rate: RateLimit;
-  readonly space: () => Promise<Space>;
+  /** Resolves with null if the free space is unknown. */
+  readonly volume: () => Promise<VolumeSpace | null>;
 }
 
 export interface Compacted {
@@ -30,11 +40,19 @@ export interface Compacted {
 
 type Moved = readonly [Key, RecordPlace];
 
-/** Moves the rest of a half-empty segment. Each blob is complete in some place at any time. */
+/** A record that may have to be written again. `copyBytes`: the space that this takes at most. */
+type Remaining = { readonly offset: number; readonly copyBytes: number } & (
+  | { readonly blob: Moved; readonly deletion?: undefined }
+  | { readonly blob?: undefined; readonly deletion: RecordOf }
+);
+
+/** Moves the rest of a partly empty segment. Each blob is complete in some place at any time. */
 export class Compaction {
   private readonly options: CompactionOptions;
   /** Segments that could not be emptied, with the bytes that were needed then. */
   private readonly stuck = new Map<number, number>();
+  /** Segments whose last record did not fit: the bytes that were needed then, and the room that it takes. */
+  private readonly postponed = new Map<number, { readonly neededBytes: number; readonly roomBytes: number }>();
   /** The ids of the segments that must be compacted, however full they are. */
   private readonly unerased = new Set<number>();
   private readonly steps = new KeyedMutex();
@@ -52,65 +70,139 @@ export class Compaction {
     return this.unerased.size + Number(this.options.segments.hasUnread);
   }
 
-  /** Compacts the emptiest segment if at least half of it is unused, or else one that is to be erased. */
+  /** The deleted data that the next steps free because the volume has no room for garbage. */
+  soonFreeBytes(volume: VolumeSpace): number {
+    const { segments } = this.options;
+    if (segments.hasUnread || !isUnderPressure(volume)) return 0;
+    return segments.set
+      .all()
+      .filter((segment) => hasMuchDeleted(segment) && this.canProceed(segment, volume))
+      .reduce((sum, segment) => sum + segment.deletedBytes, 0);
+  }
+
+  /** Compacts the emptiest segment if enough of it is unused, or else one that is to be erased. */
   step(signal: AbortSignal): Promise<Compacted> {
     return this.steps.run("", () => this.compactNext(signal));
   }
 
   private async compactNext(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
+    const volume = await this.options.volume();
     const segment = segments.hasUnread
       ? undefined
-      : (this.emptiest() ?? (await this.sealedLast()) ?? (await this.nextToErase()));
+      : (this.emptiest(volume) ?? (await this.sealedLast(volume)) ?? (await this.nextToErase(volume)));
     if (!segment) return { segment: null, corrupt: [] };
-    const live: Moved[] = [];
-    const deletions: RecordOf[] = [];
-    await segments.readRecords(segment, (record) => {
-      const place = { segment: segment.id, offset: record.offset };
-      if (record.kind === "deletion") deletions.push({ key: record.key, target: record.target });
-      else if (segments.set.index.isAt(record.key, place))
-        live.push([record.key, { ...place, sizeBytes: record.sizeBytes }]);
-    });
-    const corrupt = await this.move(live, signal);
-    // Records with damaged headers are only known to the index.
-    if (corrupt.length === 0 && segment.liveBytes > 0) corrupt.push(...(await this.move(this.restOf(segment), signal)));
-    await segments.deleteAgain(deletions.filter(({ target }) => this.isNeeded(segment, target.segment)));
-    if (segment.liveBytes === 0) await segments.drop(segment);
-    else this.stuck.set(segment.id, this.needed(segment));
+    this.postponed.delete(segment.id);
+    const corrupt = await this.empty(segment, signal);
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
+    else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };
   }
 
-  private emptiest(): SegmentFile | undefined {
+  /**
+   * Moves all records and drops the segment. While they don't fit, it moves the last ones and truncates the segment,
+   * which makes room for the next ones. Returns the corrupt replicas.
+   */
+  private async empty(segment: SegmentFile, signal: AbortSignal): Promise<Key[]> {
+    const { segments, volume } = this.options;
+    const remaining = await this.remainingIn(segment);
+    for (;;) {
+      const portion = this.takePortion(segment, remaining, roomIn(await volume()));
+      const lastKept = remaining.at(-1);
+      const endBytes = lastKept ? endOf(lastKept) : 0;
+      if (lastKept && endBytes >= segment.endBytes) {
+        this.postponed.set(segment.id, { neededBytes: this.needed(segment), roomBytes: lastKept.copyBytes });
+        return [];
+      }
+      const corrupt = await this.move(
+        portion.flatMap(({ blob }) => (blob ? [blob] : [])),
+        signal,
+      );
+      const deletions = portion.flatMap(({ deletion }) => deletion ?? []);
+      await segments.deleteAgain(deletions.filter((deletion) => this.isNeeded(deletion, segment, endBytes)));
+      if (segment.liveBytes === 0 && !lastKept) await segments.drop(segment);
+      if (corrupt.length > 0 || !lastKept) return corrupt;
+      await segments.truncate(segment, endBytes, deletions);
+    }
+  }
+
+  /** Returns the current blobs and all deletion records, by offset. */
+  private async remainingIn(segment: SegmentFile): Promise<Remaining[]> {
+    const { segments } = this.options;
+    const scanned: Moved[] = [];
+    const remaining: Remaining[] = [];
+    const isCurrent = ([key, place]: Moved) => segments.set.index.isAt(key, place);
+    await segments.readRecords(segment, (record) => {
+      const { key, offset } = record;
+      if (record.kind === "deletion") {
+        remaining.push({ offset, copyBytes: RECORD_HEADER_BYTES, deletion: { key, target: record.target } });
+        return;
+      }
+      const blob: Moved = [key, { segment: segment.id, offset, sizeBytes: record.sizeBytes }];
+      if (isCurrent(blob)) scanned.push(blob);
+    });
+    const live = scanned.filter(isCurrent); // some were deleted during the scan
+    // Records with damaged headers are only known to the index.
+    const hasAll = live.reduce((sum, blob) => sum + bytesOf(blob), 0) === segment.liveBytes;
+    for (const blob of hasAll ? live : this.restOf(segment)) {
+      const [, { offset }] = blob;
+      remaining.push({ offset, copyBytes: bytesOf(blob) + RECORD_HEADER_BYTES, blob });
+    }
+    return remaining.sort((a, b) => a.offset - b.offset);
+  }
+
+  /** Removes as many records from the end of `remaining` as there is room for, and returns them. */
+  private takePortion(segment: SegmentFile, remaining: Remaining[], roomBytes: number): Remaining[] {
+    const neededAfterDrop = remaining.filter(({ deletion }) => !deletion || this.isNeeded(deletion, segment, 0));
+    if (neededAfterDrop.reduce((sum, { copyBytes }) => sum + copyBytes, 0) <= roomBytes) return remaining.splice(0);
+    let portionBytes = 0;
+    const lastKept = remaining.findLastIndex(({ copyBytes }) => {
+      portionBytes += copyBytes;
+      return portionBytes > roomBytes;
+    });
+    return remaining.splice(lastKept + 1);
+  }
+
+  private emptiest(volume: VolumeSpace | null): SegmentFile | undefined {
     const { segments } = this.options;
     // The last segment may still be written to.
     return segments.set
       .all()
       .slice(0, -1)
-      .filter((segment) => this.share(segment) < USED_MIN_SHARE)
-      .filter((segment) => this.stuck.get(segment.id) !== this.needed(segment))
+      .filter((segment) => this.isWorthwhile(segment, volume) && this.canProceed(segment, volume))
       .sort((a, b) => this.share(a) - this.share(b))[0];
   }
 
   /** On a small disk, the last segment may be the only one. */
-  private async sealedLast(): Promise<SegmentFile | undefined> {
+  private async sealedLast(volume: VolumeSpace | null): Promise<SegmentFile | undefined> {
     const { segments } = this.options;
     const last = segments.set.all().at(-1);
-    if (!last || this.share(last) >= USED_MIN_SHARE) return undefined;
+    if (!last || !this.isWorthwhile(last, volume)) return undefined;
     const unusedBytes = last.endBytes - SEGMENT_HEADER_BYTES - this.needed(last);
     return unusedBytes > 0 && (await segments.sealLast(unusedBytes)) ? last : undefined;
   }
 
-  private async nextToErase(): Promise<SegmentFile | undefined> {
-    const { segments, space } = this.options;
+  private async nextToErase(volume: VolumeSpace | null): Promise<SegmentFile | undefined> {
+    const { segments } = this.options;
     const all = segments.set.all();
     const [next] = all
-      .filter((segment) => this.unerased.has(segment.id) && this.stuck.get(segment.id) !== this.needed(segment))
+      .filter((segment) => this.unerased.has(segment.id) && this.canProceed(segment, volume))
       .sort((a, b) => this.needed(a) - this.needed(b));
-    // Operators also purge to make room, so the copy must not fill the disk.
-    if (!next || 2 * this.needed(next) > ((await space()).freeBytes ?? Number.POSITIVE_INFINITY)) return undefined;
+    if (!next) return undefined;
     const mustSeal = this.unerased.has((all.at(-1) as SegmentFile).id);
     return !mustSeal || (await segments.sealLast(Number.POSITIVE_INFINITY)) ? next : undefined;
+  }
+
+  private isWorthwhile(segment: SegmentFile, volume: VolumeSpace | null): boolean {
+    return this.share(segment) < USED_MIN_SHARE || (isUnderPressure(volume) && hasMuchDeleted(segment));
+  }
+
+  /** False if nothing has changed since an attempt that failed. */
+  private canProceed(segment: SegmentFile, volume: VolumeSpace | null): boolean {
+    const neededBytes = this.needed(segment);
+    if (this.stuck.get(segment.id) === neededBytes) return false;
+    const postponed = this.postponed.get(segment.id);
+    return postponed?.neededBytes !== neededBytes || postponed.roomBytes <= roomIn(volume);
   }
 
   private share(segment: SegmentFile): number {
@@ -121,8 +213,9 @@ export class Compaction {
     return segment.neededBytes(this.options.segments.set.exists);
   }
 
-  private isNeeded(segment: SegmentFile, target: number): boolean {
-    return target !== segment.id && this.options.segments.set.exists(target);
+  /** Whether the deleted record still exists once `segment` ends at `endBytes`. */
+  private isNeeded({ target }: RecordOf, segment: SegmentFile, endBytes: number): boolean {
+    return target.segment === segment.id ? target.offset < endBytes : this.options.segments.set.exists(target.segment);
   }
 
   private restOf({ id }: SegmentFile): Moved[] {
@@ -132,7 +225,6 @@ export class Compaction {
   private async move(copies: readonly Moved[], signal: AbortSignal): Promise<Key[]> {
     const { segments, mutex, rate } = this.options;
     const corrupt: Key[] = [];
-    const bytesOf = ([, { sizeBytes }]: Moved) => recordBytes(sizeBytes);
     for (const group of groupsOf(copies, bytesOf, MOVED_TOGETHER)) {
       await rate.take(
         group.reduce((sum, copy) => sum + bytesOf(copy), 0),
@@ -148,4 +240,25 @@ export class Compaction {
     }
     return corrupt;
   }
+}
+
+function bytesOf([, { sizeBytes }]: Moved): number {
+  return recordBytes(sizeBytes);
+}
+
+function endOf({ offset, blob }: Remaining): number {
+  return offset + (blob ? bytesOf(blob) : RECORD_HEADER_BYTES);
+}
+
+function roomIn(volume: VolumeSpace | null): number {
+  return volume ? copyRoomOf(volume) : Number.POSITIVE_INFINITY;
+}
+
+function isUnderPressure(volume: VolumeSpace | null): boolean {
+  return volume !== null && roomFor("garbage", volume) < 0;
+}
+
+/** Obsolete deletion records don't count. Each move leaves one, so tiny blobs would be moved for ever. */
+function hasMuchDeleted(segment: SegmentFile): boolean {
+  return segment.deletedBytes >= DELETED_MIN_SHARE * segment.endBytes;
 }

@@ -116,6 +116,14 @@ export class SegmentFolder {
     await syncFolder(this.files, this.path);
   }
 
+  /** Removes everything after `endBytes`. */
+  truncate({ path, endBytes }: SegmentFile): Promise<void> {
+    return withFile(this.files, path, constants.O_RDWR, async (handle) => {
+      await handle.truncate(endBytes);
+      await handle.sync();
+    });
+  }
+
   async markGone(id: number): Promise<void> {
     await makeEmpty(this.files, this.gone(id));
   }

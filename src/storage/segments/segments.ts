@@ -3,13 +3,20 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
 import type { Random } from "../../core/random.ts";
+import { segmentBytesOf } from "../../core/space-policy.ts";
 import { readBytes } from "../../core/threads/read-thread.ts";
 import { OpenFiles } from "../fs/file-handle-cache.ts";
 import type { FileSystem } from "../fs/file-system.ts";
 import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 import { type BlobIndex, INDEXED_SEGMENT_MAX_ID } from "./blob-index.ts";
-import { type Checkpoint, writeCheckpoint } from "./checkpoint.ts";
-import { decodeRecord, RECORD_HEADER_BYTES, type RecordOf, type RecordPlace } from "./record-format.ts";
+import { type Checkpoint, checkpointBytesFor, writeCheckpoint } from "./checkpoint.ts";
+import {
+  decodeRecord,
+  RECORD_HEADER_BYTES,
+  type RecordOf,
+  type RecordPlace,
+  SEGMENT_HEADER_BYTES,
+} from "./record-format.ts";
 import { type LoadedSegments, loadSegments } from "./recovery.ts";
 import { type ScannedRecord, scanSegment } from "./scan.ts";
 import { SegmentFolder } from "./segment-folder.ts";
@@ -25,9 +32,9 @@ const LEFTOVER_RECORDS_MAX_COUNT = 10_000;
 const SEGMENT_FILES_OPEN_MAX_COUNT = 256;
 
 /** Maximum size of a segment. A batch that would exceed it starts the next one. */
-const SEGMENT_MAX_BYTES = 256 * MIB;
+const SEGMENT_MAX_BYTES = segmentBytesOf(Number.POSITIVE_INFINITY);
 
-/** The last segment may end early if this share of the maximum size is unused: 256 KiB. */
+/** The last segment may end early if this share of the maximum size is unused: at most 256 KiB. */
 const SEAL_MIN_SHARE = 1 / 1_024;
 
 /** So many segments may end early at once, and then one in each interval. At that rate, the ids last 30 years. */
@@ -44,6 +51,8 @@ export interface SegmentsOptions {
   readonly onCreated: (id: number) => Promise<void>;
   readonly maxSegmentBytes?: number;
   readonly checkpointEveryBytes?: number;
+  /** Whether a checkpoint of this size may be written. Without one, a start only takes longer. */
+  readonly hasRoomFor?: (bytes: number) => Promise<boolean>;
   readonly onNotice: (message: string) => void;
 }
 
@@ -64,6 +73,8 @@ export class Segments {
   private readonly vanished: readonly number[];
   /** Obsolete records whose deletion is not known to be durable. */
   private leftovers: RecordOf[] = [];
+  /** Segments whose length on disk is uncertain, so that no checkpoint can describe them. */
+  private readonly truncating = new Set<number>();
   private nextId: number;
   private checkpointing: Promise<void> | undefined;
   private uncheckpointedBytes: number;
@@ -100,7 +111,12 @@ export class Segments {
   }
 
   static async open(options: SegmentsOptions): Promise<Segments> {
-    const complete = { maxSegmentBytes: SEGMENT_MAX_BYTES, checkpointEveryBytes: CHECKPOINT_EVERY_BYTES, ...options };
+    const complete = {
+      maxSegmentBytes: SEGMENT_MAX_BYTES,
+      checkpointEveryBytes: CHECKPOINT_EVERY_BYTES,
+      hasRoomFor: async () => true,
+      ...options,
+    };
     const folder = new SegmentFolder(complete.files, complete.root);
     const set = new SegmentSet(complete.index);
     const loaded = await loadSegments({ ...complete, folder, set }).catch((error: unknown) => {
@@ -160,6 +176,9 @@ export class Segments {
     const record = await this.readers
       .use(file.path, (handle) => read(handle, length, offset))
       .catch((error: unknown) => Promise.reject(storageFailure(error, `reading ${file.path}`)));
+    if (offset >= file.endBytes && !this.set.index.isAt(key, place)) {
+      throw new CaskError("STORAGE_FAILED", `${key} was moved or deleted while it was read`);
+    }
     const header = decodeRecord(file.salt, record, offset);
     const isIntact = header?.kind === "blob" && header.key === key && header.sizeBytes === sizeBytes;
     return { bytes: record.subarray(RECORD_HEADER_BYTES), isIntact };
@@ -193,8 +212,8 @@ export class Segments {
     const earnedCount = Math.abs(atMs - this.seals.atMs) / SEAL_EVERY_MS;
     const leftCount = Math.min(SEALS_BURST_COUNT, this.seals.leftCount + earnedCount);
     if (unusedBytes < SEAL_MIN_SHARE * maxSegmentBytes || leftCount < 1) return false;
-    this.seals = { leftCount: leftCount - 1, atMs };
     await this.writer.beginSegment();
+    this.seals = { leftCount: leftCount - 1, atMs };
     return true;
   }
 
@@ -207,7 +226,31 @@ export class Segments {
     }
     this.set.remove(segment.id);
     this.gone.add(segment.id);
+    this.truncating.delete(segment.id);
     this.readers.drop(segment.path);
+  }
+
+  /**
+   * Like `drop`, for the records from `endBytes` on, of which `deletions` are the deletion records. Never call it for
+   * the last segment, whose offsets would be used again.
+   *
+   * A start takes a segment that is shorter than its checkpoint says for damaged. So the checkpoint is first replaced
+   * by one that covers no records, which is right for both lengths and needs almost no space.
+   */
+  async truncate(segment: SegmentFile, endBytes: number, deletions: readonly RecordOf[]): Promise<void> {
+    this.truncating.add(segment.id);
+    await Promise.allSettled([this.checkpointing]);
+    this.uncheckpointedBytes = Number.POSITIVE_INFINITY;
+    const segments = this.describe().map((each) => ({ ...each, endBytes: SEGMENT_HEADER_BYTES, deletions: [] }));
+    try {
+      await writeCheckpoint(this.options.files, this.folder.checkpoint, { segments, entries: () => undefined });
+      segment.endBytes = endBytes;
+      for (const { target } of deletions) segment.addDeletions(target.segment, -1);
+      await this.folder.truncate(segment);
+    } catch (error) {
+      throw storageFailure(error, `truncating ${segment.path}`);
+    }
+    this.truncating.delete(segment.id);
   }
 
   /** The next start would not find the records behind a damaged header. Never rejects. */
@@ -240,7 +283,7 @@ export class Segments {
   }
 
   async checkpoint(): Promise<void> {
-    if (this.hasUnread) return;
+    if (this.hasUnread || this.truncating.size > 0) return;
     this.checkpointing ??= this.writeCheckpoint().finally(() => {
       this.checkpointing = undefined;
     });
@@ -300,14 +343,19 @@ export class Segments {
     for (const { key, target } of records.slice(0, room)) this.leftovers.push({ key, target });
   }
 
-  private async writeCheckpoint(): Promise<void> {
-    this.uncheckpointedBytes = 0;
-    const segments = this.set.all().map((segment) => ({
+  private describe(): Checkpoint["segments"] {
+    return this.set.all().map((segment) => ({
       id: segment.id,
       salt: segment.salt.bytes.toString("hex"),
       endBytes: segment.endBytes,
       deletions: [...segment.deletions],
     }));
+  }
+
+  private async writeCheckpoint(): Promise<void> {
+    if (!(await this.options.hasRoomFor(checkpointBytesFor(this.set.index.count)))) return;
+    this.uncheckpointedBytes = 0;
+    const segments = this.describe();
     // The highest id must stay known. If it were used again, old deletions could match new records.
     const highest = segments.at(-1)?.id ?? 0;
     const removable = [...this.gone].filter((id) => id < highest);

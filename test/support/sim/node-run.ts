@@ -274,6 +274,7 @@ export class NodeRun implements ServingNode {
       files,
       takeLock,
       clock,
+      keepFreeBytes: configOf(this.options).CASK_KEEP_FREE,
       ...settings.segments,
       compactionRate: new RateLimit(20_000_000, clock),
     });

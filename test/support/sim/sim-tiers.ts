@@ -16,6 +16,7 @@ export interface SimTiersOptions {
   readonly through?: (files: FileSystem) => FileSystem;
   readonly segmentBlobMaxBytes?: number;
   readonly maxSegmentBytes?: number;
+  readonly keepFreeBytes?: number;
   readonly stageBudget?: ByteBudget;
   readonly onNotice?: (message: string) => void;
 }

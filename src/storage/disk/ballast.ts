@@ -1,0 +1,93 @@
+import { createHash } from "node:crypto";
+import { constants } from "node:fs";
+import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import { hasCode } from "../../core/errors.ts";
+import { KIB, MIB } from "../../core/limits.ts";
+import { ballastBytesOf, copyRoomOf, type VolumeSpace } from "../../core/space-policy.ts";
+import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
+
+/** The ballast is released in steps, because the program that has filled the disk may take what cask leaves. */
+export const BALLAST_STEP_BYTES = MIB;
+
+/** It grows by at most this much at a time, so that a short-lived node writes little. */
+const GROWTH_MAX_BYTES = 8 * MIB;
+
+const CHUNK_BYTES = 256 * KIB;
+
+/** A file that holds space for deletions and compaction, in case another program fills the disk. */
+export class Ballast {
+  /** Counts as free space. */
+  sizeBytes = 0;
+  private readonly files: FileSystem;
+  private readonly path: string;
+  private readonly changes = new KeyedMutex();
+  private releasing: Promise<boolean> | undefined;
+
+  constructor(files: FileSystem, path: string) {
+    this.files = files;
+    this.path = path;
+  }
+
+  /** Never rejects: a ballast that is missing or unreadable holds no space that cask could use. */
+  async measure(): Promise<void> {
+    const stats = await this.files.stat(this.path).catch(() => null);
+    this.sizeBytes = stats?.size ?? 0;
+  }
+
+  /** Brings the ballast closer to its size, as far as there is room. Never rejects: the next call tries again. */
+  rebuild(volume: VolumeSpace): Promise<void> {
+    return this.changes.run("", async () => {
+      await this.measure();
+      const fullBytes = ballastBytesOf(volume);
+      const nextBytes = Math.min(fullBytes, copyRoomOf(volume), this.sizeBytes + GROWTH_MAX_BYTES);
+      if (this.sizeBytes > fullBytes) await this.shrinkTo(fullBytes);
+      else if (this.sizeBytes < nextBytes) await this.growTo(nextBytes).catch(() => this.measure());
+    });
+  }
+
+  /** Frees one step, which concurrent callers share. Returns false if there is nothing left to free. */
+  release(): Promise<boolean> {
+    this.releasing ??= this.changes
+      .run("", async () => {
+        const beforeBytes = this.sizeBytes;
+        if (beforeBytes > 0) await this.shrinkTo(Math.max(0, beforeBytes - BALLAST_STEP_BYTES));
+        return this.sizeBytes < beforeBytes;
+      })
+      .finally(() => {
+        this.releasing = undefined;
+      });
+    return this.releasing;
+  }
+
+  /** Repeats `work` while it rejects with NO_SPACE and some ballast is left. */
+  async spendOn<T>(work: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await work();
+      } catch (error) {
+        if (!hasCode(error, "NO_SPACE") || !(await this.release())) throw error;
+      }
+    }
+  }
+
+  /** Needs no sync, because a file system reserves the space when it accepts a write. */
+  private growTo(sizeBytes: number): Promise<void> {
+    // Zeros would take no space on a file system that compresses.
+    const noise = createHash("shake128", { outputLength: Math.min(CHUNK_BYTES, sizeBytes) }).digest();
+    return withFile(this.files, this.path, constants.O_WRONLY | constants.O_CREAT, async (handle) => {
+      while (this.sizeBytes < sizeBytes) {
+        const chunk = noise.subarray(0, sizeBytes - this.sizeBytes);
+        await writeAll(handle, chunk, this.sizeBytes);
+        this.sizeBytes += chunk.length;
+      }
+    });
+  }
+
+  private async shrinkTo(sizeBytes: number): Promise<void> {
+    this.sizeBytes = sizeBytes;
+    await withFile(this.files, this.path, constants.O_WRONLY, async (handle) => {
+      await handle.truncate(sizeBytes);
+      await handle.sync(); // a journaling file system reuses the blocks only after that
+    }).catch(() => this.measure());
+  }
+}
