@@ -8,6 +8,7 @@ import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Erasure } from "../objects/gc/erasure.ts";
+import { FullDisk } from "../objects/gc/full-disk.ts";
 import { Orphans } from "../objects/gc/orphans.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
@@ -102,6 +103,10 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const replicas = await buildReplicas(dependencies, opened, { isAlone, metrics, metastore });
   const authorities = await readAuthorities(config.CASK_SSL_CA);
   const { backend, writes } = replicas;
+  const { releaseBallast } = opened;
+  const fullDisk = releaseBallast && new FullDisk({ metastore, writes, releaseBallast, log });
+  if (fullDisk) metastore.freeSpace = () => fullDisk.freeSpace();
+  await fullDisk?.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, clock, log });
@@ -122,6 +127,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     replicator,
     view,
     removal,
+    writes,
     onCorrupt: (key) => replicas.queue.add(key, 1),
   });
   return {
@@ -138,6 +144,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     foreground,
     orphans,
     erasure,
+    fullDisk,
   };
 }
 
@@ -170,6 +177,7 @@ function buildWorkers({
   members,
   orphans,
   erasure,
+  fullDisk,
   objectLayer,
   clock,
   random,
@@ -179,6 +187,7 @@ function buildWorkers({
     new Worker({ name, intervalMs, step, clock, random, log });
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
     await replicas.writes.check();
+    await fullDisk?.check();
     return "idle";
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));

@@ -1,4 +1,4 @@
-import { formatCount, formatSeconds } from "../../core/format.ts";
+import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { UPLOADS_FAILING_COUNT } from "../../core/limits.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import { doubtAboutNames } from "../../serving/status/readiness.ts";
@@ -81,12 +81,14 @@ function aboutBackup({ last_backup: last }: Status): Notice[] {
 
 function aboutOwnPurge({ purge }: Status): Notice[] {
   if (!purge || purge.finished_here) return [];
-  const { versions, segments, needs_restart } = purge;
+  const { versions, segments, needs_restart, needs_bytes } = purge;
   const sentences = [
     "The purge is not finished on this node.",
     versions > 0 && `The data of ${formatCount(versions, "version")} remains: start or remove any node that is down.`,
     segments > 0 &&
       `Deleted data remains in ${formatCount(segments, "segment")} until compaction, which needs free space.`,
+    needs_bytes &&
+      `Former hashes remain in the metadata database, whose vacuum needs ${formatBytes(needs_bytes)} more free space: delete objects, or add space.`,
     needs_restart && "Former hashes remain in the metadata database: restart the nodes, one at a time.",
   ];
   return [{ level: "warn", text: sentences.filter(Boolean).join(" ") }];

@@ -4,7 +4,7 @@ import type { Key } from "../../core/key.ts";
 import { isRewritten } from "../../peer/encryption-protocol.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { collection } from "../collection.ts";
-import { FORMER_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
+import { FORMER_CONTENTS, NEW_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
 import { ABORTED, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { isIntact, isIntactWireRow, updatedDetails } from "./codec.ts";
@@ -169,6 +169,24 @@ export function beginRemoval(
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
   for (const version of versions) noteBlobsOf(db, version);
   db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
+  return versions;
+}
+
+/**
+ * Like `beginRemoval`, for *leftovers*: data that no rollback can bring back. These are the unused parts of multipart
+ * uploads that have ended, and the blobs that re-encryption has replaced or given up.
+ */
+export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: number, settled: Vector): ObjectVersion[] {
+  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
+  const select = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
+    AND bucket = '${SYSTEM_BUCKET}' AND name >= ? AND name < ? AND changed_ms <= ? AND size <> ${MARKER_SIZE}
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const rows: Row[] = [];
+  for (const prefix of [PARTS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix]) {
+    rows.push(...db.all(select, prefix, after(prefix), untilMs, ...limits, ...limits, limit - rows.length));
+  }
+  const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
+  for (const version of versions) noteBlobsOf(db, version);
   return versions;
 }
 

@@ -20,8 +20,8 @@ import { PARTS, SIDECARS } from "./schema.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
-import { callAlone, LateWriter, type TableWriter, WriterThread } from "./writer/thread.ts";
-import { WRITES, type WriteName } from "./writes.ts";
+import { callAlone, LateWriter, type TableCall, type TableWriter, WriterThread } from "./writer/thread.ts";
+import { isMaintenance, WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -62,6 +62,8 @@ export class MetadataStore {
   readonly watchers = new Set<() => void>();
   /** Called when a peer reveals that this node's data folder is an older copy. */
   onOldCopy: () => void = () => undefined;
+  /** Called when a write has found the disk full. If it resolves with true, the write is repeated. */
+  freeSpace: () => Promise<boolean> = async () => false;
   /** Counts the changes that may have touched records, to invalidate caches. */
   recordChanges = 0;
   /** Counts the calls that may have made a change which peers lack. */
@@ -212,7 +214,8 @@ export class MetadataStore {
       const { clock, owner } = this;
       const newMs = clock.newMs();
       const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
-      const result = await this.writer.call({ name, args, owner, ...time });
+      const call = { name, args, owner, ...time };
+      const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
       if (renewsToken) this.onChange();
       if (isShared) this.ownCount++;
       if (name === "markIncomplete" || name === "apply") this.isKnownComplete = false;
@@ -228,6 +231,12 @@ export class MetadataStore {
     } finally {
       if (!isOfUploads) this.known = {};
     }
+  }
+
+  /** SQLite has rolled back a call that found the disk full, so it is safe to repeat. */
+  private async repeatWithRoom(call: TableCall, error: unknown): Promise<unknown> {
+    if (!hasCode(error, "NO_SPACE") || isMaintenance(call.name) || !(await this.freeSpace())) throw error;
+    return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
   }
 
   /**

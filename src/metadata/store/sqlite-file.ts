@@ -1,6 +1,8 @@
-import { existsSync, type Stats, statSync } from "node:fs";
+import { existsSync, type Stats, statfsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { backup, DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from "node:sqlite";
 import { CaskError } from "../../core/errors.ts";
+import { stageReserveOf } from "../../core/space-policy.ts";
 
 export type Row = Record<string, SQLOutputValue>;
 
@@ -11,6 +13,20 @@ const BUSY_TIMEOUT_MS = 10_000;
 const READERS_TIMEOUT_MS = 200;
 
 const CACHE_KIB = 32 * 1_024;
+
+/** A vacuum reads each page once, and its copy gets a second cache of the same size. */
+const VACUUM_CACHE_KIB = 2 * 1_024;
+
+/**
+ * After how many pages the write-ahead log starts over, and how much of its file stays then. Without a limit, it would
+ * stay as large as the database after a full copy from a peer.
+ */
+const LOG_LIMITS = {
+  normal: { pageCount: 1_000, keptBytes: 128 * 2 ** 20 },
+  small: { pageCount: 32, keptBytes: 256 * 2 ** 10 },
+};
+
+export type LogSize = keyof typeof LOG_LIMITS;
 
 /** The time of a change while the clock may be wrong: later than all others. */
 export const UNCERTAIN_MS = Date.UTC(10_000, 0);
@@ -138,7 +154,27 @@ export class SqliteFile {
 
   /** Rebuilds the file without its unused space, by way of a temporary copy. */
   rebuild(copyIn: "FILE" | "MEMORY"): void {
-    this.withPragma("temp_store", copyIn, () => this.db.exec("VACUUM"));
+    const vacuum = () => this.withPragma("cache_size", -VACUUM_CACHE_KIB, () => this.db.exec("VACUUM"));
+    // The system's temporary folder may be in memory, read-only, or on a disk whose space nobody has checked.
+    const isBeside = copyIn === "FILE" && this.opened !== undefined;
+    if (isBeside) this.db.exec(`PRAGMA temp_store_directory = '${dirname(this.path).replaceAll("'", "''")}'`);
+    try {
+      this.withPragma("temp_store", copyIn, vacuum);
+    } finally {
+      if (isBeside) this.db.exec("PRAGMA temp_store_directory = ''");
+    }
+  }
+
+  /** The space that temporary files may take on the database's disk, which need not be that of the data folder. */
+  roomBytes(): number {
+    if (!this.opened) return Number.POSITIVE_INFINITY;
+    const { bavail, blocks, bsize } = statfsSync(dirname(this.path));
+    return bavail * bsize - stageReserveOf(blocks * bsize);
+  }
+
+  limitLog(size: LogSize): void {
+    const { pageCount, keptBytes } = LOG_LIMITS[size];
+    this.db.exec(`PRAGMA wal_autocheckpoint = ${pageCount}; PRAGMA journal_size_limit = ${keptBytes}`);
   }
 
   /** Empties the write-ahead log. Returns false if a reader still needs it. */

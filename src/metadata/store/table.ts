@@ -20,9 +20,6 @@ import * as space from "./versions/space.ts";
 import * as versions from "./versions/versions.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
-/** Without a limit, the write-ahead log would stay as large as the database after a full copy from a peer. */
-const LOG_KEPT_BYTES = 128 * 2 ** 20;
-
 const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "allCurrent", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
@@ -78,7 +75,7 @@ function prepare(db: SqliteFile): void {
   if (format > FORMAT) throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
   // Without fullfsync, macOS leaves changes in the drive's write cache.
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
-  db.exec(`PRAGMA journal_size_limit = ${LOG_KEPT_BYTES}`);
+  db.limitLog("normal");
   db.exec(SCHEMA);
   trackPurgedEvents(db);
   if (format === 0) db.exec("PRAGMA user_version = 1");

@@ -14,6 +14,7 @@ import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import { place, replaceParts } from "./versions/placing.ts";
 import { adoptContent, rewrite } from "./versions/rewrites.ts";
+import { resizeLog } from "./versions/space.ts";
 
 interface Needs {
   /** False: a power cut may undo it, until a later change is synced. */
@@ -45,7 +46,7 @@ function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: R
   return Object.assign({ run }, PLAIN, ...needs) as Needs & { readonly run: Run };
 }
 
-/** Each but `vacuum` must run within `SqliteFile.transaction`. */
+/** Each must run within `SqliteFile.transaction`, unless it `isMaintenance`. */
 export const WRITES = {
   begin: write(changes.begin),
   note: write(changes.begin, LOCAL, { isSynced: false, isOfUploads: true }),
@@ -80,8 +81,10 @@ export const WRITES = {
   saveProgress: write(queues.saveProgress),
 
   beginRemoval: write(gc.beginRemoval, LONG, LOCAL),
+  beginLeftoverRemoval: write(gc.beginLeftoverRemoval, LONG, LOCAL),
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
+  resizeLog: write(resizeLog, LONG, LOCAL, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
   finishErasure: write(finishErasure, LONG),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
@@ -102,3 +105,8 @@ export const WRITES = {
 };
 
 export type WriteName = keyof typeof WRITES;
+
+/** These work on the files of the database. SQLite allows no transaction around them. */
+export function isMaintenance(name: WriteName): boolean {
+  return name === "vacuum" || name === "resizeLog";
+}

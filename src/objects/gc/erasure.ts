@@ -1,5 +1,7 @@
 import type { StepResult } from "../../core/async/worker.ts";
 import type { Key } from "../../core/key.ts";
+import { roomFor } from "../../core/space-policy.ts";
+import type { WriteState } from "../../replica/write-state.ts";
 import type { OpenedBackend } from "../../storage/open.ts";
 import type { Uses } from "../services.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
@@ -10,6 +12,7 @@ export interface ErasureOptions
   extends Uses<"metastore" | "replicator" | "view">,
     Pick<OpenedBackend, "backend" | "segments"> {
   readonly removal: Pick<GarbageCollector, "collectedPurgeMs">;
+  readonly writes: Pick<WriteState, "look" | "volume">;
   /** Called with a corrupt replica, which keeps its segment until it is quarantined. */
   readonly onCorrupt: (key: Key) => void;
 }
@@ -23,6 +26,8 @@ export interface PurgeStatus {
   readonly segments: number;
   /** The metadata database holds former hashes, and is too large to be vacuumed on all nodes at once. */
   readonly needs_restart: boolean;
+  /** The metadata database holds former hashes, and its vacuum waits for this much more free space. */
+  readonly needs_bytes?: number | undefined;
   /** The URLs of the peers that have not finished. */
   readonly other_nodes: readonly string[];
 }
@@ -32,7 +37,10 @@ export class Erasure {
   private readonly options: ErasureOptions;
   private readonly purgeAtStartMs: number;
   private begunTask: string | undefined;
-  private left = { versions: 0, needs_restart: false };
+  private left: { versions: number; needs_restart: boolean; needs_bytes?: number | undefined } = {
+    versions: 0,
+    needs_restart: false,
+  };
 
   constructor(options: ErasureOptions) {
     this.options = options;
@@ -53,13 +61,21 @@ export class Erasure {
       for (const key of corrupt) onCorrupt(key);
       if (segment === null) break;
     }
-    const database = await metastore.write("vacuum", purgeMs === this.purgeAtStartMs);
+    const database = await metastore.write("vacuum", purgeMs === this.purgeAtStartMs, await this.vacuumRoomBytes());
+    this.left.needs_bytes = typeof database === "object" ? database.lackingBytes : undefined;
     this.left.needs_restart = database === "large";
-    if (database === "busy" || segments?.unerasedCount) return { afterMs: RETRY_MS };
+    if (database === "busy" || this.left.needs_bytes || segments?.unerasedCount) return { afterMs: RETRY_MS };
     if (database === "large" || this.left.versions > 0) return "idle";
     await metastore.write("finishErasure", task, replicator.self);
     await replicator.write({ needs: "nothing", quorum: 1 });
     return "idle";
+  }
+
+  /** A vacuum frees next to nothing, so it must cost neither uploads nor history. */
+  private async vacuumRoomBytes(): Promise<number> {
+    const { writes } = this.options;
+    await writes.look(0);
+    return writes.volume ? roomFor("history", writes.volume) : Number.POSITIVE_INFINITY;
   }
 
   /** Returns undefined if nothing remains on any node. */

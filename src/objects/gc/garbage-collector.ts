@@ -88,6 +88,22 @@ export class GarbageCollector {
     }
   }
 
+  /** Collects the leftovers (see `beginLeftoverRemoval`) of at least this age. Returns false if it can't tell them now. */
+  async removeLeftovers(ageMs: number): Promise<boolean> {
+    const { metastore, replicator } = this.options;
+    const nowMs = (await this.catchUp()) ? metastore.clock.certainMs() : null;
+    if (nowMs === null) return false;
+    if (!metastore.table.hasEnded(nowMs - ageMs)) return true;
+    // Peers may know of a running backup, and may have completed an upload just before they saw its end.
+    if ((await replicator.pull("all")).length > 0 && (await replicator.pull("majority")).length > 0) return false;
+    for (;;) {
+      const untilMs = Math.min(nowMs - ageMs, new Backups(metastore).heldSinceMs());
+      const settled = metastore.table.hasOpenProposal() ? {} : replicator.stable();
+      const versions = await metastore.write("beginLeftoverRemoval", untilMs, BATCH_COUNT, settled);
+      if ((await this.finishRemoval(versions, new AbortController().signal)) < BATCH_COUNT) return true;
+    }
+  }
+
   /** Pulls once after the start, because stale metadata may list blobs as deleted that are allowed again. */
   private async catchUp(): Promise<boolean> {
     const { replicator } = this.options;
@@ -151,6 +167,12 @@ export class GarbageCollector {
     const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
     const stable = metastore.table.hasOpenProposal() ? {} : replicator.stable();
     const versions = await metastore.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
+    return this.finishRemoval(versions, signal);
+  }
+
+  /** Returns how many of the versions have lost all their replicas on this node. */
+  private async finishRemoval(versions: readonly ObjectVersion[], signal: AbortSignal): Promise<number> {
+    const { metastore } = this.options;
     const removed: string[] = [];
     for (const { id, details } of versions) {
       const hashes = details.parts.map(({ key }) => key);

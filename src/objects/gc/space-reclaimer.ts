@@ -1,6 +1,7 @@
 import { untilAny } from "../../core/async/deadlines.ts";
 import { messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
+import { roomFor } from "../../core/space-policy.ts";
 import type { WriteState } from "../../replica/write-state.ts";
 import type { Uses } from "../services.ts";
 import type { History } from "../versions/history.ts";
@@ -9,8 +10,8 @@ import type { GarbageCollector } from "./garbage-collector.ts";
 /** This much history stays, however full the disk is. */
 export const KEPT_MIN_MS = 86_400_000;
 
-/** Room is made this much earlier than it is needed: for replicas from peers, and uploads of unknown size. */
-const [AHEAD_SHARE, AHEAD_MAX_BYTES] = [0.05, 1_024 * MIB];
+/** While space is short, the search for leftovers is repeated after this time. */
+const LEFTOVERS_EVERY_MS = 60_000;
 
 /** Small objects free their space when their segment is compacted, which begins within this time. */
 const COMPACTION_MS = 6_000;
@@ -21,16 +22,20 @@ const UPLOAD_WAIT_MS = 20_000;
 const PAUSE_MS = 1_000;
 
 export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "clock" | "log"> {
-  readonly removal: Pick<GarbageCollector, "removeEarly">;
+  readonly removal: Pick<GarbageCollector, "removeEarly" | "removeLeftovers">;
   readonly history: Pick<History, "reclaimedUntilMs">;
-  readonly writes: Pick<WriteState, "lackingBytes" | "look" | "totalBytes">;
+  readonly writes: Pick<WriteState, "lackingBytes" | "look" | "volume" | "soonFreeBytes">;
 }
 
-/** CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced objects when the disk is nearly full. */
+/**
+ * CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced objects when the disk is nearly full, as far as
+ * compaction and the leftovers of multipart uploads and re-encryption don't make enough room.
+ */
 export class SpaceReclaimer {
   private readonly options: SpaceReclaimerOptions;
   private round: Promise<void> | undefined;
   private compactedMs = Number.NEGATIVE_INFINITY;
+  private leftoversDueMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SpaceReclaimerOptions) {
@@ -40,12 +45,14 @@ export class SpaceReclaimer {
   /** Waits only while an upload of this size does not fit and deleted versions can be collected. Never rejects. */
   async makeRoom(sizeBytes: number): Promise<void> {
     const { writes, clock } = this.options;
-    const wantedBytes = sizeBytes + Math.min(AHEAD_SHARE * (writes.totalBytes ?? 0), AHEAD_MAX_BYTES);
     const endMs = clock.nowMs() + UPLOAD_WAIT_MS;
     await writes.look();
-    while (writes.lackingBytes(wantedBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
-      if (this.isHopeless(sizeBytes)) return;
-      this.round ??= this.giveWay(wantedBytes).finally(() => {
+    while (this.wantedBytes(sizeBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
+      const hasLeftoversDue = clock.nowMs() >= this.leftoversDueMs;
+      if (!hasLeftoversDue && this.isHopeless(sizeBytes)) return;
+      this.round ??= this.giveWay(() =>
+        hasLeftoversDue ? this.removeLeftovers() : this.removeHistory(sizeBytes),
+      ).finally(() => {
         this.round = undefined;
       });
       if (writes.lackingBytes(sizeBytes) <= 0) return;
@@ -53,22 +60,25 @@ export class SpaceReclaimer {
     }
   }
 
+  /** What must be freed, so that the volume has room for its history after an upload. */
+  private wantedBytes(sizeBytes: number): number {
+    const { volume } = this.options.writes;
+    return volume ? sizeBytes - roomFor("history", volume) : 0;
+  }
+
   /** Whether the upload would not fit even after reclaiming. It must not cost any history then. */
   private isHopeless(sizeBytes: number): boolean {
     const { metastore, buckets, writes, clock } = this.options;
-    const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(0, writes.lackingBytes(0));
+    const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(writes.soonFreeBytes, writes.lackingBytes(0));
     if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactedMs) return false;
     const untilMs = (metastore.clock.certainMs() ?? 0) - KEPT_MIN_MS;
     return !metastore.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
   }
 
-  private async giveWay(wantedBytes: number): Promise<void> {
+  private async giveWay(remove: () => Promise<void>): Promise<void> {
     const { writes, clock, log } = this.options;
     try {
-      // The last round may have removed enough.
-      if (clock.nowMs() < this.compactedMs) await clock.sleep(PAUSE_MS);
-      else if (await this.removeOldest(wantedBytes)) this.compactedMs = clock.nowMs() + COMPACTION_MS;
-      else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
+      await remove();
       await writes.look(0);
     } catch (error) {
       this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
@@ -76,10 +86,25 @@ export class SpaceReclaimer {
     }
   }
 
+  private async removeLeftovers(): Promise<void> {
+    const { removal, clock } = this.options;
+    if (await removal.removeLeftovers(KEPT_MIN_MS)) this.leftoversDueMs = clock.nowMs() + LEFTOVERS_EVERY_MS;
+    else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
+  }
+
+  private async removeHistory(uploadBytes: number): Promise<void> {
+    const { writes, clock } = this.options;
+    const sizeBytes = this.wantedBytes(uploadBytes) - writes.soonFreeBytes;
+    // Compaction may free enough, also of what the last round has removed.
+    if (sizeBytes <= 0 || clock.nowMs() < this.compactedMs) await clock.sleep(PAUSE_MS);
+    else if (await this.removeOldest(sizeBytes)) this.compactedMs = clock.nowMs() + COMPACTION_MS;
+    else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
+  }
+
   /** Returns whether it removed any object. */
-  private async removeOldest(wantedBytes: number): Promise<boolean> {
-    const { metastore, buckets, removal, history, writes, log } = this.options;
-    const [nowMs, sizeBytes] = [metastore.clock.certainMs(), writes.lackingBytes(wantedBytes)];
+  private async removeOldest(sizeBytes: number): Promise<boolean> {
+    const { metastore, buckets, removal, history, log } = this.options;
+    const nowMs = metastore.clock.certainMs();
     if (nowMs === null) return false;
     const untilMs = metastore.table.endOfOldest(sizeBytes, nowMs - KEPT_MIN_MS, [...buckets.ownKeepMs().keys()]);
     if (untilMs === null || (await removal.removeEarly(untilMs)) === 0) return false;

@@ -126,3 +126,47 @@ test("older releases can neither receive a rewritten row nor open its database",
   expect(unsealed({ versions }).versions).toMatchObject(rows);
   expect(a.get("PRAGMA user_version")?.["user_version"]).toBe(4);
 });
+
+test("a vacuum waits until its copies fit, and says how much space it lacks", () => {
+  const [table] = cluster();
+  rewrite(table, "encrypted");
+  const { lackingBytes } = table.vacuum(false, 0) as { lackingBytes: number };
+  expect(lackingBytes).toBeGreaterThan(table.serialize().length);
+  expect(table.vacuum(false, lackingBytes - 1)).toEqual({ lackingBytes: 1 });
+  expect(table.vacuum(false, lackingBytes)).toBe("done");
+});
+
+describe("leftovers", () => {
+  const UPLOAD_ID = "2".repeat(32);
+  const leftoversOf = (table: MetadataTable, untilMs = table.nowMs, settled = table.versionVector()) =>
+    table.beginLeftoverRemoval(untilMs, 100, settled).flatMap(({ details }) => details.parts.map(({ key }) => key));
+
+  test("include a former content once it is old enough, but no deleted object", () => {
+    const [table] = cluster();
+    rewrite(table, "encrypted");
+    table.end(ID);
+    expect(leftoversOf(table, table.nowMs - 1)).toEqual([]);
+    expect(leftoversOf(table)).toEqual([partOf("plain").key]);
+  });
+
+  test("include replaced and aborted parts only when all members know that their upload has ended", () => {
+    const [table] = cluster();
+    table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [], sha1: "" }) });
+    for (const digit of ["3", "4"]) {
+      const details = JSON.stringify({ parts: [partOf(digit)], sha1: digit });
+      table.begin({ ...ROW, id: digit.repeat(32), bucket: "", name: `parts/${UPLOAD_ID}/1`, details });
+      table.publish(digit.repeat(32));
+    }
+    expect(leftoversOf(table)).toEqual([]);
+    table.endAll([UPLOAD_ID]);
+    expect(leftoversOf(table, table.nowMs, {})).toEqual([]);
+    expect(leftoversOf(table)).toEqual([partOf("3").key, partOf("4").key]);
+  });
+
+  test("of a failed upload give way with the history", () => {
+    const [table] = cluster();
+    table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [partOf("failed")], sha1: "failed" }) });
+    table.endAll([UPLOAD_ID]);
+    expect(table.endOfOldest(1, table.nowMs, [])).toBe(table.nowMs);
+  });
+});

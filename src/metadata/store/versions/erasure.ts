@@ -14,8 +14,14 @@ const [REMOVALS, FINISHED] = ["purge-removals", "purge-finished"];
 /** A register for each node: the time of the last purge that it has finished. */
 const ERASED = "erased/";
 
-/** A database of this size is vacuumed in memory, within a few seconds. Writes wait for it. */
+/** A database of this size is vacuumed within a few seconds. Writes wait for it. */
 const QUICK_VACUUM_MAX_BYTES = 128 * MIB;
+
+/** The temporary copy of a larger database is a file. */
+const VACUUM_IN_MEMORY_MAX_BYTES = 8 * MIB;
+
+/** A vacuum writes all data twice: to its temporary copy, and with a header for each page to the log. */
+const VACUUM_SPACE_FACTOR = 2.1;
 
 const COUNTED_MAX_COUNT = 10_000;
 
@@ -49,15 +55,28 @@ export function countUnremoved(db: SqliteFile): number {
   return db.get(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.["count"] as number;
 }
 
-/** Clears former hashes from the file and its log. `busy`: a reader needs the log. `large`: it would take long. */
-export function vacuum(db: SqliteFile, mayTakeLong: boolean): "done" | "busy" | "large" {
+/** `busy`: a reader needs the log. `large`: it would take long. `lackingBytes`: it needs that much more free space. */
+export type VacuumOutcome = "done" | "busy" | "large" | { readonly lackingBytes: number };
+
+/** Clears former hashes from the file and its log, if that takes at most `roomBytes` of space. */
+export function vacuum(db: SqliteFile, mayTakeLong: boolean, roomBytes: number): VacuumOutcome {
   const needed = recall<boolean | "log">(db, NEEDS_VACUUM);
   if (!needed) return "done";
   if (needed !== "log") {
-    const size = db.get("SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size");
-    const isLarge = (size?.["bytes"] as number) > QUICK_VACUUM_MAX_BYTES;
-    if (isLarge && !mayTakeLong) return "large";
-    db.rebuild(isLarge ? "FILE" : "MEMORY");
+    const usedBytes = db.get(`SELECT (page_count - freelist_count) * page_size AS bytes
+      FROM pragma_page_count, pragma_freelist_count, pragma_page_size`)?.["bytes"] as number;
+    const lackingBytes = Math.ceil(VACUUM_SPACE_FACTOR * usedBytes - Math.min(roomBytes, db.roomBytes()));
+    if (lackingBytes > 0) {
+      db.truncateLog(); // an interrupted vacuum leaves a large one
+      return { lackingBytes };
+    }
+    if (usedBytes > QUICK_VACUUM_MAX_BYTES && !mayTakeLong) return "large";
+    try {
+      db.rebuild(usedBytes > VACUUM_IN_MEMORY_MAX_BYTES ? "FILE" : "MEMORY");
+    } catch (error) {
+      db.truncateLog();
+      throw error;
+    }
     remember(db, NEEDS_VACUUM, "log");
   }
   if (!db.truncateLog()) return "busy";

@@ -1,6 +1,6 @@
-import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { ABORTED, SYSTEM_BUCKET } from "../../object-version.ts";
 import { GONE } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import type { LogSize, Row, SqliteFile } from "../sqlite-file.ts";
 
 /** The sample size for all buckets together, and the minimum per bucket. */
 const [SAMPLE_COUNT, SAMPLE_MIN_COUNT] = [5_000, 20];
@@ -55,7 +55,7 @@ export function endOfOldest(
   const rows = oldestEnded(db, untilMs, spared);
   let foundBytes = 0;
   for (const row of rows) {
-    foundBytes += row["size"] as number;
+    foundBytes += row["bytes"] as number;
     if (foundBytes >= sizeBytes || row === rows.at(-1)) return row["changed_ms"] as number;
   }
   return null;
@@ -64,11 +64,21 @@ export function endOfOldest(
 /** False if collecting all versions that ended by `untilMs` certainly frees less than `sizeBytes`. */
 export function mayFree(db: SqliteFile, sizeBytes: number, untilMs: number, spared: readonly string[]): boolean {
   const rows = oldestEnded(db, untilMs, spared);
-  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["size"] as number), 0) >= sizeBytes;
+  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["bytes"] as number), 0) >= sizeBytes;
 }
 
+/** The row of a failed upload has no size of its own. That of a multipart upload leaves the data to its parts. */
+const DATA_BYTES = `CASE WHEN size = ${ABORTED} AND json_valid(details) AND details ->> '$.sha1' IS NOT ''
+  THEN (SELECT sum(value ->> '$.sizeBytes') FROM json_each(details, '$.parts')) ELSE size END`;
+
 function oldestEnded(db: SqliteFile, untilMs: number, spared: readonly string[]): Row[] {
-  const oldest = `SELECT changed_ms, size FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
-    AND changed_ms <= ? AND size > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
+  const oldest = `SELECT changed_ms, ${DATA_BYTES} AS bytes FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
+    AND changed_ms <= ? AND bytes > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
   return db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
+}
+
+/** A small write-ahead log makes writes slower, but leaves a few MiB of a full disk to compaction. */
+export function resizeLog(db: SqliteFile, size: LogSize): void {
+  db.limitLog(size);
+  if (size === "small") db.truncateLog();
 }

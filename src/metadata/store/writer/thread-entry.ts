@@ -3,6 +3,7 @@ import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
 import { type MetadataTable, openTable } from "../table.ts";
+import { isMaintenance } from "../writes.ts";
 import {
   callAlone,
   callTable,
@@ -13,6 +14,9 @@ import {
 } from "./thread.ts";
 
 const SQLITE_FULL = 13;
+
+/** The index of the write-ahead log could not grow. */
+const SQLITE_IOERR_SHMSIZE = 4_874;
 
 /** Statement journals on disk would double the time of a large transaction. */
 const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
@@ -53,7 +57,7 @@ function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[
   const oneByOne = () => calls.flatMap((call) => runAll(table, [call]));
   try {
     if (calls.length === 1) return calls.map((call) => ({ value: callAlone(table, call) }));
-    if (calls.some(({ name }) => name === "vacuum")) return oneByOne();
+    if (calls.some(({ name }) => isMaintenance(name))) return oneByOne();
     return table.transaction(() => calls.map((call) => ({ value: callTable(table, call) })));
   } catch (error) {
     return calls.length === 1 ? [failure(error)] : oneByOne();
@@ -63,6 +67,6 @@ function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[
 function failure(error: unknown): TableResult {
   const { errcode } = error as { errcode?: number };
   const own = (["CORRUPT", "OVERLOADED"] as const).find((each) => hasCode(error, each));
-  const code = own ?? (errcode === SQLITE_FULL ? "NO_SPACE" : "STORAGE_FAILED");
+  const code = own ?? (errcode === SQLITE_FULL || errcode === SQLITE_IOERR_SHMSIZE ? "NO_SPACE" : "STORAGE_FAILED");
   return { error: { message: messageOf(error), code } };
 }

@@ -2,7 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { programBeside, Thread } from "../../../core/threads/thread.ts";
 import type { MetadataTable } from "../table.ts";
-import { WRITES, type WriteName } from "../writes.ts";
+import { isMaintenance, WRITES, type WriteName } from "../writes.ts";
 
 export interface TableCall {
   readonly name: WriteName;
@@ -32,9 +32,9 @@ export function callTable(table: MetadataTable, call: TableCall): unknown {
   return method.apply(table, args as unknown[]);
 }
 
-/** Makes one call in its own transaction. SQLite allows none around a vacuum. */
+/** Makes one call in its own transaction, if it may have one. */
 export function callAlone(table: MetadataTable, call: TableCall): unknown {
-  return call.name === "vacuum" ? callTable(table, call) : table.transaction(() => callTable(table, call));
+  return isMaintenance(call.name) ? callTable(table, call) : table.transaction(() => callTable(table, call));
 }
 
 /** Calls that share one transaction. */
