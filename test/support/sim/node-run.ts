@@ -48,7 +48,8 @@ const NOTICES: ReadonlyArray<readonly [RegExp, string]> = [
 
 export interface SimSettings {
   readonly replication: number;
-  readonly maxReplication: number;
+  /** Undefined: the default of CASK_MAX_REPLICATION. */
+  readonly maxReplication: number | undefined;
   readonly writeQuorum: number;
   readonly repairGraceMs: number;
   readonly trimGraceMs: number;
@@ -64,9 +65,11 @@ export interface SimSettings {
   readonly usesTable: boolean;
   readonly segments: {
     readonly segmentBlobMaxBytes: number;
-    readonly maxSegmentBytes: number;
-    readonly checkpointEveryBytes: number;
+    readonly maxSegmentBytes?: number;
+    readonly checkpointEveryBytes?: number;
   };
+  /** Further settings, which override those that the simulator chooses. */
+  readonly variables?: Readonly<Record<string, string | number | boolean>>;
 }
 
 export interface NodeOptions {
@@ -214,6 +217,11 @@ export class NodeRun implements ServingNode {
       const method = (methods[name] as (...args: unknown[]) => Promise<unknown>).bind(target);
       methods[name] = (...args) => this.through(`${of}.${name}`, () => method(...args));
     }
+  }
+
+  /** Ends the wait of a background worker, as a skipped time would have. */
+  wake(workerName: string): void {
+    this.parts.workers.find(({ name }) => name === workerName)?.wake();
   }
 
   /** Stops like SIGTERM: completes the current work and releases the data folder. */
@@ -432,7 +440,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_DISK_BACKEND_ROOT: ROOT,
     CASK_WRITEABLE: settings.writeable,
     CASK_REPLICATION: settings.replication,
-    CASK_MAX_REPLICATION: settings.maxReplication,
+    ...(settings.maxReplication !== undefined && { CASK_MAX_REPLICATION: settings.maxReplication }),
     CASK_WRITE_QUORUM: Math.min(settings.writeQuorum, settings.replication),
     CASK_PLACEMENT: settings.usesTable ? "table" : "ring",
     CASK_ZONE: settings.zoneOf?.(uuid) ?? "",
@@ -447,6 +455,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_REPAIR_GRACE: settings.repairGraceMs / 1_000,
     CASK_TRIM_GRACE: settings.trimGraceMs / 1_000,
     CASK_FILES_KEEP: settings.filesKeepMs / 1_000,
+    ...settings.variables,
   };
   const { config } = loadConfig(Object.fromEntries(Object.entries(variables).map(([name, is]) => [name, String(is)])));
   return { ...config, purgeAfterMs: 60_000, spareSeriesCount: 0 };

@@ -16,6 +16,8 @@ const CANCELLED_LEAST_COUNT = 100;
  */
 export class SimTime {
   nowMs = 0;
+  /** All wall clocks have skipped this time, for which no timer has fired. */
+  skippedMs = 0;
   private readonly heap: Due[] = [];
   private asked = 0;
   /** The number of cancelled entries in the heap. */
@@ -150,7 +152,7 @@ export class SimClock implements Clock {
   }
 
   wallMs(): number {
-    return Math.floor(WALL_START_MS + this.wallOffsetMs + this.time.nowMs);
+    return Math.floor(WALL_START_MS + this.wallOffsetMs + this.time.skippedMs + this.time.nowMs);
   }
 
   nowMs(): number {

@@ -80,6 +80,12 @@ export function copyOn(disk: SimDisk, { key, path }: { readonly key: Key; readon
   return file?.kind === "file" ? { path, file, begin: 0, sizeBytes: file.size, isRecord: false } : null;
 }
 
+/** Whether the bytes of a blob take space on a disk, even if only in a deleted record. */
+export function takesSpaceOn(disk: SimDisk, key: Key): boolean {
+  const records = segmentsOn(disk).flatMap(([name, file]) => recordsOf(name, file).get(hexOf(key)) ?? []);
+  return records.some(({ isBlob }) => isBlob) || disk.has(pathOf(key));
+}
+
 function lastOf(segments: SegmentFiles, hex: string): Record | undefined {
   const found: Record[] = [];
   for (const [name, file] of segments) {

@@ -1,0 +1,31 @@
+/** What must happen in the seeds of a campaign. Otherwise the judge proves nothing about it. */
+export const EVENTS = [
+  "upload",
+  "overwrite",
+  "upload refused",
+  "deletion",
+  "deletion with a full drive",
+  "purge",
+  "purge with no byte free",
+  "history expired",
+  "history gave way",
+  "retained data fits",
+  "retained data does not fit",
+  "uploads resumed",
+  "drive over 90 % full",
+  "long absence",
+  "drive replaced",
+  "machine added",
+  "machine added to a full cluster",
+  "disk filled by another program",
+  "kill",
+  "power cut",
+  "replica for rebalance",
+  "replica for repair",
+  "replica for rescue",
+  "quiet while repair waits for space",
+  "trimmed to CASK_REPLICATION",
+  "compacted",
+] as const;
+
+export type Event = (typeof EVENTS)[number];

@@ -1,0 +1,176 @@
+import type { Key } from "../../../../src/core/key.ts";
+import { KIB } from "../../../../src/core/limits.ts";
+import type { NodeRun } from "../node-run.ts";
+import { isGood } from "../oracle.ts";
+import type { Host } from "../sim-cluster.ts";
+import { copyOn, pathOf, takesSpaceOn } from "../sim-copies.ts";
+import type { Clients } from "./clients.ts";
+import type { Ledger, Version } from "./ledger.ts";
+import {
+  freeBytesOf,
+  KEEP_FREE_BYTES,
+  KEEP_MS,
+  RECONCILE_EVERY_MS,
+  REPLICATION,
+  type Site,
+  usableBytesOf,
+  Violation,
+} from "./site.ts";
+
+/** What the judge waits for must happen within this time. */
+const PATIENCE_MS = 300_000;
+
+/** Each node compares its blobs at least once in this time. */
+const QUIET_MS = 1.2 * RECONCILE_EVERY_MS;
+
+/** Record headers, deletion records and state files may cross the limit for uploads by this much. */
+const BOOKKEEPING_BYTES = 8 * KIB;
+
+/** The events of `NodeRun` that a quiet cluster does not have. */
+const WORK = ["repair whole", "repair repaired", "repair failed", "repair gone", "trimmed", "compacted", "start"];
+
+/** Watches the disks, and throws a `Violation`. The README lists the rules. */
+export class Judge {
+  private readonly site: Site;
+  private readonly ledger: Ledger;
+  /** The drives that have had room for uploads since a client, another program or a rescue last wrote to them. */
+  private readonly hadRoom = new Set<Host>();
+  private wereFull = new Set<Host>();
+
+  constructor(site: Site, ledger: Ledger) {
+    this.site = site;
+    this.ledger = ledger;
+    site.cluster.onReady = (run) => this.watch(run);
+  }
+
+  private watch({ uuid, localPeer }: NodeRun): void {
+    const { site } = this;
+    const host = site.members.find((each) => each.uuid === uuid) as Host;
+    const put = localPeer.put.bind(localPeer);
+    localPeer.put = async (key, source, signal, purpose = "upload") => {
+      if (purpose === "upload") return put(key, source, signal, purpose);
+      const isLastReplica = this.holdersOf(key).filter(({ run }) => run?.ready).length <= 1;
+      const receipt = await put(key, source, signal, purpose);
+      if (isLastReplica) this.hadRoom.delete(host);
+      site.note(`replica for ${purpose}`);
+      site.cluster.say(`${uuid} took ${key.slice(5, 13)} for ${purpose}, ${freeBytesOf(host)} bytes are free`);
+      return receipt;
+    };
+    const finishTrim = localPeer.finishTrim.bind(localPeer);
+    localPeer.finishTrim = async (key, nonce, generation) => {
+      const isDeleted = await finishTrim(key, nonce, generation);
+      if (isDeleted) this.judgeTrim(host, key);
+      return isDeleted;
+    };
+  }
+
+  private judgeTrim(host: Host, key: Key): void {
+    const { site } = this;
+    const { oracle, settings } = site.cluster;
+    if (!this.ledger.retained.some(({ blob }) => blob.key === key)) return;
+    const left = this.holdersOf(key);
+    const zonesOf = (hosts: Host[]) => new Set(hosts.map(({ uuid }) => site.zoneOf(uuid))).size;
+    const hasTooFew = left.length < (settings.maxReplication ?? REPLICATION);
+    const hasLostZone = zonesOf(left) < Math.min(REPLICATION, zonesOf([host, ...left]));
+    if (hasTooFew || hasLostZone)
+      oracle.breach(`${host.uuid} trimmed ${key}, which leaves only ${left.map(({ uuid }) => uuid)}`);
+    if (left.length === REPLICATION && settings.maxReplication === undefined) site.note("trimmed to CASK_REPLICATION");
+  }
+
+  holdersOf(key: Key): Host[] {
+    const blob = { key, path: pathOf(key) };
+    return this.site.members.filter(({ disk }) => copyOn(disk, blob) !== null);
+  }
+
+  /** Leaves the cluster to its background work until `problem` returns null. */
+  async waitUntilSolved(problem: () => string | null): Promise<void> {
+    const { cluster } = this.site;
+    const deadlineMs = cluster.time.nowMs + PATIENCE_MS;
+    this.hadRoom.clear();
+    for (;;) {
+      this.judgeBackgroundWork();
+      const [breach] = cluster.oracle.breaches;
+      if (breach) throw new Violation(breach);
+      const remaining = problem();
+      if (remaining === null) return;
+      if (cluster.time.nowMs > deadlineMs) throw new Violation(remaining);
+      await cluster.pass(1_000);
+    }
+  }
+
+  wait(ms: number): Promise<void> {
+    const { time } = this.site.cluster;
+    const endMs = time.nowMs + ms;
+    return this.waitUntilSolved(() => (time.nowMs < endMs ? "the wait is too long" : null));
+  }
+
+  /** A drive must be full at two checks in a row, because compaction copies a segment before it frees it. */
+  private judgeBackgroundWork(): void {
+    const running = this.site.members.filter(({ run }) => run?.ready);
+    const full = running.filter((host) => freeBytesOf(host) < KEEP_FREE_BYTES - BOOKKEEPING_BYTES);
+    const filled = full.find((host) => this.hadRoom.has(host) && this.wereFull.has(host));
+    if (filled) throw new Violation(`background work took the space for uploads on ${filled.uuid}`);
+    this.wereFull = new Set(full);
+    for (const host of running) if (freeBytesOf(host) >= KEEP_FREE_BYTES) this.hadRoom.add(host);
+  }
+
+  async requireQuiet(quietMs = QUIET_MS): Promise<void> {
+    const { site } = this;
+    const { cluster } = site;
+    let last = { workCount: -1, atMs: 0, what: "" };
+    await this.waitUntilSolved(() => {
+      const workCount = WORK.reduce((sum, event) => sum + (cluster.events.get(event) ?? 0), 0);
+      const [what] =
+        workCount === last.workCount ? cluster.running().flatMap(pendingWorkOf) : ["it moves data or tries to"];
+      if (what) last = { workCount, atMs: cluster.time.nowMs, what };
+      return cluster.time.nowMs < last.atMs + quietMs ? `the cluster does not come to rest: ${last.what}` : null;
+    });
+    site.say("quiet");
+    if (cluster.running().some(({ antiEntropy }) => antiEntropy.status().reconcile.postponedBlobs)) {
+      site.note("quiet while repair waits for space");
+    }
+    if (site.members.some((host) => freeBytesOf(host) - KEEP_FREE_BYTES < usableBytesOf(host) / 10)) {
+      site.note("drive over 90 % full");
+    }
+  }
+
+  requireNothingLost(): void {
+    const { site, ledger } = this;
+    for (const { name, blob } of ledger.retained) {
+      if (!site.members.some(({ disk }) => isGood(disk, blob))) throw new Violation(`${blob.key} of ${name} is lost`);
+    }
+    const removed = ledger.history.filter(({ blob }) => this.holdersOf(blob.key).length === 0);
+    for (const { endedMs } of removed)
+      site.note(endedMs + KEEP_MS > site.nowMs ? "history gave way" : "history expired");
+    ledger.history = ledger.history.filter((version) => !removed.includes(version));
+  }
+
+  requireErased(purged: readonly Version[]): Promise<void> {
+    return this.waitUntilSolved(() => {
+      const host = this.site.members.find(({ disk }) => purged.some(({ blob }) => takesSpaceOn(disk, blob.key)));
+      return host ? `purged objects still take space on ${host.uuid}` : null;
+    });
+  }
+
+  /** All members must run. */
+  async requireUploadsIfDataFits(clients: Clients): Promise<void> {
+    const { site } = this;
+    const { fits } = this.ledger;
+    site.note(fits ? "retained data fits" : "retained data does not fit");
+    if (!fits) return;
+    await this.waitUntilSolved(() => {
+      const nodes = site.cluster.running().flatMap(({ cluster }) => cluster.view().nodes);
+      const readOnly = nodes.find(({ writeable }) => !writeable);
+      return readOnly ? `${readOnly.uuid} refuses uploads although the retained data fits` : null;
+    });
+    if (clients.refusal !== null) site.note("uploads resumed");
+    if (!(await clients.upload(1))) throw new Violation(`the retained data fits, but: ${clients.refusal}`);
+  }
+}
+
+function pendingWorkOf({ uuid, antiEntropy }: NodeRun): string[] {
+  const { repair, trim, reconcile } = antiEntropy.status();
+  if (repair.waiting + repair.retries > 0) return [`${uuid} retries repairs`];
+  if (trim.waiting > 0) return [`${uuid} retries trimming`];
+  return reconcile.missingCopies ? [`${uuid} keeps finding missing replicas`] : [];
+}

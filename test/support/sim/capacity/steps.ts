@@ -1,0 +1,141 @@
+import { SimDisk } from "../sim-disk.ts";
+import { Clients } from "./clients.ts";
+import { Judge } from "./judge.ts";
+import { Ledger } from "./ledger.ts";
+import { DAY_MS, FOREIGN_FILE, REPAIR_GRACE_MS, type Site } from "./site.ts";
+
+/** Nodes need this time to notice that a peer has gone or come. */
+const DETECTION_MS = 8_000;
+
+/** Longer than the interval of garbage collection, and than the longest pause between two retries. */
+const FINAL_QUIET_MS = 70_000;
+
+/** What clients, operators and faults do to a site. */
+export class Steps {
+  private readonly site: Site;
+  private readonly ledger: Ledger;
+  private readonly clients: Clients;
+  private readonly judge: Judge;
+
+  constructor(site: Site) {
+    this.site = site;
+    this.ledger = new Ledger(site);
+    this.clients = new Clients(site, this.ledger);
+    this.judge = new Judge(site, this.ledger);
+  }
+
+  async begin(): Promise<void> {
+    await this.judge.wait(4_000);
+    await this.clients.createBucket();
+  }
+
+  /** Uploads until the cluster is 60 to 95 % full, or sometimes until it refuses. */
+  async fill(): Promise<void> {
+    const { site, ledger, clients } = this;
+    const fullness = site.chance(0.3) ? Number.POSITIVE_INFINITY : site.between(0.6, 0.95);
+    let isAccepted = true;
+    while (isAccepted && ledger.fullness < fullness) isAccepted = await clients.upload();
+    site.say(`filled to ${Math.round(100 * ledger.fullness)} %`);
+  }
+
+  async deleteSome(): Promise<void> {
+    await this.clients.delete(this.site.between(0.1, 0.4));
+  }
+
+  /** Skips whole days and five hours, so that no version is ever close to the end of its retention. */
+  async skipDays(): Promise<void> {
+    const { site } = this;
+    const days = site.pick([1, 2, 4, 8, 9]);
+    await this.judge.wait(1_000);
+    site.say(`${days} days pass`);
+    site.cluster.time.skippedMs += (days + 5 / 24) * DAY_MS;
+    await this.judge.wait(2_000);
+    for (const run of site.cluster.running()) run.wake("removal");
+  }
+
+  async purge(): Promise<void> {
+    const purged = this.ledger.history;
+    await this.judge.wait(1_000);
+    this.site.note(this.site.members.some(({ disk }) => disk.freeBytes === 0) ? "purge with no byte free" : "purge");
+    await this.clients.purge();
+    await this.withKill(() => this.judge.requireErased(purged));
+  }
+
+  async longAbsence(): Promise<void> {
+    const { site, judge } = this;
+    const unit = site.unitOf(site.pick(site.members).uuid);
+    const absent = site.members.filter(({ uuid }) => site.unitOf(uuid) === unit);
+    site.note("long absence");
+    for (const host of absent) site.cluster.kill(host, "a long absence", Number.POSITIVE_INFINITY);
+    await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
+    await judge.requireQuiet();
+    if (site.cluster.running().length >= site.cluster.settings.writeQuorum) {
+      await this.clients.delete(0.05);
+      if (site.chance(0.6)) await this.fill();
+    }
+    for (const host of absent) host.startAtMs = 0;
+  }
+
+  async replaceDrive(): Promise<void> {
+    const { site, judge } = this;
+    const host = site.pick(site.members);
+    if (this.ledger.retained.some(({ blob }) => judge.holdersOf(blob.key).every((holder) => holder === host))) return;
+    site.note("drive replaced");
+    const downMs = site.pick([1_000, DETECTION_MS + 2 * REPAIR_GRACE_MS]);
+    site.cluster.kill(host, "its drive is replaced", downMs);
+    host.disk = new SimDisk({ totalBytes: host.disk.totalBytes });
+    await judge.wait(downMs);
+  }
+
+  addMachine(): void {
+    const { site } = this;
+    site.note(this.clients.refusal === null ? "machine added" : "machine added to a full cluster");
+    for (const host of site.cluster.hosts) host.retired = false;
+  }
+
+  /** Another program takes the last byte of a disk, and keeps it while clients delete and purge. */
+  async shareDisk(): Promise<void> {
+    const { site } = this;
+    const host = site.pick(site.members);
+    site.note("disk filled by another program");
+    host.disk.put(FOREIGN_FILE, Buffer.alloc(host.disk.freeBytes));
+    site.say(`another program has filled ${host.uuid}`);
+    await this.clients.upload();
+    await this.deleteSome();
+    await this.purge();
+    await this.settle();
+    host.disk.remove(FOREIGN_FILE);
+  }
+
+  async settle(): Promise<void> {
+    await this.withKill(() => this.judge.requireQuiet());
+    this.judge.requireNothingLost();
+    await this.judge.requireUploadsIfDataFits(this.clients);
+  }
+
+  /** Every run ends with data that fits. */
+  async finish(): Promise<void> {
+    await this.clients.readAll();
+    while (!this.ledger.fits) {
+      await this.deleteSome();
+      await this.purge();
+    }
+    await this.judge.requireQuiet(FINAL_QUIET_MS);
+    this.judge.requireNothingLost();
+    await this.judge.requireUploadsIfDataFits(this.clients);
+  }
+
+  /** May kill a node or cut its power at some disk call during `wait`. */
+  private async withKill(wait: () => Promise<void>): Promise<void> {
+    const { site, judge } = this;
+    const victim = site.pick(site.members);
+    const { run } = victim;
+    if (site.chance(0.3)) victim.callsToLive = Math.floor(site.between(0, 80));
+    await wait();
+    victim.callsToLive = Number.POSITIVE_INFINITY;
+    if (!run || run.isAlive()) return;
+    site.note("kill");
+    await judge.waitUntilSolved(() => (victim.run?.ready ? null : `${victim.uuid} does not start`));
+    await judge.wait(3_000);
+  }
+}
