@@ -12,6 +12,7 @@ import type { Compacted } from "../storage/segments/compaction.ts";
 import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { Reconcile } from "./reconcile.ts";
+import { Refusals } from "./refusals.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import { Scrub, type ScrubPlace } from "./scrub.ts";
@@ -125,13 +126,15 @@ export class AntiEntropy {
       onDeleted: () => counters.deleted(),
     });
     const onSurplus = (key: Key) => trim.add(key);
-    const repair = new Repair({ ...shared, rate: this.repairRate, foreground, onSurplus });
+    const refusals = new Refusals(clock);
+    const repair = new Repair({ ...shared, rate: this.repairRate, foreground, onSurplus, refusals });
     const reconcile = new Reconcile({
       ...shared,
       own,
       isReady: () => backend.ready,
       queue,
       onSurplus,
+      refusals,
       isRebuilding: () => identity.incomplete,
       onCaughtUp: (spread) => cluster.noteSpread(spread),
       onRebuilt: () => this.rebuilt(),

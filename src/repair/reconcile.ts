@@ -10,6 +10,7 @@ import type { Peer, ReplicaStatus } from "../peer/peer.ts";
 import { groupByNode } from "./ask-nodes.ts";
 import { compareKeys, type Difference, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "./compare-keys.ts";
 import { Division, type Part } from "./division.ts";
+import type { Refusals } from "./refusals.ts";
 import { planFor } from "./repair-plan.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 
@@ -33,6 +34,7 @@ export interface ReconcileOptions extends Services {
   /** Called when the owners have the blobs of this node, with the least number of failure domains that hold each. */
   readonly onCaughtUp?: (spread: number) => void;
   readonly isRebuilding?: () => boolean;
+  readonly refusals?: Refusals;
   readonly random: Random;
 }
 
@@ -103,8 +105,8 @@ export class Reconcile {
   private hurriedCount = 0;
   private lastMissing: number | null = null;
   private lastPassSeconds: number | null = null;
-  /** The digests of each complete part. While they are unchanged, it needs no comparison. */
-  private settled = new Map<Key, string>();
+  /** The digests of each complete part. While they are unchanged, it is compared only for postponed replicas. */
+  private settled = new Map<Key, { readonly state: string; readonly isPostponed: boolean }>();
   private settledRing = "";
 
   constructor(options: ReconcileOptions) {
@@ -254,7 +256,9 @@ export class Reconcile {
     const all = answered.length === part.peers.length;
     // reported again occasionally, because another node's file may have been missing
     const again = part.maybeSurplus && own.count > 0 && this.passes % SURPLUS_AGAIN_PASSES === SURPLUS_AGAIN_PASSES - 1;
-    if (all && !again && this.settled.get(part.range.from) === state) return;
+    const settled = this.settled.get(part.range.from);
+    const isUnchanged = all && !again && settled?.state === state;
+    if (isUnchanged && !settled.isPostponed) return;
     const lacking = new Map<Key, ViewNode[]>();
     const compared = [pass.view.ownNode];
     let isMissingHere = false;
@@ -283,8 +287,9 @@ export class Reconcile {
       ? this.queuePlanned(pass, lacking, compared)
       : this.queueAll(pass, lacking, 1 + answered.length);
     // Trimming must not wait for postponed replicas: it may be what makes room for them.
-    const isOffered = inOrder && !wanted.isQueued && (!part.maybeSurplus || (await this.offerSurplus(part, signal)));
-    if (isOffered && !wanted.isPostponed) this.settled.set(part.range.from, state);
+    const needsOffer = part.maybeSurplus && !isUnchanged;
+    const isOffered = inOrder && !wanted.isQueued && (!needsOffer || (await this.offerSurplus(part, signal)));
+    if (isOffered) this.settled.set(part.range.from, { state, isPostponed: wanted.isPostponed });
     else this.settled.delete(part.range.from);
   }
 
@@ -358,7 +363,7 @@ export class Reconcile {
     const findings = { isQueued: false, isPostponed: false };
     for (const [key, nodes] of lacking) {
       const statuses = new Map(compared.map((node) => [node.uuid, nodes.includes(node) ? ABSENT : PRESENT]));
-      const { targets, postponed, holders } = planFor(key, pass.view, statuses);
+      const { targets, postponed, holders } = planFor(key, pass.view, statuses, this.options.refusals);
       if (targets.length > 0) {
         findings.isQueued = true;
         pass.missing += Math.max(targets.length, pass.view.replication - holders.length);

@@ -2,6 +2,7 @@ import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cl
 import type { Key } from "../core/key.ts";
 import { isShortOf, type ReplicaPurpose } from "../core/space-policy.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
+import type { Refusals } from "./refusals.ts";
 
 export interface RepairSituation {
   /** Live nodes and those expected to return, in the order of the key. */
@@ -14,6 +15,8 @@ export interface RepairSituation {
   readonly keptReplicas: number;
   /** A member has been down for longer than CASK_REPAIR_GRACE, so a new replica may only stand in for one of its own. */
   readonly isMemberAbsent?: boolean;
+  /** Whether this blob was too large for a node that is short of space. */
+  readonly hasRefused?: (node: ViewNode, purpose: ReplicaPurpose) => boolean;
 }
 
 export interface RepairTarget {
@@ -34,10 +37,24 @@ export interface RepairPlan {
 }
 
 /** `planRepair` for a key in a view of the cluster. */
-export function planFor(key: Key, view: ClusterView, statuses: RepairSituation["statuses"]): RepairPlan {
+export function planFor(
+  key: Key,
+  view: ClusterView,
+  statuses: RepairSituation["statuses"],
+  refusals?: Refusals,
+): RepairPlan {
   const { self, replication, keptReplicas } = view;
   const isMemberAbsent = view.nodes.some(({ live, awaited, draining }) => !live && !awaited && !draining);
-  return planRepair({ order: view.repairOrder(key), self, statuses, replication, keptReplicas, isMemberAbsent });
+  const hasRefused = (node: ViewNode, purpose: ReplicaPurpose) => refusals?.has(key, node, purpose) ?? false;
+  return planRepair({
+    order: view.repairOrder(key),
+    self,
+    statuses,
+    replication,
+    keptReplicas,
+    isMemberAbsent,
+    hasRefused,
+  });
 }
 
 /**
@@ -115,7 +132,11 @@ function walkOwners(situation: RepairSituation, holders: readonly ViewNode[], aw
 function purposeAt(node: ViewNode, others: readonly ViewNode[], situation: RepairSituation): ReplicaPurpose | null {
   if (accepts(node, "rebalance")) return "rebalance";
   const isRepair = !situation.isMemberAbsent && addsFailureDomain(node, others, situation);
-  return isRepair && accepts(node, "repair") ? "repair" : null;
+  return isRepair && hasRoom(node, "repair", situation) ? "repair" : null;
+}
+
+function hasRoom(node: ViewNode, purpose: ReplicaPurpose, { hasRefused }: RepairSituation): boolean {
+  return accepts(node, purpose) && !hasRefused?.(node, purpose);
 }
 
 /** Whether a replica on `node` lets the blob survive one more failure of a machine, or of a drive if there is one machine. */
@@ -126,14 +147,14 @@ function addsFailureDomain(node: ViewNode, others: readonly ViewNode[], situatio
   return domains.size < situation.replication && !domains.has(domainOf(node));
 }
 
-/** A blob with one replica gets a second one, even if that takes the space of uploads. */
+/**
+ * A blob with one replica gets a second one, even if that takes the space of uploads. This is the last resort: while the
+ * walk finds other places, it may end before a node that has another replica.
+ */
 function withRescue(situation: RepairSituation, walk: Walk): Walk {
-  if (situation.replication === 1) return walk;
-  const [first, ...rest] = walk.targets;
-  // As a repair, a large replica could be refused.
-  if (first?.purpose === "repair") return { ...walk, targets: [{ ...first, purpose: "rescue" }, ...rest] };
-  if (first || walk.counted.length > 1) return walk;
-  const able = walk.short.filter((node) => accepts(node, "rescue"));
+  if (situation.replication === 1 || walk.counted.length > 1) return walk;
+  if (walk.targets.length > 0) return walk;
+  const able = walk.short.filter((node) => hasRoom(node, "rescue", situation));
   const node = able.find((each) => addsFailureDomain(each, walk.counted, situation)) ?? able[0];
   if (!node) return walk;
   return {
@@ -154,6 +175,7 @@ function holds({ statuses }: RepairSituation, node: ViewNode): boolean {
   return node.live && statuses.get(node.uuid)?.state === "present";
 }
 
-function lacks(status: ReplicaStatus | undefined): boolean {
+/** Whether a node has no replica, even if it can't tell whether it ever had one. */
+export function lacks(status: ReplicaStatus | undefined): boolean {
   return status?.state === "absent" || (status?.state === "unknown" && status.lacking === true);
 }

@@ -7,6 +7,7 @@ import { type BlobBody, type BlobSource, type Peer, sourceOfBytes } from "../pee
 import { isSmall, readVerified, verifiedChunks } from "../replica/verify.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
+import type { Refusals } from "./refusals.ts";
 import { ownersOf, planFor, type RepairPlan, type RepairTarget } from "./repair-plan.ts";
 
 const REPAIR_CONCURRENCY = 4;
@@ -16,6 +17,7 @@ export interface RepairOptions extends Services {
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
   readonly onSurplus: (key: Key) => void;
+  readonly refusals?: Refusals;
 }
 
 export interface RepairOutcome {
@@ -85,7 +87,7 @@ export class Repair {
 
   private async one(key: Key, view: ClusterView, known: ReplicaStatuses, signal: AbortSignal): Promise<RepairOutcome> {
     const statuses = await this.askSpare(key, view, known, signal);
-    const plan = planFor(key, view, statuses);
+    const plan = planFor(key, view, statuses, this.options.refusals);
     if (plan.holders.length === 0) {
       return { key, result: plan.unsure ? "failed" : "gone", copies: 0, sentBytes: 0, error: "no node has it" };
     }
@@ -137,6 +139,7 @@ export class Repair {
         this.options.log.debug({ key, node: node.uuid, outcome }, "sent a replica");
       } catch (error) {
         if (hasCode(error, "DELETED")) return; // this node removes its replica soon, too
+        if (hasCode(error, "NO_SPACE")) this.options.refusals?.note(key, node, purpose);
         if (hasCode(error, "KEY_COLLISION"))
           this.options.log.error({ key, err: error }, `two blobs have the key ${key}`);
         sent.errors.push(`${node.baseUrl}: ${messageOf(error)}`);
@@ -172,6 +175,7 @@ export class Repair {
         return;
       } catch (error) {
         if (signal.aborted) throw error;
+        if (hasCode(error, "NO_SPACE")) this.options.refusals?.note(key, own.node, own.purpose);
         errors.push(error);
       }
     }

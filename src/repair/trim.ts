@@ -8,6 +8,7 @@ import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Stat } from "../storage/backend.ts";
 import { askForReplicas, askForVouches } from "./ask-nodes.ts";
+import { lacks } from "./repair-plan.ts";
 
 export const TRIM_QUEUE_MAX_COUNT = 50_000;
 
@@ -122,11 +123,12 @@ export class Trim {
     const nodesOf = (key: Key) => before.get(key) ?? [];
     const answers = await askForReplicas(keys, nodesOf, { log: this.options.log, signal });
     return keys.flatMap((key) => {
-      const stateOf = ({ uuid }: ViewNode) => answers.get(key)?.get(uuid)?.state ?? "unknown";
-      const holders = nodesOf(key).filter((node) => stateOf(node) === "present");
+      const statusOf = ({ uuid }: ViewNode) => answers.get(key)?.get(uuid);
+      const holders = nodesOf(key).filter((node) => statusOf(node)?.state === "present");
       const keepers = keepersAmong(holders, view);
       if (keepers) return [{ key, holders: keepers }];
-      if (nodesOf(key).some((node) => stateOf(node) === "unknown")) this.later(key);
+      // A node that lacks the blob may never have room for it. If it gets it, reconciliation reports the key again.
+      if (nodesOf(key).some((node) => !holders.includes(node) && !lacks(statusOf(node)))) this.later(key);
       else this.waiting.delete(key);
       return [];
     });

@@ -415,6 +415,15 @@ describe("among owners that are short of space", () => {
     expect(state.fullyReplicated).toBe(0);
   });
 
+  test("postponed blobs are offered for trimming once, not in every pass", async () => {
+    const shortages = { c: "repair", d: "repair" } as const;
+    const { peers, pass, surplus } = setUp({ count: 4, order: ["b", "c", "d", "a"], maxReplication: 3, shortages });
+    for (const peer of peers.slice(0, 2)) peer.hold(KEYS);
+    await pass();
+    await pass();
+    expect(surplus).toHaveLength(KEYS.length);
+  });
+
   test("a last replica is found behind more postponed blobs than one comparison reports", async () => {
     const { peers, pass, queue } = setUp({ shortages: { b: "repair", c: "repair" } });
     const keys = Array.from({ length: RECONCILE_FINDINGS_MAX_COUNT + 100 }, (_, i) => numberedKey(i)).sort();

@@ -2,8 +2,9 @@ import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import type { BlobBody, BlobSource, ByteRange } from "../../src/peer/peer.ts";
+import type { BlobBody, BlobSource, ByteRange, Peer } from "../../src/peer/peer.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
+import { REFUSAL_REMEMBERED_MS, Refusals } from "../../src/repair/refusals.ts";
 import { Repair } from "../../src/repair/repair.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -55,6 +56,7 @@ function setUp(options: Partial<ViewOptions> & { bytesPerSecond?: number } = {})
     rate: new RateLimit(bytesPerSecond, clock),
     foreground: new ForegroundLoad(clock),
     onSurplus: (key) => void surplus.push(key),
+    refusals: new Refusals(clock),
     clock,
     log: silentLogger(),
   });
@@ -213,4 +215,28 @@ test("limits the total number of bytes sent per second", async () => {
   await clock.advance(200);
   await work;
   expect(peers[2].blobs.has(KEY)).toBe(true);
+});
+
+describe("a replica that is too large for a nearly full node", () => {
+  test("is sent to it again only after a long pause", async () => {
+    const { peers, clock, one, hold } = setUp({ shortages: { c: "rebalance", d: "repair" } });
+    hold(KEY, SMALL, peers[0], peers[1]);
+    peers[2].onPut = "no-space";
+    await one();
+    await one();
+    expect(peers[2].puts).toBe(1);
+    await clock.advance(REFUSAL_REMEMBERED_MS);
+    await one();
+    expect(peers[2].puts).toBe(2);
+  });
+
+  test("is offered as a rescue if it is the last one, and then goes to the next node", async () => {
+    const { peers, one, hold } = setUp({ shortages: { b: "rebalance", c: "repair", d: "repair" } });
+    hold(KEY, SMALL, peers[0]);
+    peers[1].onPut = "no-space";
+    const put = jest.spyOn(peers[1] as Peer, "put");
+    for (let attempt = 0; attempt < 3; attempt++) await one();
+    expect(put.mock.calls.map(([, , , purpose]) => purpose)).toEqual(["repair", "rescue"]);
+    expect(peers[2].blobs.has(KEY)).toBe(true);
+  });
 });

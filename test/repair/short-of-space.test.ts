@@ -61,6 +61,10 @@ describe("the last replica of a blob", () => {
     expect(plan("Abc", { b: "upload", c: "upload" }, { zones }).targets).toEqual(["rescue c"]);
   });
 
+  test("is only repaired while that is possible, because a node behind the owners may have another one", () => {
+    expect(plan("Abcd", { b: "rebalance" }, { awaited: ["c", "d"] }).targets).toEqual(["repair b"]);
+  });
+
   test("waits if no node has room even for that", () => {
     expect(plan("Ab", { b: "rescue" })).toEqual({ targets: [], postponed: ["b"] });
   });

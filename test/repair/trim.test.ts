@@ -190,6 +190,14 @@ describe("a candidate for trimming", () => {
     expect([events, trim.status().waiting]).toEqual([[], 1]);
   });
 
+  test("leaves the queue if these nodes have lost their replicas", async () => {
+    const { trim, others } = await setUp();
+    for (const peer of others.slice(1)) peer.onHas = "quarantined";
+    trim.add(KEY);
+    await trim.step(never);
+    expect(trim.status()).toMatchObject({ waiting: 0, deleted: 0 });
+  });
+
   test("is not vouched for by draining nodes, which are not asked", async () => {
     const { trim, events } = await setUp({ seen: { draining: ["b", "c"] } });
     trim.add(KEY);

@@ -1,0 +1,40 @@
+import type { ViewNode } from "../cluster/cluster-view.ts";
+import type { Clock } from "../core/async/clock.ts";
+import type { Key } from "../core/key.ts";
+import { isShortOf, type ReplicaPurpose, type Shortage } from "../core/space-policy.ts";
+
+/** A replica is offered again after this time, or as soon as the node reports another shortage. */
+export const REFUSAL_REMEMBERED_MS = 600_000;
+
+const REFUSALS_MAX_COUNT = 50_000;
+
+interface Refusal {
+  readonly purpose: ReplicaPurpose;
+  readonly shortage: Shortage | undefined;
+  readonly untilMs: number;
+}
+
+/**
+ * The replicas that were too large for a nearly full node. Gossip can't tell that, because the node still takes smaller
+ * ones. Repair would send them again every few seconds, and never try the next node.
+ */
+export class Refusals {
+  private readonly clock: Pick<Clock, "nowMs">;
+  private readonly refusals = new Map<string, Refusal>();
+
+  constructor(clock: Pick<Clock, "nowMs">) {
+    this.clock = clock;
+  }
+
+  note(key: Key, { uuid, shortage }: ViewNode, purpose: ReplicaPurpose): void {
+    if (this.refusals.size >= REFUSALS_MAX_COUNT) this.refusals.clear();
+    this.refusals.set(`${key} ${uuid}`, { purpose, shortage, untilMs: this.clock.nowMs() + REFUSAL_REMEMBERED_MS });
+  }
+
+  /** Whether the node has refused the blob for this purpose or a more important one. */
+  has(key: Key, { uuid, shortage }: ViewNode, purpose: ReplicaPurpose): boolean {
+    const refusal = this.refusals.get(`${key} ${uuid}`);
+    if (!refusal || refusal.shortage !== shortage) return false;
+    return this.clock.nowMs() < refusal.untilMs && isShortOf(purpose, refusal.purpose);
+  }
+}
