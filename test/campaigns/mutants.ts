@@ -6,8 +6,8 @@ import { parseArgs } from "node:util";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol|past|events]`: puts each known defect back into a copy of the
- * code and expects the simulator to find it. Exits with code 1 if one is not found.
+ * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol|past|events|capacity]`: puts each known defect back
+ * into a copy of the code and expects the simulator to find it. Exits with code 1 if one is not found.
  */
 
 const { values } = parseArgs({ options: { seeds: { type: "string", default: "300" }, only: { type: "string" } } });

@@ -219,9 +219,8 @@ export class NodeRun implements ServingNode {
     }
   }
 
-  /** Ends the wait of a background worker, as a skipped time would have. */
-  wake(workerName: string): void {
-    this.parts.workers.find(({ name }) => name === workerName)?.wake();
+  worker(name: string): Worker {
+    return this.parts.workers.find((worker) => worker.name === name) as Worker;
   }
 
   /** Stops like SIGTERM: completes the current work and releases the data folder. */

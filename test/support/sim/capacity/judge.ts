@@ -40,10 +40,10 @@ export class Judge {
   constructor(site: Site, ledger: Ledger) {
     this.site = site;
     this.ledger = ledger;
-    site.cluster.onReady = (run) => this.watch(run);
   }
 
-  private watch({ uuid, localPeer }: NodeRun): void {
+  /** Must be called for each process that starts. */
+  watch({ uuid, localPeer }: NodeRun): void {
     const { site } = this;
     const host = site.members.find((each) => each.uuid === uuid) as Host;
     const put = localPeer.put.bind(localPeer);

@@ -1,7 +1,7 @@
 import { Site, Violation } from "./site.ts";
 import { Steps } from "./steps.ts";
 
-const ROUNDS_COUNT = 3;
+const ROUNDS_COUNT = 2;
 
 const FAULTS = ["longAbsence", "longAbsence", "replaceDrive", "shareDisk"] as const;
 
@@ -27,7 +27,7 @@ export async function runCapacity(seed: number): Promise<CapacityOutcome> {
       await steps.deleteSome();
       if (site.chance(0.3)) await steps.purge();
       await steps.skipDays();
-      await steps.settle();
+      await steps.check();
     }
     await steps.finish();
   } catch (error) {

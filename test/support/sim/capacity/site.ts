@@ -19,7 +19,7 @@ export const RECONCILE_EVERY_MS = 10_000;
 export const FOREIGN_FILE = "/foreign";
 
 const BALLAST_FILE = `${ROOT}/ballast`;
-const BYTES_PER_VNODE = 128 * KIB;
+const BYTES_PER_VNODE = 256 * KIB;
 
 interface Layout {
   readonly name: string;
@@ -58,8 +58,8 @@ export class Site {
     this.cluster.say(`${name}: ${JSON.stringify(settings)}`);
     const isWeighted = this.chance(0.5);
     for (const host of this.cluster.hosts) {
-      const totalBytes = Math.round(this.between(3 * MIB, 4 * MIB));
-      const vnodes = isWeighted ? Math.round(totalBytes / BYTES_PER_VNODE) : 24;
+      const totalBytes = Math.round(this.between(2.75 * MIB, 3.75 * MIB));
+      const vnodes = isWeighted ? Math.round(totalBytes / BYTES_PER_VNODE) : 12;
       host.disk = new SimDisk({ totalBytes });
       host.settings = { ...settings, variables: { ...settings.variables, CASK_VNODES: vnodes } };
       host.wallOffsetMs = 0;

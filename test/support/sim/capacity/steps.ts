@@ -10,6 +10,9 @@ const DETECTION_MS = 8_000;
 /** Longer than the interval of garbage collection, and than the longest pause between two retries. */
 const FINAL_QUIET_MS = 70_000;
 
+/** At their usual interval, these rounds would take much of a seed's CPU time. */
+const METADATA_ROUND_EVERY_MS = 5_000;
+
 /** What clients, operators and faults do to a site. */
 export class Steps {
   private readonly site: Site;
@@ -22,6 +25,13 @@ export class Steps {
     this.ledger = new Ledger(site);
     this.clients = new Clients(site, this.ledger);
     this.judge = new Judge(site, this.ledger);
+    site.cluster.onReady = (run) => {
+      this.judge.watch(run);
+      // The voters are chosen in the first rounds.
+      run.clock.timer(DETECTION_MS, () => {
+        run.worker("names").leastWaitMs = METADATA_ROUND_EVERY_MS;
+      });
+    };
   }
 
   async begin(): Promise<void> {
@@ -35,7 +45,16 @@ export class Steps {
     const fullness = site.chance(0.3) ? Number.POSITIVE_INFINITY : site.between(0.6, 0.95);
     let isAccepted = true;
     while (isAccepted && ledger.fullness < fullness) isAccepted = await clients.upload();
+    if (!isAccepted && site.chance(0.4)) await this.keepTrying();
     site.say(`filled to ${Math.round(100 * ledger.fullness)} %`);
+  }
+
+  /** Clients don't give up at the first refusal. */
+  private async keepTrying(): Promise<void> {
+    for (let attempt = 0; attempt < 6; attempt++) {
+      await this.judge.wait(1_000);
+      await this.clients.upload();
+    }
   }
 
   async deleteSome(): Promise<void> {
@@ -45,12 +64,13 @@ export class Steps {
   /** Skips whole days and five hours, so that no version is ever close to the end of its retention. */
   async skipDays(): Promise<void> {
     const { site } = this;
-    const days = site.pick([1, 2, 4, 8, 9]);
+    const days = site.pick([2, 5, 10, 20]);
     await this.judge.wait(1_000);
     site.say(`${days} days pass`);
     site.cluster.time.skippedMs += (days + 5 / 24) * DAY_MS;
     await this.judge.wait(2_000);
-    for (const run of site.cluster.running()) run.wake("removal");
+    for (const run of site.cluster.running()) run.worker("removal").wake();
+    await this.judge.wait(6_000);
   }
 
   async purge(): Promise<void> {
@@ -109,6 +129,10 @@ export class Steps {
 
   async settle(): Promise<void> {
     await this.withKill(() => this.judge.requireQuiet());
+    await this.check();
+  }
+
+  async check(): Promise<void> {
     this.judge.requireNothingLost();
     await this.judge.requireUploadsIfDataFits(this.clients);
   }
@@ -121,8 +145,7 @@ export class Steps {
       await this.purge();
     }
     await this.judge.requireQuiet(FINAL_QUIET_MS);
-    this.judge.requireNothingLost();
-    await this.judge.requireUploadsIfDataFits(this.clients);
+    await this.check();
   }
 
   /** May kill a node or cut its power at some disk call during `wait`. */
