@@ -308,8 +308,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/storage/segments/compaction.ts",
-        from: "    const corrupt = await this.move(live, signal);",
-        to: "    await segments.drop(segment); const corrupt = await this.move(live, signal);",
+        from: "    const corrupt = await this.move(",
+        to: "    await segments.drop(segment); const corrupt = await this.move(",
       },
     ],
   },
