@@ -122,10 +122,19 @@ function allTests(): ReachedLines[] {
   const known = read();
   const others = names.filter((name) => !known.has(name) && !name.startsWith("test/e2e/"));
   if (others.length > 0) {
-    const coverage = ["--coverage", "--coverageReporters=none", "--reporters=./test/support/reached-lines.ts"];
-    const options = { cwd: folder, env: { ...ENV, REACHED: file } };
-    const { status } = spawnSync(process.execPath, [...JEST, ...coverage, "--runTestsByPath", ...others], options);
-    if (status !== 0) throw new Error("tests fail without a mistake: run npm test");
+    const coverage = [
+      "--coverage",
+      "--coverageReporters=none",
+      "--reporters=./test/support/reached-lines.ts",
+      "--reporters=default",
+    ];
+    const options = { cwd: folder, env: { ...ENV, REACHED: file }, maxBuffer: Number.POSITIVE_INFINITY };
+    const { status, stderr } = spawnSync(
+      process.execPath,
+      [...JEST, ...coverage, "--runTestsByPath", ...others],
+      options,
+    );
+    if (status !== 0) throw new Error(`tests fail without a mistake:\n${stderr}`);
   }
   const measured = read();
   return names.map((test) => measured.get(test) ?? { test, ms: UNKNOWN_MS, lines: {} });

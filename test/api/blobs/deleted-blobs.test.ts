@@ -5,6 +5,7 @@ import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { HttpPeer } from "../../../src/peer/http-peer.ts";
 import { deriveNodeSecret } from "../../../src/peer/protocol.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
+import { until } from "../../support/processes/processes.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
 
 const SECRET = "a-cluster-secret";
@@ -27,7 +28,7 @@ const admin = { headers: { "x-cask-cluster-secret": SECRET } };
 
 it.each([10, 300_000, 3_000_000])("deletes a blob of %i bytes for ever, until that is lifted", async (size) => {
   const { key } = await store("x".repeat(size));
-  for (let i = 0; i < 2; i++) expect((await fetch(blobUrl(key))).status).toBe(200);
+  for (let i = 0; i < 2; i++) expect((await (await fetch(blobUrl(key))).text()).length).toBe(size);
   expect((await fetch(blobUrl(key), { method: "DELETE" })).status).toBe(403);
   expect(await (await fetch(blobUrl(key), { method: "DELETE", ...admin })).json()).toEqual({
     key,
@@ -36,6 +37,7 @@ it.each([10, 300_000, 3_000_000])("deletes a blob of %i bytes for ever, until th
   });
   for (const method of ["GET", "HEAD"]) expect((await fetch(blobUrl(key), { method })).status).toBe(410);
   expect((await store("x".repeat(size))).status).toBe(410);
+  await until("the replica is collected", async () => !(await keys()).includes(key));
   expect((await fetch(`${blobUrl(key)}?lift`, { method: "DELETE", ...admin })).status).toBe(200);
   expect((await fetch(blobUrl(key))).status).toBe(404);
   expect((await store("x".repeat(size))).status).toBe(200);

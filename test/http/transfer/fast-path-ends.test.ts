@@ -14,7 +14,8 @@ import { until } from "../../support/processes/processes.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
 import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
-const STALL_MS = 120;
+/** Longer than the pauses of this process on a busy machine. */
+const STALL_MS = 400;
 /** Shorter than the timeout of an idle connection. */
 const PATIENCE_MS = 5_000;
 /** Far more than the operating system accepts in one call. */
