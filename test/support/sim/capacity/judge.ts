@@ -153,6 +153,23 @@ export class Judge {
   }
 
   /** All members must run. */
+  async requireNoExtraReplicasOnFullDrives(): Promise<void> {
+    const { site, ledger } = this;
+    if (site.cluster.settings.maxReplication !== undefined) return;
+    const ring = site.ring();
+    const isExtraOn = (host: Host, key: Key) => {
+      const owners = ring.order(key).slice(0, REPLICATION);
+      const holders = this.holdersOf(key).map(({ uuid }) => uuid);
+      return !owners.includes(host.uuid) && [host.uuid, ...owners].every((uuid) => holders.includes(uuid));
+    };
+    await this.waitUntilSolved(() => {
+      const full = site.members.filter((host) => freeBytesOf(host) < KEEP_FREE_BYTES);
+      const keeper = full.find((host) => ledger.retained.some(({ blob }) => isExtraOn(host, blob.key)));
+      return keeper ? `${keeper.uuid} refuses uploads, but keeps extra replicas` : null;
+    });
+  }
+
+  /** All members must run. */
   async requireUploadsIfDataFits(clients: Clients): Promise<void> {
     const { site } = this;
     const { fits } = this.ledger;

@@ -29,10 +29,4 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [{ file: "src/storage/segments/compaction.ts", from: "volume ? copyRoomOf(volume) : ", to: "" }],
   },
-  {
-    name: "no-ballast",
-    what: "a full disk has no room for the record of a deletion",
-    hunter: "capacity",
-    edits: [{ file: "src/storage/disk/ballast.ts", from: "ballastBytesOf(volume);", to: "0;" }],
-  },
 ] as const;

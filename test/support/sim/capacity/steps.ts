@@ -134,6 +134,7 @@ export class Steps {
 
   async check(): Promise<void> {
     this.judge.requireNothingLost();
+    await this.judge.requireNoExtraReplicasOnFullDrives();
     await this.judge.requireUploadsIfDataFits(this.clients);
   }
 
