@@ -21,10 +21,10 @@ stage() {
   [ "$status" = 0 ] || exit "$status"
 }
 
-# campaign NAME OPTIONS...: runs one on the build that `npm ci` has made.
+# campaign NAME OPTIONS...: a stage that runs a campaign.
 campaign() {
   local name=$1
   shift
   NODE_PATH="$tools/js/node_modules" stage "campaign $name" \
-    timeout "${campaign_timeout:-5m}" npm exec -- node "test/campaigns/$name.ts" "$@"
+    timeout "${campaign_timeout:-5m}" npm run --silent campaign "$name" -- "$@"
 }

@@ -4,10 +4,10 @@ import { CrashedS3, type S3CrashOptions } from "../support/sim/s3-crashes.ts";
 
 /**
  * `SIM_SEED=n npx jest test/storage/s3-crashes` replays one, except for the order of responses;
- * `S3_CRASH_SECONDS=300` runs longer.
+ * `S3_CRASH_SEEDS=500` runs longer.
  */
 const only = process.env["SIM_SEED"];
-const BUDGET_MS = 1_000 * Number(process.env["S3_CRASH_SECONDS"] ?? 15);
+const SEEDS_COUNT = Number(process.env["S3_CRASH_SEEDS"] ?? 25);
 
 async function crash(seed: number, options: S3CrashOptions = {}): Promise<CrashResult> {
   const storage = await CrashedS3.start(options);
@@ -23,11 +23,10 @@ async function crash(seed: number, options: S3CrashOptions = {}): Promise<CrashR
 test(
   "a node that is killed before or after any request keeps acknowledged blobs, restores no removed ones, and leaves nothing partial",
   async () => {
-    const startedMs = performance.now();
     const faults: string[] = [];
     const endedIn = new Map<string, number>();
     let [acknowledged, seeds] = [0, 0];
-    for (let seed = Number(only ?? 1); performance.now() - startedMs < BUDGET_MS; seed++) {
+    for (let seed = Number(only ?? 1); seeds < SEEDS_COUNT; seed++) {
       const result = await crash(seed);
       seeds++;
       faults.push(...result.faults);
@@ -41,7 +40,7 @@ test(
     );
     expect(faults).toEqual([]);
   },
-  BUDGET_MS + 60_000,
+  SEEDS_COUNT * 10_000,
 );
 
 test.each([

@@ -64,6 +64,10 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
     expect((await getRechecked("/files/public/a.txt")).status).toBe(404);
   });
 
+  test("keeps a replaceable file for one second before it asks again", () => {
+    expect(readFileSync("docs/tls.md", "utf8")).toContain("proxy_cache_valid 200 1s;");
+  });
+
   test("answers ranges and conditional requests from its copy", async () => {
     await put("range.txt", "0123456789");
     await get("/files/public/range.txt");

@@ -42,7 +42,7 @@ const STORED_WITHIN_MS = 25_000;
     await Promise.all([working, ...clients]);
   }
 
-  test("has all replicas after the server was stopped, killed or frozen, and no request notices", async () => {
+  test("has all replicas after the server was stopped, killed or frozen, and requests go on meanwhile", async () => {
     await underLoad(untilStored(50));
     await untilIndexed(cluster, query);
     const faults = [
