@@ -3,6 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
+import { isShortOf } from "../core/space-policy.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import {
   type ReceivedBody,
@@ -58,7 +59,7 @@ export class Put {
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
     let received: ReceivedBody | undefined;
     try {
-      received = await this.receive(upload);
+      received = await this.receive({ ...upload, quorum: 1 }); // a single replica of it can be fetched
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
       return await this.store(staged, { quorum: upload.quorum, signal });
@@ -75,6 +76,7 @@ export class Put {
     const { backend, maxUploadBytes, writes } = this.options;
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
     await this.refuseEarly(upload.sizeBytes, maxBytes);
+    this.refuseIfTooManyAreFull(upload.quorum);
     await writes.admit(upload.sizeBytes);
     if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
     return receiveUpload({ ...upload, backend, maxBytes });
@@ -124,6 +126,14 @@ export class Put {
     for await (const chunk of stage.read()) parts.push(chunk);
     const bytes = Buffer.concat(parts);
     if (keyOfBytes(bytes) === key) cache.put(key, bytes);
+  }
+
+  /** Each attempt would leave useless replicas on the nodes that still have room, until these are full too. */
+  private refuseIfTooManyAreFull(quorum: number | undefined): void {
+    const { nodes, writeQuorum } = this.options.view();
+    const fullCount = nodes.filter(({ writeable, shortage }) => !writeable && isShortOf("upload", shortage)).length;
+    if (fullCount === 0 || nodes.length - fullCount >= (quorum ?? writeQuorum)) return;
+    throw new CaskError("NO_SPACE", `the disks of ${fullCount} of ${nodes.length} nodes are full: ${SPACE_ADVICE}`);
   }
 
   /** Refuses an upload before its body is read if it is too large or no node could store it. */

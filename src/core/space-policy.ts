@@ -130,6 +130,7 @@ export function admitsReplica(purpose: ReplicaPurpose, sizeBytes: number, volume
   if (roomFor(purpose, volume) < 0) return false;
   if (purpose === "rebalance") return sizeBytes <= roomFor("history", volume);
   if (purpose === "repair") return sizeBytes <= roomFor("upload", volume);
+  if (purpose === "rescue") return sizeBytes <= roomFor("reclaim", volume) - ballastBytesOf(volume);
   return true;
 }
 

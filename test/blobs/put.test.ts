@@ -232,3 +232,12 @@ test.each([
     });
   },
 );
+
+test("an object is refused before it takes any space if too many nodes are full for its quorum", async () => {
+  const { put, stages } = setUp({ readOnly: ["n1", "n2"], shortages: { n1: "upload", n2: "rescue" } });
+  const upload = () =>
+    stub<Upload>({ chunks: streamOf(BYTES), sizeBytes: BYTES.length, complete: async () => undefined });
+  await expect(put.receive(upload())).rejects.toMatchObject({ code: "NO_SPACE" });
+  expect(stages.open).toBe(0);
+  expect(await put.put(upload())).toMatchObject({ success: false, copies: [{ node: "n0" }] });
+});

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import {
   admitsReplica,
+  ballastBytesOf,
   isShortOf,
   REPLICA_PURPOSES,
   reserveFor,
@@ -33,11 +34,12 @@ test("on every volume, the uses give way in the documented order", () => {
   fc.assert(property, SEEDED);
 });
 
-test("no replica of any size lets rebalancing cost history, or repair stop uploads", () => {
+test("no replica of any size lets rebalancing cost history, repair stop uploads, or a rescue fill the disk", () => {
   const property = fc.property(volumes, fc.nat(100), (volume, percent) => {
     const sizeBytes = (volume.freeBytes * percent) / 100;
     const after = { ...volume, freeBytes: volume.freeBytes - sizeBytes + 1 };
     if (admitsReplica("rebalance", sizeBytes, volume)) expect(roomFor("history", after)).toBeGreaterThan(0);
+    if (admitsReplica("rescue", sizeBytes, volume)) expect(after.freeBytes).toBeGreaterThan(ballastBytesOf(volume));
     if (admitsReplica("repair", sizeBytes, volume)) expect(roomFor("upload", after)).toBeGreaterThan(0);
   });
   fc.assert(property, SEEDED);
@@ -45,7 +47,7 @@ test("no replica of any size lets rebalancing cost history, or repair stop uploa
 
 test("a volume reports a shortage exactly if it refuses small replicas", () => {
   const property = fc.property(volumes, fc.constantFrom(...REPLICA_PURPOSES), (volume, purpose) => {
-    expect(isShortOf(purpose, shortageOf(volume, undefined))).toBe(!admitsReplica(purpose, 1, volume));
+    expect(isShortOf(purpose, shortageOf(volume, undefined))).toBe(!admitsReplica(purpose, 0, volume));
   });
   fc.assert(property, SEEDED);
 });

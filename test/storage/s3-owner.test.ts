@@ -119,8 +119,7 @@ describe.each([FAKE_S3, VERSITYGW])("the lease of a prefix on $name", (kind) => 
   });
 });
 
-test("wrong access keys are rejected without being shown", async () => {
-  if (VERSITYGW.missing !== null) return;
+(VERSITYGW.missing === null ? test : test.skip)("wrong access keys are rejected without being shown", async () => {
   const server = await VERSITYGW.start();
   try {
     const place = placeOn(server.url, "n", {

@@ -202,7 +202,10 @@ export class DiskBackend implements Backend {
   async compact(signal: AbortSignal): Promise<Compacted> {
     const { ballast } = this.disk;
     const volume = await volumeOf(this.disk, this.options);
-    if (volume) await ballast.rebuild(volume);
+    if (volume) {
+      this.segments.adaptTo(volume);
+      await ballast.rebuild(volume);
+    }
     const compacted = await ballast.spendOn(() => this.compaction.step(signal));
     await this.segments.checkpointIfDue();
     await ballast.spendOn(() => this.segments.deleteLeftovers());

@@ -3,7 +3,7 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
 import type { Random } from "../../core/random.ts";
-import { segmentBytesOf } from "../../core/space-policy.ts";
+import { roomFor, segmentBytesOf, type VolumeSpace } from "../../core/space-policy.ts";
 import { readBytes } from "../../core/threads/read-thread.ts";
 import { OpenFiles } from "../fs/file-handle-cache.ts";
 import type { FileSystem } from "../fs/file-system.ts";
@@ -128,6 +128,11 @@ export class Segments {
       complete.onNotice(`could not delete obsolete records, will try again: ${messageOf(error)}`);
     });
     return segments;
+  }
+
+  /** Writing zeros ahead is optional work, so it stops a little before rebalancing does. */
+  adaptTo(volume: VolumeSpace): void {
+    this.writer.hasRoomForZeros = roomFor("rebalance", volume) >= MIB;
   }
 
   find(key: Key): RecordPlace | null {

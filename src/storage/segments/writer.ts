@@ -64,6 +64,7 @@ interface Waiting {
 
 /** Records that arrive during a write form the next batch, which shares one sync. */
 export class SegmentWriter {
+  hasRoomForZeros = true;
   private readonly options: SegmentWriterOptions;
   private active: ActiveSegment | undefined;
   private waiting: Waiting[] = [];
@@ -145,7 +146,9 @@ export class SegmentWriter {
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
     const active = await this.segmentFor(bytes);
     const { segment, handle } = active;
-    const length = this.zeros.lengthFor(segment.endBytes, bytes, this.options.maxSegmentBytes);
+    const length = this.hasRoomForZeros
+      ? this.zeros.lengthFor(segment.endBytes, bytes, this.options.maxSegmentBytes)
+      : bytes;
     if (this.memory.length < length) this.memory = Buffer.allocUnsafeSlow(length);
     this.memory.fill(0, bytes, length);
     const written = this.encode(batch, segment);
