@@ -58,7 +58,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
   const clock = new SystemClock();
   const endMs = clock.nowMs() + timeoutMsOf(timeout);
   for (let [noted, allRunSinceMs] = ["", clock.nowMs()]; ; await clock.sleep(POLL_MS)) {
-    const { recovering, members, machines } = await askAboutRecovery(cask);
+    const { recovering, members, machines, space } = await askAboutRecovery(cask);
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
     }
@@ -68,7 +68,10 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     }
     const [isDone, text] = [recovering.length === 0, recovering.join("; ")];
     if (isDone || clock.nowMs() >= endMs) {
-      await terminal.result({ recovering, machines }, isDone ? goAheadFor(machines ?? []) : `stop no node: ${text}`);
+      await terminal.result(
+        { recovering, machines },
+        isDone ? goAheadFor(machines ?? [], space) : `stop no node: ${text}`,
+      );
       return isDone;
     }
     if (text !== noted) terminal.note(text);
@@ -82,22 +85,25 @@ export function timeoutMsOf(timeout: string): number {
   return Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
 }
 
-function goAheadFor(machines: readonly ListedMachine[]): string {
+function goAheadFor(machines: readonly ListedMachine[], space: ClusterSpace | undefined): string {
   const needed = machines.filter(({ may_stop }) => !may_stop);
   const warnings = [...Map.groupBy(needed, ({ effect }) => effect)].map(([effect, some]) => {
     return `This cluster can't spare the machine at ${some.map(({ urls }) => urls[0]).join(" or ")}. Without it, ${effect}.`;
   });
-  return ["all nodes run, and have their replicas", ...warnings].join("\n");
+  const replicas = space?.repair_waits
+    ? "but some blobs lack a replica until there is more space"
+    : "and have their replicas";
+  return [`all nodes run, ${replicas}`, ...warnings].join("\n");
 }
 
 async function askAboutRecovery(cask: Cask) {
-  const { recovering, members, machines } = await cask.requests
+  const { recovering, members, machines, space } = await cask.requests
     .json<StatusOfAll>(`${pathTo("status")}?notices`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)], members: [], machines: undefined }; // the node may be starting
+      return { recovering: [messageOf(error)], members: [], machines: undefined, space: undefined }; // the node may be starting
     });
-  if (recovering) return { recovering: [...recovering], members, machines };
+  if (recovering) return { recovering: [...recovering], members, machines, space };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
 

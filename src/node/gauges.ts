@@ -43,7 +43,7 @@ function addSpace(metrics: Metrics, sources: StatusContext): void {
   const { clock, replicator } = sources;
   let last: { readonly atMs: number; readonly space: Promise<ClusterSpace | null> } | undefined;
   const measure = async () => clusterSpaceOf(await takeSurvey(sources), readObjectSizes(sources));
-  const ofCluster = (field: keyof ClusterSpace) => async () => {
+  const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () => {
     if (!replicator.isComplete) return null;
     if (!last || clock.nowMs() > last.atMs + CLUSTER_SPACE_MAX_AGE_MS) {
       // An unreadable metadata database must not take the other metrics with it.
@@ -54,7 +54,7 @@ function addSpace(metrics: Metrics, sources: StatusContext): void {
   const current = "Size of the current objects in the cluster, without replicas";
   const history = "Size of the noncurrent, overwritten and deleted versions in the cluster, without replicas";
   const shortfall = "Estimated size of the replicas that would find no room after the loss of one machine";
-  const extra = "Estimated size of the replicas on this node whose blobs it does not own";
+  const extra = "Estimated size of the replicas on this node that are beyond CASK_REPLICATION";
   const reclaimable = "Deleted data on this node that compaction has not freed yet";
   metrics.gauge("cask_current_bytes", current, ofCluster("current_bytes"));
   metrics.gauge("cask_history_bytes", history, ofCluster("history_bytes"));

@@ -17,7 +17,7 @@ const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(am
 export type NodeSpace = Parsed<typeof SPACE>;
 const SPACE = v.object({
   replicas: v.nullable(amount),
-  /** Those of the replicas whose blobs it does not own. */
+  /** Those of them that are beyond CASK_REPLICATION. */
   extraReplicas: amount,
   /** Estimated size of all replicas. */
   storedBytes: v.nullable(amount),
@@ -39,6 +39,7 @@ const REPORT = v.object({
     isLearner: v.boolean(),
     isDraining: v.boolean(),
     isCaughtUp: v.boolean(),
+    waitsForSpace: v.optional(v.boolean()),
   }),
   spread: v.optional(amount),
   /** Equal on nodes that see the same live members in the same zones. */

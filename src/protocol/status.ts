@@ -40,10 +40,12 @@ export interface ClusterSpace {
   readonly current_bytes: number;
   /** Noncurrent versions, and deleted or overwritten objects that are still kept, without replicas. */
   readonly history_bytes: number;
-  /** Replicas on nodes that do not own their blobs. An estimate. */
+  /** Replicas beyond CASK_REPLICATION. An estimate. */
   readonly extra_replica_bytes: number;
   /** Deleted data on all nodes that compaction has not freed yet. */
   readonly reclaimable_bytes: number;
+  /** Some blobs need another replica, for which no node has room. */
+  readonly repair_waits: boolean;
   /** Replicas that would find no room after the worst loss of one machine. An estimate, or null if it is unknown. */
   readonly shortfall_bytes: number | null;
 }

@@ -10,6 +10,8 @@ interface Comparison {
   /** Those of the peers that should have the blobs of the range. */
   readonly owners: ReadonlySet<ViewNode>;
   readonly isOwner: boolean;
+  /** This node would be an owner even if all nodes had room. */
+  readonly isPreferred: boolean;
   /** Some owner is read-only or short of space, so the owners need not all have the same blobs. */
   readonly isUneven: boolean;
   /** True if enough nodes are ahead of this one to make its replicas surplus. */
@@ -32,7 +34,7 @@ interface NamedComparison {
 export class Division {
   readonly view: ClusterView;
   readonly parts: Part[] = [];
-  /** The least number of failure domains among this node and the writeable owners of a part. */
+  /** The least number of failure domains among this node and the owners that get the uploads of a part. */
   spread: number;
   private readonly segments: readonly Segment[];
   /** In a small cluster, thousands of segments have the same few orders of nodes. */
@@ -72,11 +74,13 @@ export class Division {
     if (known) return known;
     const nodes = order.flatMap((uuid) => this.view.node(uuid) ?? []);
     const comparison = comparisonOf(nodes, this.view);
-    const { peers, owners, isOwner, isUneven, maybeSurplus } = comparison;
-    const holders = [this.view.ownNode, ...peers.filter((node) => owners.has(node) && node.writeable)];
+    const { peers, owners, isOwner, isPreferred, isUneven, maybeSurplus } = comparison;
+    // Uploads go to these. Further owners only stand in for those that are short of space.
+    const receivers = [...owners].filter((node) => node.writeable || node.awaited).slice(0, this.view.replication);
+    const holders = [this.view.ownNode, ...peers.filter((node) => receivers.includes(node))];
     this.spread = Math.min(this.spread, new Set(holders.map(failureDomainOf)).size);
     const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
-    const found = { comparison, text: [isOwner, isUneven, maybeSurplus, ...named].join(" ") };
+    const found = { comparison, text: [isOwner, isPreferred, isUneven, maybeSurplus, ...named].join(" ") };
     if (this.comparisons.size < SHARED_COMPARISONS_MAX_COUNT) this.comparisons.set(id, found);
     return found;
   }
@@ -91,5 +95,6 @@ function comparisonOf(order: readonly ViewNode[], view: ClusterView): Comparison
   const compared = isOwner ? owners : [...new Set([...owners, ...before.slice(0, view.maxReplication + 2)])];
   const peers = compared.filter((node) => node.uuid !== view.self && node.live && !node.peer.isGo);
   const isUneven = owners.some((node) => node.live && !accepts(node, "rebalance"));
-  return { peers, owners: new Set(owners), isOwner, isUneven, maybeSurplus };
+  const isPreferred = owners.slice(0, view.replication).some((node) => node.uuid === view.self);
+  return { peers, owners: new Set(owners), isOwner, isPreferred, isUneven, maybeSurplus };
 }

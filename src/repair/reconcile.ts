@@ -1,4 +1,4 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -55,7 +55,19 @@ interface PeerDigest {
 /** Segments that one step adds: with 50 nodes, all of them would block requests for too long. */
 export const DIVIDED_PER_STEP_COUNT = 100;
 
-interface Pass {
+/** What the comparison of a part has found, or that of all parts. */
+interface Findings {
+  /** Blobs that need a replica for which no node has room. */
+  postponed: number;
+  /** Replicas on this node of blobs that have CASK_REPLICATION others, in better places. */
+  extra: number;
+  /** The least number of failure domains that hold a blob which some owner is not going to get. */
+  spread: number;
+}
+
+const NO_FINDINGS: Readonly<Findings> = { postponed: 0, extra: 0, spread: Number.POSITIVE_INFINITY };
+
+interface Pass extends Findings {
   readonly view: ClusterView;
   readonly parts: readonly Part[];
   next: number;
@@ -64,10 +76,6 @@ interface Pass {
   complete: boolean;
   unanswered: boolean;
   missing: number;
-  /** Blobs that need a replica for which no node has room. */
-  postponed: number;
-  /** Replicas on this node of blobs that it does not own. */
-  extra: number;
   /** This node is being rebuilt, and expects replicas soon. */
   expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
@@ -77,10 +85,17 @@ interface Pass {
 /** The owners that lack each key. */
 type LackingOwners = ReadonlyMap<Key, readonly ViewNode[]>;
 
-/** Whether a part has any key that was queued for repair, or any that waits for space. */
-interface Findings {
-  readonly isQueued: boolean;
-  readonly isPostponed: boolean;
+function addFindings(pass: Pass, { postponed, extra, spread }: Findings): void {
+  pass.postponed += postponed;
+  pass.extra += extra;
+  pass.spread = Math.min(pass.spread, spread);
+}
+
+/** `spareCount`: by how many the compared nodes, with this one, exceed CASK_REPLICATION. */
+function countExtra(ownCount: number, lacking: LackingOwners, spareCount: number): number {
+  if (spareCount <= 0) return 0;
+  const neededCount = [...lacking.values()].filter((nodes) => nodes.length >= spareCount).length;
+  return Math.max(0, ownCount - neededCount);
 }
 
 function noteLacking(pass: Pass, key: Key): void {
@@ -106,7 +121,7 @@ export class Reconcile {
   private lastMissing: number | null = null;
   private lastPassSeconds: number | null = null;
   /** The digests of each complete part. While they are unchanged, it is compared only for postponed replicas. */
-  private settled = new Map<Key, { readonly state: string; readonly isPostponed: boolean }>();
+  private settled = new Map<Key, { readonly state: string; readonly findings: Findings }>();
   private settledRing = "";
 
   constructor(options: ReconcileOptions) {
@@ -123,10 +138,9 @@ export class Reconcile {
       missingCopies: lastMissing,
       /** Blobs of this node that need another replica, for which no node has room. */
       postponedBlobs: this.lastPass?.postponed ?? null,
-      /** Replicas on this node of blobs that it does not own. */
       extraReplicas: this.lastPass?.extra ?? null,
       lastPassSeconds,
-      /** The owners have all blobs that this node had when a member last started, failed or changed. */
+      /** The owners with room have all blobs that this node had when a member last started, failed or changed. */
       caughtUp: this.caughtUpWith === this.options.view(),
     };
   }
@@ -165,8 +179,7 @@ export class Reconcile {
       complete: view.joined && view.nodes.every((node) => node.live),
       unanswered: false,
       missing: 0,
-      postponed: 0,
-      extra: 0,
+      ...NO_FINDINGS,
       expectsReplicas: false,
       lacking: new Set(),
     };
@@ -175,7 +188,8 @@ export class Reconcile {
 
   private async end(pass: Pass): Promise<void> {
     this.caughtUpWith = hasCaughtUp(pass, this.lastPass) ? pass.view : null;
-    if (this.division && this.caughtUpWith === this.options.view()) this.options.onCaughtUp?.(this.division.spread);
+    if (this.division && this.caughtUpWith === this.options.view())
+      this.options.onCaughtUp?.(Math.min(this.division.spread, pass.spread));
     this.hurriedCount = this.lastPass?.view === pass.view ? this.hurriedCount + Number(pass.expectsReplicas) : 0;
     this.lastPass = pass;
     this.passes++;
@@ -250,7 +264,6 @@ export class Reconcile {
       const pieces = splitRange(part.range, PIECES_COUNT).map((range) => ({ ...part, range }));
       return this.compareAll(pass, pieces, signal);
     }
-    if (!part.isOwner) pass.extra += own.count;
     const stateOf = ({ node, digest }: PeerDigest) => `${nameOf(digest)} ${node.writeable} ${node.shortage}`;
     const state = [{ node: pass.view.ownNode, digest: own }, ...answered].map(stateOf).join(" ");
     const all = answered.length === part.peers.length;
@@ -258,7 +271,7 @@ export class Reconcile {
     const again = part.maybeSurplus && own.count > 0 && this.passes % SURPLUS_AGAIN_PASSES === SURPLUS_AGAIN_PASSES - 1;
     const settled = this.settled.get(part.range.from);
     const isUnchanged = all && !again && settled?.state === state;
-    if (isUnchanged && !settled.isPostponed) return;
+    if (isUnchanged && settled.findings.postponed === 0) return addFindings(pass, settled.findings);
     const lacking = new Map<Key, ViewNode[]>();
     const compared = [pass.view.ownNode];
     let isMissingHere = false;
@@ -283,13 +296,17 @@ export class Reconcile {
       // Otherwise the next pass would skip this part, and end the rebuild.
       if (this.isHurried || (part.isUneven && this.options.isRebuilding?.())) inOrder = false;
     }
-    const wanted = part.isUneven
-      ? this.queuePlanned(pass, lacking, compared)
-      : this.queueAll(pass, lacking, 1 + answered.length);
+    const missingBefore = pass.missing;
+    const findings = { ...NO_FINDINGS };
+    if (part.isUneven) this.queuePlanned(pass, findings, lacking, compared);
+    else this.queueAll(pass, lacking, 1 + answered.length);
+    if (!part.isPreferred) findings.extra = countExtra(own.count, lacking, compared.length - pass.view.replication);
+    addFindings(pass, findings);
     // Trimming must not wait for postponed replicas: it may be what makes room for them.
     const needsOffer = part.maybeSurplus && !isUnchanged;
-    const isOffered = inOrder && !wanted.isQueued && (!needsOffer || (await this.offerSurplus(part, signal)));
-    if (isOffered) this.settled.set(part.range.from, { state, isPostponed: wanted.isPostponed });
+    const isOffered =
+      inOrder && pass.missing === missingBefore && (!needsOffer || (await this.offerSurplus(part, signal)));
+    if (isOffered) this.settled.set(part.range.from, { state, findings });
     else this.settled.delete(part.range.from);
   }
 
@@ -349,34 +366,29 @@ export class Reconcile {
   }
 
   /** For owners that all take replicas: each one that lacks a blob gets it. */
-  private queueAll(pass: Pass, lacking: LackingOwners, nodesCount: number): Findings {
+  private queueAll(pass: Pass, lacking: LackingOwners, nodesCount: number): void {
     for (const [key, nodes] of lacking) {
       pass.missing += nodes.length;
       noteLacking(pass, key);
       this.options.queue.add(key, nodesCount - nodes.length);
     }
-    return { isQueued: lacking.size > 0, isPostponed: false };
   }
 
   /** For uneven owners: queues only what the repair would act on, or every pass would find the same keys again. */
-  private queuePlanned(pass: Pass, lacking: LackingOwners, compared: readonly ViewNode[]): Findings {
-    const findings = { isQueued: false, isPostponed: false };
+  private queuePlanned(pass: Pass, findings: Findings, lacking: LackingOwners, compared: readonly ViewNode[]): void {
     for (const [key, nodes] of lacking) {
       const statuses = new Map(compared.map((node) => [node.uuid, nodes.includes(node) ? ABSENT : PRESENT]));
       const { targets, postponed, holders } = planFor(key, pass.view, statuses, this.options.refusals);
       if (targets.length > 0) {
-        findings.isQueued = true;
         pass.missing += Math.max(targets.length, pass.view.replication - holders.length);
         noteLacking(pass, key);
         this.options.queue.add(key, holders.length);
       } else if (postponed.length > 0) {
-        findings.isPostponed = true;
-        pass.postponed++;
-        // Having caught up promises replicas on writeable owners only.
-        if (postponed.some((node) => node.writeable)) noteLacking(pass, key);
+        findings.postponed++;
       }
+      const places = [...holders, ...targets.map(({ node }) => node)];
+      findings.spread = Math.min(findings.spread, new Set(places.map(failureDomainOf)).size);
     }
-    return findings;
   }
 
   /** Returns whether all of them were accepted. If so, they need not be reported again. */

@@ -168,8 +168,7 @@ function withRescue(situation: RepairSituation, walk: Walk): Walk {
 function postponedOf(situation: RepairSituation, { counted, short }: Walk): ViewNode[] {
   if (counted.length < situation.replication) return short;
   const holders = situation.order.filter((node) => holds(situation, node) && !node.draining);
-  // The spread that a node announces already leaves out read-only owners.
-  return short.filter((node) => node.writeable && addsFailureDomain(node, [...counted, ...holders], situation));
+  return short.filter((node) => addsFailureDomain(node, [...counted, ...holders], situation));
 }
 
 function holds({ statuses }: RepairSituation, node: ViewNode): boolean {

@@ -405,13 +405,14 @@ describe("among owners that are short of space", () => {
     expect(reconcile.status()).toMatchObject({ missingCopies: 0, postponedBlobs: 0, caughtUp: true });
   });
 
-  test("blobs without a place are reported in every pass, and are neither queued nor called safe", async () => {
-    const { peers, pass, queue, reconcile, state } = setUp({ shortages: { c: "repair" } });
+  test("blobs without a place are reported in every pass, with the spread that they really have", async () => {
+    const { peers, pass, queue, reconcile, state, onCaughtUp } = setUp({ shortages: { c: "repair" } });
     for (const peer of peers.slice(0, 2)) peer.hold(KEYS);
     await pass();
     expect(await pass()).toBe("idle");
     expect(queue.size).toBe(0);
-    expect(reconcile.status()).toMatchObject({ postponedBlobs: KEYS.length, caughtUp: false });
+    expect(reconcile.status()).toMatchObject({ postponedBlobs: KEYS.length, caughtUp: true });
+    expect(onCaughtUp).toHaveBeenLastCalledWith(2);
     expect(state.fullyReplicated).toBe(0);
   });
 
@@ -422,6 +423,26 @@ describe("among owners that are short of space", () => {
     await pass();
     await pass();
     expect(surplus).toHaveLength(KEYS.length);
+  });
+
+  test("stand-ins without a replica do not add to the spread", async () => {
+    const { peers, pass, onCaughtUp } = setUp({ replication: 1, shortages: { a: "rebalance", b: "rebalance" } });
+    await pass();
+    peers[0].hold(KEYS);
+    await pass();
+    expect(onCaughtUp.mock.calls).toEqual([[1], [1]]);
+  });
+
+  test("the spread and the extra replicas stay known while nothing changes", async () => {
+    const zones = { a: "x", b: "x", c: "y", d: "z" };
+    const options = { count: 4, order: ["b", "c", "d", "a"], readOnly: ["d"], zones };
+    const { peers, pass, onCaughtUp, reconcile } = setUp(options);
+    for (const peer of peers.slice(0, 3)) peer.hold(KEYS);
+    peers[3]?.hold(KEYS.slice(0, 10));
+    await pass();
+    await pass();
+    expect(onCaughtUp).toHaveBeenLastCalledWith(2);
+    expect(reconcile.status().extraReplicas).toBe(10);
   });
 
   test("a last replica is found behind more postponed blobs than one comparison reports", async () => {

@@ -4,7 +4,7 @@ import type { Survey } from "../../src/serving/status/survey.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 /** 120 blobs of 10 bytes. */
-const SIZES = { currentBytes: 1_000, historyBytes: 200 };
+const SIZES = { currentBytes: 1_000, historyBytes: 200, versionsCount: 120 };
 
 /** The blobs have three replicas, spread evenly. The first letter of a drive is its machine. */
 function surveyOf(rooms: Record<string, number | null>, more: Partial<NodeSpace> = {}): Survey {
@@ -39,16 +39,31 @@ test("extra replicas and reclaimable bytes are shown, and count as room", () => 
     history_bytes: 200,
     extra_replica_bytes: 200,
     reclaimable_bytes: 160,
+    repair_waits: false,
     shortfall_bytes: 30,
   });
 });
 
 test("blobs that were stored by hash need room too", () => {
-  expect(shortfallWithout(["a"], surveyOf(TIGHT, { storedBytes: 900 }), { currentBytes: 0, historyBytes: 0 })).toBe(
-    300,
-  );
+  expect(
+    shortfallWithout(["a"], surveyOf(TIGHT, { storedBytes: 900 }), {
+      currentBytes: 0,
+      historyBytes: 0,
+      versionsCount: 0,
+    }),
+  ).toBe(300);
 });
 
 test("the shortfall is unknown while a node counts its replicas", () => {
   expect(clusterSpaceOf(surveyOf(TIGHT, { replicas: null }), SIZES).shortfall_bytes).toBeNull();
+});
+
+test("a biased sample of the scrub does not change the shortfall of objects", () => {
+  expect(shortfallWithout(["a"], surveyOf(TIGHT, { storedBytes: 9_000 }), SIZES)).toBe(300);
+});
+
+test("the shortfall stays when the machine is lost", () => {
+  const survey = surveyOf(TIGHT);
+  const nodes = survey.nodes.map((node) => ({ ...node, isUp: node.uuid !== "a" }));
+  expect(clusterSpaceOf({ ...survey, nodes }, SIZES).shortfall_bytes).toBe(300);
 });

@@ -17,14 +17,27 @@ export async function retireMachine(
   force: boolean,
 ): Promise<Retirement> {
   const progress = await nextStep(context, survey, name, force);
-  return { ...progress, warning: warningWithout(progress.machine, survey) };
+  const warnings = [...aboutMachines(progress.machine, survey), ...aboutSpace(context, progress.machine, survey)];
+  return { ...progress, warning: warnings.join(" ") || undefined };
 }
 
-function warningWithout(retired: string, { machines, nodes }: Survey): string | undefined {
+/** A dead machine is removed in any case, because it may hold up a rebuild or the handover of a vote. */
+function aboutSpace(context: OperatorContext, retired: string, survey: Survey): string[] {
+  const { nodes } = findMachine(survey.machines, retired);
+  const shortfallBytes = shortfallWithout(nodes, survey, readObjectSizes(context));
+  if (!shortfallBytes) return [];
+  return [
+    `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. Add space now: repair may use nearly all that is left, and old history gives way to it.`,
+  ];
+}
+
+function aboutMachines(retired: string, { machines, nodes }: Survey): string[] {
   const isStaying = (uuid: string) => nodes.some((node) => node.uuid === uuid && !node.isDraining);
   const count = machines.filter((machine) => machine.id !== retired && machine.nodes.some(isStaying)).length;
-  if (count >= 3) return undefined;
-  return `this leaves ${formatCount(count, "machine")}. It takes three to keep serving all requests while one is down`;
+  if (count >= 3) return [];
+  return [
+    `This leaves ${formatCount(count, "machine")}. It takes three to keep serving all requests while one is down.`,
+  ];
 }
 
 async function nextStep(context: OperatorContext, survey: Survey, name: string, force: boolean): Promise<Retirement> {
@@ -79,7 +92,7 @@ function capacityRefusal(context: OperatorContext, survey: Survey, uuids: readon
   const isUnderWay = survey.nodes.some(({ uuid, isDraining }) => isDraining && uuids.includes(uuid));
   const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, readObjectSizes(context));
   if (!shortfallBytes) return null;
-  return `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. Add a drive or a machine first, or delete objects and run "cask purge". With --force, the drain begins anyway and waits for room`;
+  return `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. Add a drive or a machine first, or delete objects and run "cask purge". With --force, the drain begins anyway, and may cost old history`;
 }
 
 function upgradeRefusal(context: OperatorContext, { nodes, reports }: Survey): string | null {

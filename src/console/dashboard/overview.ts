@@ -50,8 +50,15 @@ export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
       overview: survey.overviews.get(member.uuid) ?? null,
     }));
   const nodes = [own, ...others].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const versions = new Map(nodes.map(({ uuid, overview }) => [uuid, overview?.version]));
-  const built = members.map((member) => ({ ...member, version: versions.get(member.uuid) ?? member.version }));
+  // Gossip leaves out the commit, and rounds the free space down to whole GiB.
+  const built = members.map((member) => {
+    const overview = survey.overviews.get(member.uuid);
+    return {
+      ...member,
+      version: overview?.version ?? member.version,
+      free_bytes: overview?.freeBytes ?? member.free_bytes,
+    };
+  });
   const buckets = context.objects.buckets.totals();
   const ended = context.objects.buckets.endedTotals();
   return {

@@ -8,12 +8,14 @@ export function clusterSpaceOf(survey: Survey, sizes: ObjectSizes): ClusterSpace
   // What a lone machine can lose is a drive.
   const losses =
     survey.machines.length > 1 ? survey.machines.map(({ nodes }) => nodes) : survey.nodes.map(({ uuid }) => [uuid]);
-  const shortfalls = losses.flatMap((lost) => shortfallWithout(lost, survey, sizes) ?? []);
+  // While a machine is down, losing no further one may be what needs the most room.
+  const shortfalls = [[], ...losses].flatMap((lost) => shortfallWithout(lost, survey, sizes) ?? []);
   return {
     current_bytes: sizes.currentBytes,
     history_bytes: sizes.historyBytes,
     extra_replica_bytes: sumOf(spaces, extraReplicaBytesOf),
     reclaimable_bytes: sumOf(spaces, ({ reclaimableBytes }) => reclaimableBytes),
+    repair_waits: survey.nodes.some(({ waitsForSpace }) => waitsForSpace),
     shortfall_bytes: shortfalls.length === 0 ? null : Math.max(...shortfalls),
   };
 }
@@ -23,6 +25,8 @@ export function clusterSpaceOf(survey: Survey, sizes: ObjectSizes): ClusterSpace
  * draining. Returns null if a running node does not report its space.
  */
 export function shortfallWithout(leaving: readonly string[], survey: Survey, sizes: ObjectSizes): number | null {
+  // Every node has every blob already.
+  if (survey.nodes.length <= survey.replication) return 0;
   const nodes = [];
   for (const { uuid, isDraining } of survey.nodes.filter(({ isUp }) => isUp)) {
     const space = survey.reports.get(uuid)?.space;
@@ -31,12 +35,10 @@ export function shortfallWithout(leaving: readonly string[], survey: Survey, siz
   }
   const ownedCount = sumOf(nodes, ({ replicas, extraReplicas }) => replicas - extraReplicas);
   if (ownedCount === 0) return 0;
-  const blobsCount = ownedCount / Math.min(survey.replication, nodes.length);
-
-  // The metadata omits blobs that were stored by hash, and the scrub may not have sampled the newest ones.
+  const blobsCount = Math.max(sizes.versionsCount, ownedCount / Math.min(survey.replication, nodes.length));
   const sampledBytes = sumOf(nodes, ({ storedBytes }) => storedBytes ?? 0) / sumOf(nodes, ({ replicas }) => replicas);
-  const blobBytes = Math.max(sampledBytes, (sizes.currentBytes + sizes.historyBytes) / blobsCount);
-  const dataBytes = blobBytes * blobsCount;
+  const dataBytes = dataBytesOf(sizes, blobsCount, sampledBytes);
+  const blobBytes = dataBytes / blobsCount;
 
   const staying = nodes.filter(({ isStaying }) => isStaying);
   const capacityBytes = sumOf(staying, ({ replicas, reclaimableBytes, roomBytes }) => {
@@ -46,4 +48,16 @@ export function shortfallWithout(leaving: readonly string[], survey: Survey, siz
   });
   const neededBytes = Math.min(survey.replication, staying.length) * dataBytes;
   return Math.max(0, Math.round(neededBytes - capacityBytes));
+}
+
+/**
+ * The size of all blobs, without replicas. The metadata has the exact size of objects. The scrub's average,
+ * `sampledBytes`, can be far off, so it only serves for blobs that were stored by hash.
+ */
+function dataBytesOf(sizes: ObjectSizes, blobsCount: number, sampledBytes: number): number {
+  const objectBytes = sizes.currentBytes + sizes.historyBytes;
+  const otherBytes = (blobsCount - sizes.versionsCount) * sampledBytes;
+  // The other blobs may just as well be the parts of multipart objects, which must not count twice.
+  const unexplainedBytes = Math.max(0, blobsCount * sampledBytes - objectBytes);
+  return objectBytes + Math.min(otherBytes, unexplainedBytes);
 }

@@ -17,6 +17,8 @@ export interface NodeState {
   readonly isDrained: boolean;
   /** The owners have all blobs that it had when the cluster last changed. */
   readonly isCaughtUp: boolean;
+  /** Some owners have no room for its blobs, which may thus lack replicas although it has caught up. */
+  readonly waitsForSpace?: boolean | undefined;
   /** See `NodeInfo.spread`. Undefined if it is unknown. */
   readonly spread: number | undefined;
 }
@@ -114,7 +116,8 @@ function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blo
   if (missing.length === 0 || unusable.length < cluster.leastReplicas) return "safe";
   const isCaughtUp = missing.every((node) => node.isCaughtUp);
   const writersCount = nodes.filter(({ isUp, acceptsBlobs }) => isUp && acceptsBlobs).length;
-  if (isCaughtUp && unusable.length < Math.min(cluster.replication, writersCount)) return "safe";
+  const hasAllReplicas = isCaughtUp && !missing.some(({ waitsForSpace }) => waitsForSpace);
+  if (hasAllReplicas && unusable.length < Math.min(cluster.replication, writersCount)) return "safe";
   const domainsOf = (some: readonly NodeState[]) => new Set(some.map(({ domain }) => domain)).size;
   if (missing.some(({ spread }) => spread !== undefined && spread <= domainsOf(missing))) return "lost";
   const areOlderSafe = missing.every(({ spread = 0 }) => spread > domainsOf(unusable));

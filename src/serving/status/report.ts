@@ -19,6 +19,7 @@ export function ownReport(context: StatusContext) {
     isLearner: replicator.isLearner,
     isDraining: writes.isDraining,
     isCaughtUp: reconcile.caughtUp,
+    waitsForSpace: Boolean(reconcile.postponedBlobs),
   };
   // Without the placement table, which differs while CASK_PLACEMENT is changed one node at a time.
   const [ring = ""] = cluster.view().ringDigest.split(" ");
@@ -46,7 +47,6 @@ function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusCont
   if (!replicator.isComplete) return "is fetching metadata";
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return "is being rebuilt";
   const { reconcile, repair } = antiEntropy.status();
-  if (!reconcile.caughtUp && reconcile.postponedBlobs) return "has blobs whose repair waits for free space";
   if (!reconcile.caughtUp) return "compares its replicas with other nodes, and sends what they lack";
   return repair.retries > 0 ? `will try again to repair ${formatCount(repair.retries, "blob")}` : null;
 }

@@ -9,12 +9,15 @@ export interface ObjectSizes {
   readonly currentBytes: number;
   /** Noncurrent versions, and deleted or overwritten objects that are still kept. */
   readonly historyBytes: number;
+  /** Of both kinds. */
+  readonly versionsCount: number;
 }
 
 export function objectSizesOf(buckets: readonly BucketTotals[], ended: EndedTotals | undefined): ObjectSizes {
   return {
     currentBytes: sumOf(buckets, ({ bytes }) => bytes),
     historyBytes: sumOf(buckets, ({ old }) => old?.bytes ?? 0) + (ended?.bytes ?? 0),
+    versionsCount: sumOf(buckets, ({ files, old }) => files + (old?.files ?? 0)) + (ended?.files ?? 0),
   };
 }
 

@@ -38,6 +38,11 @@ test.each([
   expect(reasonsToWait(cluster, cluster.machines)).toHaveLength(count);
 });
 
+test("two drives may hold the only replicas of a blob whose repair waits for space", () => {
+  const cluster = changed(surveyOf("abcde", 2), ALL, { spread: 2 });
+  expect(impactOf(changed(cluster, "0", { waitsForSpace: true }), ["0", "1"]).blobs).toBe("lost");
+});
+
 test("in random clusters, safe means that every possible set of holders keeps a node", () => {
   const random = new SeededRandom(69);
   const below = (count: number) => Math.floor(random.next() * count);
