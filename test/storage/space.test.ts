@@ -153,7 +153,40 @@ describe("a segment whose blobs don't fit into the free space, without a ballast
     }
   }, 120_000);
 
-  test("is missed if it vanishes while the checkpoint covers no records", async () => {
+  test("survives a crash after each truncation, with deletions before and after the checkpoint", async () => {
+    let { disk, backend } = await filled();
+    const checkpointed = await deleteEvery(3, backend);
+    await backend["segments"].checkpoint();
+    let kept = await deleteEvery(4, backend, checkpointed);
+    for (let round = 0; round < 4; round++) {
+      leave(disk, 48 * KIB);
+      const segments = backend["segments"];
+      const truncate = segments.truncate.bind(segments);
+      segments.truncate = async (...args) => {
+        await truncate(...args);
+        throw new Error("interrupted");
+      };
+      await expect(compactAll(backend)).rejects.toThrow("interrupted");
+      disk = disk.crash(random);
+      backend = await open(disk);
+      await expectExactly(backend, kept);
+      kept = await deleteEvery(kept.length, backend, kept);
+      if (round === 1) await backend["segments"].checkpoint();
+    }
+  });
+
+  test("keeps the checkpoint, which alone knows a record whose header is damaged", async () => {
+    const { disk, kept } = await stuck();
+    const backend = await open(disk);
+    const checkpoint = Buffer.from(disk.bytesOf(`${SEGMENTS}/checkpoint`));
+    jest.spyOn(backend["segments"], "drop").mockRejectedValue(new Error("interrupted"));
+    await expect(compactAll(backend)).rejects.toThrow("interrupted");
+    expect(disk.bytesOf(`${SEGMENTS}/00000001.seg`).length).toBeLessThan(9 * BLOB_BYTES);
+    expect(disk.bytesOf(`${SEGMENTS}/checkpoint`)).toEqual(checkpoint);
+    await expectExactly(await open(disk.crash(random)), kept);
+  });
+
+  test("is missed if it vanishes after a truncation", async () => {
     const { disk } = await stuck();
     const backend = await open(disk);
     jest.spyOn(backend["segments"], "drop").mockRejectedValue(new Error("interrupted"));

@@ -213,9 +213,9 @@ export class Compaction {
     return segment.neededBytes(this.options.segments.set.exists);
   }
 
-  /** Whether the deleted record still exists once `segment` ends at `endBytes`. */
+  /** Whether the segment of the deleted record still exists once `segment` ends at `endBytes`, which is 0 for a drop. */
   private isNeeded({ target }: RecordOf, segment: SegmentFile, endBytes: number): boolean {
-    return target.segment === segment.id ? target.offset < endBytes : this.options.segments.set.exists(target.segment);
+    return target.segment === segment.id ? endBytes > 0 : this.options.segments.set.exists(target.segment);
   }
 
   private restOf({ id }: SegmentFile): Moved[] {

@@ -47,6 +47,11 @@ class SegmentLoading {
   private readonly options: LoadSegmentsOptions;
   private readonly superseded = new Map<string, RecordOf>();
   private readonly checkpointed = new Map<number, CheckpointSegment>();
+  /**
+   * Records that the checkpoint lists beyond the end of their segment. Compaction truncates only records whose deletion
+   * it has written to a later segment. Those for which the scan finds no deletion are lost.
+   */
+  private readonly cutOff = new Set<string>();
   private readonly window = scanWindow();
   private readonly vanished: number[] = [];
   private lostCount = 0;
@@ -65,8 +70,10 @@ class SegmentLoading {
     this.missNone(new Set([...present, ...gone]));
     const sizes = new Map<number, number>();
     for (const id of present) await this.meet(id, sizes);
-    if (checkpoint) await this.take(checkpoint, sizes, new Set(gone));
+    const withoutSegment = checkpoint ? await this.take(checkpoint, sizes, new Set(gone)) : 0;
     for (const segment of set.all()) await this.scan(segment, sizes.get(segment.id) as number);
+    const missing = withoutSegment + this.cutOff.size;
+    if (missing > 0) this.lost(`${missing} replicas were in segments that are missing or too short`);
     const nextId = Math.max(this.options.lastSegment, ...present, ...gone, ...this.checkpointed.keys()) + 1;
     return {
       active: await this.openLast(),
@@ -84,11 +91,7 @@ class SegmentLoading {
   private missNone(known: ReadonlySet<number>): void {
     const first = Math.max(0, ...this.checkpointed.keys()) + 1;
     const last = Math.max(this.options.lastSegment, ...known);
-    // No entry of the checkpoint would reveal the loss of a segment of which it covers nothing.
-    const uncovered = [...this.checkpointed.values()].filter(({ endBytes }) => endBytes === SEGMENT_HEADER_BYTES);
-    const expected = uncovered.map(({ id }) => id);
-    for (let id = first; id <= last; id++) expected.push(id);
-    for (const id of expected) {
+    for (let id = first; id <= last; id++) {
       if (known.has(id)) continue;
       this.vanished.push(id);
       this.lost(`${this.options.folder.segment(id)} is missing`);
@@ -122,11 +125,12 @@ class SegmentLoading {
     }
   }
 
+  /** Returns the number of entries whose segment has vanished. */
   private async take(
     checkpoint: StoredCheckpoint,
     sizes: ReadonlyMap<number, number>,
     gone: ReadonlySet<number>,
-  ): Promise<void> {
+  ): Promise<number> {
     const { set } = this.options;
     let missing = 0;
     await checkpoint.walk((key, place) => {
@@ -135,13 +139,18 @@ class SegmentLoading {
       else if (!this.checkpointed.has(place.segment))
         return; // the entry belongs to another segment with this id
       else if (place.offset + recordBytes(place.sizeBytes) <= sizeBytes) set.known(key, place);
-      else missing++;
+      else this.cutOff.add(nameOf(place));
     });
-    if (missing > 0) this.lost(`${missing} replicas were in segments that are missing or too short`);
+    return missing;
   }
 
   private async scan(segment: SegmentFile, sizeBytes: number): Promise<void> {
     const known = this.checkpointed.get(segment.id);
+    if (known && known.endBytes > sizeBytes && segment !== this.options.set.all().at(-1)) {
+      // The checkpoint covers what truncation has left. A scan would revive blobs whose deletions are not scanned.
+      segment.endBytes = Math.max(sizeBytes, SEGMENT_HEADER_BYTES);
+      return;
+    }
     const isCovered = known !== undefined && known.endBytes <= sizeBytes;
     const from = isCovered ? known.endBytes : SEGMENT_HEADER_BYTES;
     this.scannedBytes += sizeBytes - from;
@@ -190,6 +199,7 @@ class SegmentLoading {
     if (record.kind === "deletion") {
       segment.addDeletions(record.target.segment);
       this.superseded.delete(nameOf(record.target));
+      this.cutOff.delete(nameOf(record.target));
       set.deleted(record.key, record.target);
       return;
     }

@@ -30,7 +30,7 @@ export class SegmentFile {
   }
 
   addDeletions(target: number, count = 1): void {
-    this.deletions.set(target, (this.deletions.get(target) ?? 0) + count);
+    this.deletions.set(target, Math.max(0, (this.deletions.get(target) ?? 0) + count));
     this.deletionRecordBytes += count * RECORD_HEADER_BYTES;
   }
 

@@ -10,13 +10,7 @@ import type { FileSystem } from "../fs/file-system.ts";
 import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 import { type BlobIndex, INDEXED_SEGMENT_MAX_ID } from "./blob-index.ts";
 import { type Checkpoint, checkpointBytesFor, writeCheckpoint } from "./checkpoint.ts";
-import {
-  decodeRecord,
-  RECORD_HEADER_BYTES,
-  type RecordOf,
-  type RecordPlace,
-  SEGMENT_HEADER_BYTES,
-} from "./record-format.ts";
+import { decodeRecord, RECORD_HEADER_BYTES, type RecordOf, type RecordPlace } from "./record-format.ts";
 import { type LoadedSegments, loadSegments } from "./recovery.ts";
 import { type ScannedRecord, scanSegment } from "./scan.ts";
 import { SegmentFolder } from "./segment-folder.ts";
@@ -239,16 +233,14 @@ export class Segments {
    * Like `drop`, for the records from `endBytes` on, of which `deletions` are the deletion records. Never call it for
    * the last segment, whose offsets would be used again.
    *
-   * A start takes a segment that is shorter than its checkpoint says for damaged. So the checkpoint is first replaced
-   * by one that covers no records, which is right for both lengths and needs almost no space.
+   * The checkpoint may still list these records, so each needs a deletion record in a later segment. No new checkpoint
+   * is written until the new length is durable: a start would scan the records behind it, but not their deletions.
    */
   async truncate(segment: SegmentFile, endBytes: number, deletions: readonly RecordOf[]): Promise<void> {
     this.truncating.add(segment.id);
     await Promise.allSettled([this.checkpointing]);
     this.uncheckpointedBytes = Number.POSITIVE_INFINITY;
-    const segments = this.describe().map((each) => ({ ...each, endBytes: SEGMENT_HEADER_BYTES, deletions: [] }));
     try {
-      await writeCheckpoint(this.options.files, this.folder.checkpoint, { segments, entries: () => undefined });
       segment.endBytes = endBytes;
       for (const { target } of deletions) segment.addDeletions(target.segment, -1);
       await this.folder.truncate(segment);
