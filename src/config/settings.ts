@@ -101,9 +101,9 @@ export const SETTINGS = {
     desc: "`majority`: writing an object also needs most of up to five voters, and replicas in two zones",
   }),
   CASK_MAX_REPLICATION: v.replicas({
-    shown: "replication + 1",
+    shown: "replication + 1 while there is room",
     example: "5",
-    desc: "Replicas above this number are deleted; at least CASK_REPLICATION. If it is not set, a node that is short of space keeps no extra replica",
+    desc: "Replicas above this number are deleted; at least CASK_REPLICATION",
   }),
   CASK_CLUSTER_SECRET: v.secret({
     example: "A-LONG-SECRET",

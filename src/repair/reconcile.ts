@@ -382,6 +382,8 @@ export class Reconcile {
       if (targets.length > 0) {
         pass.missing += Math.max(targets.length, pass.view.replication - holders.length);
         noteLacking(pass, key);
+        // This is no upload on its way, although the last pass did not miss it.
+        if (targets.some(({ node }) => this.options.refusals?.hasEver(key, node))) pass.lacking = null;
         this.options.queue.add(key, holders.length);
       } else if (postponed.length > 0) {
         findings.postponed++;

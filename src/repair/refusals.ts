@@ -31,6 +31,11 @@ export class Refusals {
     this.refusals.set(`${key} ${uuid}`, { purpose, shortage, untilMs: this.clock.nowMs() + REFUSAL_REMEMBERED_MS });
   }
 
+  /** Whether the node has refused the blob at any time, so that it is likely to do so again. */
+  hasEver(key: Key, { uuid }: ViewNode): boolean {
+    return this.refusals.has(`${key} ${uuid}`);
+  }
+
   /** Whether the node has refused the blob for this purpose or a more important one. */
   has(key: Key, { uuid, shortage }: ViewNode, purpose: ReplicaPurpose): boolean {
     const refusal = this.refusals.get(`${key} ${uuid}`);

@@ -6,6 +6,7 @@ import { Ring } from "../../src/placement/ring.ts";
 import { RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
 import { Division } from "../../src/repair/division.ts";
 import { RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
+import { REFUSAL_REMEMBERED_MS, Refusals } from "../../src/repair/refusals.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -47,7 +48,9 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   const surplus: Key[] = [];
   const clock = new ManualClock();
   const hooks = { isRebuilding: jest.fn(), onCaughtUp: jest.fn() };
+  const refusals = new Refusals(clock);
   const reconcile = new Reconcile({
+    refusals,
     view: () => state.view,
     own: peers[0] as Peer,
     isReady: () => state.ready,
@@ -83,6 +86,7 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
     reconcile,
     pass,
     clock,
+    refusals,
     ...hooks,
   };
 }
@@ -443,6 +447,16 @@ describe("among owners that are short of space", () => {
     await pass();
     expect(onCaughtUp).toHaveBeenLastCalledWith(2);
     expect(reconcile.status().extraReplicas).toBe(10);
+  });
+
+  test("a refused replica that is offered again does not count as arrived", async () => {
+    const { peers, pass, onCaughtUp, refusals, state, clock } = setUp({ shortages: { c: "rebalance" } });
+    for (const peer of peers.slice(0, 2)) peer.hold(KEYS);
+    for (const key of KEYS) refusals.note(key, state.view.node("c")!, "repair");
+    await pass();
+    await clock.advance(REFUSAL_REMEMBERED_MS);
+    await pass();
+    expect(onCaughtUp.mock.calls).toEqual([[2]]);
   });
 
   test("a last replica is found behind more postponed blobs than one comparison reports", async () => {

@@ -234,7 +234,7 @@ describe("a start", () => {
     await segments.close();
     damage(disk);
     const { notices } = await open(disk);
-    expect(notices.filter((text) => text.includes("missing"))).toEqual([
+    expect(notices.filter((text) => text.includes("replicas were"))).toEqual([
       expect.stringMatching(/^1 replicas were in segments/),
     ]);
   });

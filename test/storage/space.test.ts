@@ -158,6 +158,8 @@ describe("a segment whose blobs don't fit into the free space, without a ballast
     const checkpointed = await deleteEvery(3, backend);
     await backend["segments"].checkpoint();
     let kept = await deleteEvery(4, backend, checkpointed);
+    disk = disk.crash(random);
+    backend = await open(disk); // cuts off the zeros ahead, which would make room
     for (let round = 0; round < 4; round++) {
       leave(disk, 48 * KIB);
       const segments = backend["segments"];
@@ -186,6 +188,17 @@ describe("a segment whose blobs don't fit into the free space, without a ballast
     await expectExactly(await open(disk.crash(random)), kept);
   });
 
+  test("counts as unerased until a truncation that has failed is repeated", async () => {
+    const { disk, kept } = await stuck();
+    const backend = await open(disk);
+    jest.spyOn(backend["segments"]["folder"], "truncate").mockRejectedValueOnce(new Error("EIO"));
+    await expect(compactAll(backend)).rejects.toThrow("truncating");
+    expect(backend.unerasedCount).toBe(1);
+    await compactAll(backend);
+    expect(backend.unerasedCount).toBe(0);
+    await expectExactly(await open(disk.crash(random)), kept);
+  });
+
   test("is missed if it vanishes after a truncation", async () => {
     const { disk } = await stuck();
     const backend = await open(disk);
@@ -206,4 +219,15 @@ test("a checkpoint does not take the last space", async () => {
   await backend.close();
   expect(disk.namesIn(SEGMENTS)).toEqual(["00000001.seg"]);
   await expectExactly(await open(disk), [...tiny, large]);
+});
+
+test("a segment is missed although it was still empty at the last checkpoint", async () => {
+  const { disk, backend } = await filled();
+  await deleteEvery(1, backend);
+  await compactAll(backend);
+  await backend["segments"].checkpoint();
+  await storeBlob(backend, bytesOf(BLOB_BYTES));
+  const after = disk.crash(random);
+  after.remove(`${SEGMENTS}/00000002.seg`);
+  expect((await open(after)).hasLost).toBe(true);
 });

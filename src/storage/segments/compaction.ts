@@ -67,7 +67,8 @@ export class Compaction {
 
   /** A segment that could not be read may hold deleted data too. */
   get unerasedCount(): number {
-    return this.unerased.size + Number(this.options.segments.hasUnread);
+    const { hasUnread, truncatingCount } = this.options.segments;
+    return this.unerased.size + truncatingCount + Number(hasUnread);
   }
 
   /** The deleted data that the next steps free because the volume has no room for garbage. */
@@ -87,6 +88,7 @@ export class Compaction {
 
   private async compactNext(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
+    if (segments.truncatingCount > 0) await segments.finishTruncations();
     const volume = await this.options.volume();
     const segment = segments.hasUnread
       ? undefined

@@ -91,7 +91,10 @@ class SegmentLoading {
   private missNone(known: ReadonlySet<number>): void {
     const first = Math.max(0, ...this.checkpointed.keys()) + 1;
     const last = Math.max(this.options.lastSegment, ...known);
-    for (let id = first; id <= last; id++) {
+    // No entry of the checkpoint would reveal the loss of a segment that had no blobs yet.
+    const expected = [...this.checkpointed.keys()];
+    for (let id = first; id <= last; id++) expected.push(id);
+    for (const id of expected) {
       if (known.has(id)) continue;
       this.vanished.push(id);
       this.lost(`${this.options.folder.segment(id)} is missing`);

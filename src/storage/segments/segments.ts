@@ -68,7 +68,7 @@ export class Segments {
   /** Obsolete records whose deletion is not known to be durable. */
   private leftovers: RecordOf[] = [];
   /** Segments whose length on disk is uncertain, so that no checkpoint can describe them. */
-  private readonly truncating = new Set<number>();
+  private readonly truncating = new Set<SegmentFile>();
   private nextId: number;
   private checkpointing: Promise<void> | undefined;
   private uncheckpointedBytes: number;
@@ -225,7 +225,7 @@ export class Segments {
     }
     this.set.remove(segment.id);
     this.gone.add(segment.id);
-    this.truncating.delete(segment.id);
+    this.truncating.delete(segment);
     this.readers.drop(segment.path);
   }
 
@@ -237,17 +237,30 @@ export class Segments {
    * is written until the new length is durable: a start would scan the records behind it, but not their deletions.
    */
   async truncate(segment: SegmentFile, endBytes: number, deletions: readonly RecordOf[]): Promise<void> {
-    this.truncating.add(segment.id);
+    await this.deleteLeftovers();
+    this.truncating.add(segment);
     await Promise.allSettled([this.checkpointing]);
     this.uncheckpointedBytes = Number.POSITIVE_INFINITY;
-    try {
-      segment.endBytes = endBytes;
-      for (const { target } of deletions) segment.addDeletions(target.segment, -1);
-      await this.folder.truncate(segment);
-    } catch (error) {
-      throw storageFailure(error, `truncating ${segment.path}`);
+    segment.endBytes = endBytes;
+    for (const { target } of deletions) segment.addDeletions(target.segment, -1);
+    await this.finishTruncations();
+  }
+
+  /** Such a segment still has its deleted data on disk. */
+  get truncatingCount(): number {
+    return this.truncating.size;
+  }
+
+  /** If it rejects, call it again. */
+  async finishTruncations(): Promise<void> {
+    for (const segment of this.truncating) {
+      try {
+        await this.folder.truncate(segment);
+      } catch (error) {
+        throw storageFailure(error, `truncating ${segment.path}`);
+      }
+      this.truncating.delete(segment);
     }
-    this.truncating.delete(segment.id);
   }
 
   /** The next start would not find the records behind a damaged header. Never rejects. */
