@@ -6,7 +6,7 @@ const REPAIR = {
   inventory: { keys: 5 },
   quarantined: 6,
   repair: { waiting: 3, retries: 2, sent_bytes: 1 },
-  reconcile: { passes: 0, missingCopies: null, lastPassSeconds: null },
+  reconcile: { passes: 0, postponedBlobs: null, missingCopies: null, lastPassSeconds: null },
   scrub: {
     passes: 0,
     visited: 0,
@@ -26,6 +26,7 @@ function metricsOf(sources: object = {}): Metrics {
   const metrics = new Metrics();
   const given = {
     cluster: { view: () => ({ nodes: [{ live: true }, DEAD] }) },
+    replicator: { isComplete: false },
     writes: { isWriteable: true, freeBytes: 1234 },
     gossip: () => null,
     antiEntropy: { status: () => REPAIR },
@@ -145,7 +146,7 @@ test("exports the figures of the cache, the index, S3, the scrub and finished re
     antiEntropy: {
       status: () => ({
         ...REPAIR,
-        reconcile: { passes: 1, missingCopies: 2, lastPassSeconds: 3 },
+        reconcile: { passes: 1, postponedBlobs: null, missingCopies: 2, lastPassSeconds: 3 },
         scrub: { passes: 4, visited: 5, bytes: 6, unreadable: 7, secondsLeft: 8, storedBytes: 9 },
       }),
     },

@@ -185,6 +185,7 @@ test("the metrics show the figures of all parts", async () => {
     metrics,
     stub({
       cluster: { view: () => ({ nodes: [{ live: true }, { live: false }] }) },
+      replicator: { isComplete: false },
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
       indexStatus: () => ({ waiting: 7 }),
@@ -197,7 +198,7 @@ test("the metrics show the figures of all parts", async () => {
       antiEntropy: {
         status: () => ({
           inventory: { keys: 13 },
-          reconcile: { missingCopies: 14, passes: 15, lastPassSeconds: 16 },
+          reconcile: { postponedBlobs: null, missingCopies: 14, passes: 15, lastPassSeconds: 16 },
           repair: { waiting: 10, retries: 7, sent_bytes: 18 },
           trim: { waiting: 19, refused: 20 },
           scrub: { storedBytes: 21, passes: 22, visited: 23, bytes: 24, secondsLeft: 25, unreadable: 26 },

@@ -28,7 +28,7 @@ let file: string;
 async function start(): Promise<void> {
   ({ backend } = await openS3(server.url, { prefix: "n", stateDir }));
   const writes = {
-    isWriteable: true,
+    assertAccepts: () => undefined,
     charge: () => undefined,
     begun: () => undefined,
     durable: (work: unknown) => work,

@@ -170,7 +170,7 @@ describe("the local peer", () => {
       stage: slow(stage),
     };
     const writes = {
-      isWriteable: true,
+      assertAccepts: () => undefined,
       charge: () => undefined,
       durable: (commit: unknown) => commit,
       begun: jest.fn(),

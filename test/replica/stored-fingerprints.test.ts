@@ -35,7 +35,7 @@ async function start(): Promise<void> {
   inventory = new Inventory({ inner: disk.backend, known: disk.backend.known });
   log = spyLog();
   const writes = {
-    isWriteable: true,
+    assertAccepts: () => undefined,
     charge: () => undefined,
     begun: () => undefined,
     durable: (work: unknown) => work,

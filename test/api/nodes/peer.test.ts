@@ -13,6 +13,7 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { sendError } from "../../../src/http/transfer/responses.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../src/peer/batch-protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
+import { WriteState } from "../../../src/replica/write-state.ts";
 import type { PeerContext } from "../../../src/serving/context.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../../src/storage/memory.ts";
@@ -27,7 +28,8 @@ const KEY = keyOfBytes(BYTES);
 
 let server: Server;
 let store: LocalPeer;
-let writes: { reason: string | null; isLow?: boolean };
+let writes: WriteState;
+let isDraining: boolean;
 
 beforeEach(async () => {
   const clock = new SystemClock();
@@ -47,12 +49,13 @@ beforeEach(async () => {
       yield BYTES;
     },
   });
-  writes = { reason: null };
+  isDraining = false;
+  writes = new WriteState(stub({ writeable: true, isDraining: () => isDraining, clock: new SystemClock() }));
   const context: Partial<PeerContext> = {
     localPeer: store,
     backend,
     cluster: { uuid: "self", view: () => ({ membersDigest: "digest" }) } as never,
-    writes: writes as never,
+    writes,
     vouchServer: { vouch: async () => [{ vouched: true, store: "s" }] } as never,
     secrets: new SecretCheck([SECRET]),
     readTimeoutMs: 1_000,
@@ -73,7 +76,7 @@ afterEach(async () => {
 
 function local(path: string, init: RequestInit = {}): Promise<Response> {
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/local/${path}`;
-  return fetch(url, { ...init, headers: { "x-cask-cluster-secret": SECRET } });
+  return fetch(url, { ...init, headers: { "x-cask-cluster-secret": SECRET, ...init.headers } });
 }
 
 const bulk = async () =>
@@ -153,7 +156,7 @@ test("says why it accepts no blobs, and whether others have space", async () => 
     const answer = await local(`${KEY}/`, { method: "PUT", body: BYTES });
     return [answer.status, ((await answer.json()) as { error: { code: string } }).error.code];
   };
-  writes.reason = "it is draining";
+  isDraining = true;
   expect(await upload()).toEqual([503, "READ_ONLY"]);
   writes.isLow = true;
   expect(await upload()).toEqual([507, "NO_SPACE"]);
@@ -185,7 +188,7 @@ test.each([
 });
 
 test("refuses a batch while it accepts no blobs, and a deleted blob before its body is checked", async () => {
-  writes.reason = "it is draining";
+  isDraining = true;
   expect((await local("batch/", { method: "POST", body: "nonsense" })).status).toBe(503);
   jest.spyOn(store, "checkDeleted").mockImplementation(() => {
     throw new CaskError("DELETED", "");
@@ -229,4 +232,18 @@ test.each([
   );
   expect(get.mock.calls).toEqual([[KEY, { start: 1, end: 1 }, expect.any(AbortSignal)]]);
   expect([res.body, res.headers["x-cask-of-file"], close.mock.calls.length]).toEqual(["b", header, 1]);
+});
+
+test("a full node takes a blob's last replica, alone or in a batch, and no other one", async () => {
+  writes.isLow = true;
+  const batch = encodeBatch([{ key: KEY, bytes: BYTES }]) as Uint8Array<ArrayBuffer>;
+  const statusesFor = async (purpose: string) => {
+    const headers = { "x-cask-purpose": purpose };
+    const alone = await local(`${KEY}/`, { method: "PUT", body: BYTES, headers });
+    const batched = await local("batch/", { method: "POST", body: batch, headers });
+    return { alone: alone.status, batched: batched.status };
+  };
+  expect(await statusesFor("repair")).toEqual({ alone: 507, batched: 507 });
+  expect(await statusesFor("of a later version")).toEqual({ alone: 507, batched: 507 });
+  expect(await statusesFor("rescue")).toEqual({ alone: 201, batched: 200 });
 });

@@ -4,18 +4,25 @@ import type { Survey } from "../../../src/serving/status/survey.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 
-/** Retires machine a. Returns the state, and the nodes that were removed. `report`: that of each running node. */
-async function retire(survey: Survey, report: object = {}, force = false): Promise<string> {
+/** Retires machine a. `report`: that of each running node. */
+async function progressOf(survey: Survey, report: object = {}, force = false) {
   const nodes = survey.nodes.map(({ uuid, isUp }) => ({ uuid, live: isUp, writeable: isUp, peer: {} }));
   const view = { nodes, node: (uuid: string) => nodes[Number(uuid)], replication: 3, disagreements: [] };
   const removed: string[] = [];
   const context = {
     cluster: { view: () => view, retiredMs: () => 1 },
+    objects: { buckets: { totals: () => [{ files: 40, bytes: 400 }], endedTotals: () => undefined } },
     departures: { retire: jest.fn() },
     forget: { forget: (uuid: string) => removed.push(uuid) },
   };
   const reports = new Map(survey.nodes.filter(({ isUp }) => isUp).map((state) => [state.uuid, { state, ...report }]));
-  const { state } = await retireMachine(stub(context), stub({ ...survey, reports }), "a", force);
+  const progress = await retireMachine(stub(context), stub({ ...survey, reports }), "a", force);
+  return { ...progress, removed };
+}
+
+/** Returns the state, and the nodes that were removed. */
+async function retire(...args: Parameters<typeof progressOf>): Promise<string> {
+  const { state, removed } = await progressOf(...args);
   return [state, ...removed].join(" ");
 }
 
@@ -37,6 +44,22 @@ test("refuses a drain that can never end", async () => {
   await expect(retire(surveyOf("aabc", 2))).rejects.toThrow("Add a node first");
   await expect(retire(changed(surveyOf("abcd", 2), "1", { isDraining: true }))).rejects.toThrow("Add a node first");
   await expect(retire(changed(surveyOf("abcd", 2), "0", { isFailing: true }))).rejects.toThrow("refuses writes");
+});
+
+test("refuses a drain that does not fit unless it is forced, and warns of that and of a dead machine's data", async () => {
+  const withRoom = (roomBytes: number) => ({
+    space: { replicas: 30, extraReplicas: 0, reclaimableBytes: 0, roomBytes },
+  });
+  const running = surveyOf("abcd", 2);
+  const warning = expect.stringContaining("lack about 30 bytes");
+  expect(await progressOf(running, withRoom(100))).toMatchObject({ state: "draining", warning: undefined });
+  await expect(progressOf(running, withRoom(90))).rejects.toThrow("does not fit");
+  expect(await progressOf(running, withRoom(90), true)).toMatchObject({ state: "draining", warning });
+  expect(await progressOf(surveyOf("Abcd", 2), withRoom(90))).toMatchObject({ state: "done", warning });
+});
+
+test("warns if fewer than three machines remain", async () => {
+  expect((await progressOf(surveyOf("aabbcc", 2, true))).warning).toContain("leaves 2 machines");
 });
 
 test("finds a machine by id, host or URL, with those of its nodes that have no machine id", () => {

@@ -42,7 +42,6 @@ export interface ServingNode extends Reached {
   readonly localPeer: LocalPeer;
   readonly vouchServer: VouchServer;
   readonly cluster: Cluster;
-  readonly isWriteable: boolean;
   readonly objects: Objects;
   readonly namesExchange: Exchange;
   readonly decider: Decider;
