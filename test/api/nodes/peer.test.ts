@@ -245,5 +245,5 @@ test("a full node takes a blob's last replica, alone or in a batch, and no other
   };
   expect(await statusesFor("repair")).toEqual({ alone: 507, batched: 507 });
   expect(await statusesFor("of a later version")).toEqual({ alone: 507, batched: 507 });
-  expect(await statusesFor("rescue")).toEqual({ alone: 201, batched: 200 });
+  expect(await statusesFor("rescue")).toEqual({ alone: 200, batched: 200 });
 });
