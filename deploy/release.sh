@@ -29,7 +29,7 @@ perl -pi -e "s/^## Unreleased\$/## $version, $(date -u +%F)/" CHANGELOG.md
 perl -pi -e "s/^(version|appVersion): .*/\$1: $version/" deploy/chart/Chart.yaml
 git commit --quiet --all --message "Release $version"
 npm ci
-npm run test:all
+LONG_RUN=1 npm run test:all
 
 mkdir release
 npm pack --pack-destination release

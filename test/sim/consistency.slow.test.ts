@@ -1,3 +1,4 @@
+import { firstOrAll } from "../support/long-run.ts";
 import { runScenario, SCENARIOS, type ScenarioName } from "../support/sim/consistency/scenarios.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -5,7 +6,7 @@ Error.stackTraceLimit = 0; // thousands of errors are expected
 test.each(Object.keys(SCENARIOS) as ScenarioName[])(
   "names are linearizable in the scenario %s",
   async (name) => {
-    for (const seed of [1, 2]) expect((await runScenario(name, seed)).oracle.breaches).toEqual([]);
+    for (const seed of firstOrAll(1, [1, 2])) expect((await runScenario(name, seed)).oracle.breaches).toEqual([]);
   },
   180_000,
 );

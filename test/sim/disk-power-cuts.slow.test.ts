@@ -1,3 +1,4 @@
+import { IS_LONG_RUN } from "../support/long-run.ts";
 import { crashAtRandomCalls, filesOnly } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { pieceFiles } from "../support/sim/pieces.ts";
@@ -41,7 +42,7 @@ describe("power cuts at random calls", () => {
   test("lose no acknowledged blob when uploads are written to the disk from pooled buffers", async () => {
     const endedIn = new Set<string>();
     const faults: string[] = [];
-    for (const seed of SEEDS.slice(0, 150)) {
+    for (const seed of SEEDS.slice(0, IS_LONG_RUN ? 150 : 60)) {
       const result = await crashAtRandomCalls(seed, pieceFiles());
       faults.push(...result.faults);
       for (const call of result.endedIn) endedIn.add(call);
@@ -50,7 +51,7 @@ describe("power cuts at random calls", () => {
     if (only === undefined)
       expect([...endedIn]).toEqual(expect.arrayContaining(["write stage", "truncate stage", "sync stage"]));
     let found = 0;
-    for (let seed = 1; seed <= 50; seed++) {
+    for (let seed = 1; seed <= 50 && found === 0; seed++) {
       const defect = filesOnly(withoutSyncs((what) => what === "file"));
       found += (await crashAtRandomCalls(seed, pieceFiles(defect))).faults.length;
     }

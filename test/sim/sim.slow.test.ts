@@ -1,11 +1,12 @@
 import { ALL_NODES } from "../../src/peer/protocol.ts";
+import { firstOrAll } from "../support/long-run.ts";
 import { runSeed } from "../support/sim/run-seed.ts";
 
 // Thousands of errors are expected, and their stack traces would take much of the time.
 Error.stackTraceLimit = 0;
 
-// `npm run sim -- --seed N` replays a seed. The nightly workflow runs many more.
-test.each([1, 2, 3, 4, 5, 6])(
+// `npm run sim -- --seed N` replays a seed. 1 is for objects, 4 for blobs. The nightly workflow runs many more.
+test.each(firstOrAll(3, [1, 4, 2, 3, 5, 6]))(
   "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
   async (seed) => {
     expect((await runSeed({ seed })).breaches).toEqual([]);
@@ -17,7 +18,7 @@ test.each([1, 2, 3])(
   "the same holds with a replica on every node and a write quorum of %i",
   async (writeQuorum) => {
     const settings = { replication: ALL_NODES, maxReplication: ALL_NODES, writeQuorum };
-    for (const seed of [11, 12, 13]) expect((await runSeed({ seed, settings })).breaches).toEqual([]);
+    for (const seed of firstOrAll(1, [11, 12, 13])) expect((await runSeed({ seed, settings })).breaches).toEqual([]);
   },
   180_000,
 );

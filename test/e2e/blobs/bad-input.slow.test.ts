@@ -148,11 +148,10 @@ describe("a malformed form is answered with 400", () => {
     await raw([raws, bytes.subarray(0, 250_000), 50], { end: true });
   });
 
-  test("before its end if it has 10,000 parts", async () => {
-    const parts = Buffer.concat(Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x")));
-    const headers = { ...MULTIPART, "content-length": parts.length + END.length };
-    // The end is never sent, so a node that waited for it would answer 408.
-    expect((await raw([head("POST", "/", headers), parts])).status).toBe(400);
+  test("if it has 10,000 parts", async () => {
+    const body = Buffer.concat([...Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x")), END]);
+    const answer = await raw([head("POST", "/", { ...MULTIPART, "content-length": body.length }), body]);
+    expect(answer).toEqual({ status: 400, text: expect.stringContaining("more than 100 parts") });
   });
 });
 

@@ -10,6 +10,7 @@ import { join, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import { INHERITED, ProcessCluster, until } from "../../support/processes/processes.ts";
 
 jest.setTimeout(120_000);
@@ -48,7 +49,7 @@ async function cask(program: string, url: string, ...args: string[]): Promise<nu
   return Number(stderr.trim().split("\n").at(-1)) / 1_024;
 }
 
-for (const version of new Set([oldest, lowestPin])) {
+for (const version of new Set(firstOrAll(1, [oldest, lowestPin]))) {
   const program = version === process.versions.node ? process.execPath : install(version);
   (program ? describe : describe.skip)(`on Node.js ${version}`, () => {
     test("a cluster stores, replaces, lists and restores files, also for a node that was down", async () => {

@@ -4,6 +4,7 @@ import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
+import { firstOrAll } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -79,10 +80,12 @@ test("the steps of the systemd unit install a Node.js, on which its command star
   await expectServes(await folders.make(), `PATH= exec ${command.replaceAll("/opt/cask", clone)}`);
 });
 
-describe.each([
+const SOURCES = [
   ["a package", async () => join(clone, (await shell(clone, "npm pack --silent")).trim())],
   ["a git URL", async () => `git+file://${clone}`],
-])("installed from %s", (_name, source) => {
+] as const;
+
+describe.each(firstOrAll(1, SOURCES))("installed from %s", (_name, source) => {
   let cwd = "";
   beforeAll(async () => {
     cwd = await folders.make();

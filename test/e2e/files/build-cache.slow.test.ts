@@ -38,7 +38,9 @@ it("a build goes on while one node is down and another one is frozen", async () 
 function lastUseMs({ root }: NodeProcess): number {
   const db = new DatabaseSync(join(root, "files.sqlite"), { readOnly: true });
   try {
-    return Number(db.prepare("SELECT max(details ->> '$.usedMs') AS ms FROM versions").get()?.["ms"]);
+    return Number(
+      db.prepare("SELECT max(details ->> '$.usedMs') AS ms FROM versions WHERE bucket = 'cache'").get()?.["ms"],
+    );
   } finally {
     db.close();
   }

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { firstOrAll, IS_LONG_RUN } from "../../support/long-run.ts";
 import { NameClients } from "../../support/processes/name-clients.ts";
 import { buildRelease, whyNoRelease } from "../../support/processes/old-release.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
@@ -26,7 +27,7 @@ test("each name is linearizable while nodes are frozen and killed", async () => 
   const clients = new NameClients(cluster.nodes, "strict");
   await clients.during(8, async () => {
     await clients.untilAnswered(300);
-    for (const node of cluster.nodes.slice(0, 2)) {
+    for (const node of firstOrAll(1, cluster.nodes.slice(0, 2))) {
       const failureCount = clients.failures.length;
       node.signal("SIGSTOP");
       // The others can only finish a write once the frozen node's lease has ended.
@@ -61,53 +62,55 @@ test("a node that is alone marks its answers as stale, and says so to operators"
 });
 
 const reason = whyNoRelease("0.2.0");
-if (reason) console.log(`upgrade from 0.2.0: skipped, ${reason}`);
+if (IS_LONG_RUN && reason) console.log(`upgrade from 0.2.0: skipped, ${reason}`);
 
-(reason ? test.skip : test)(
-  "nodes of version 0.2 are upgraded under load, also if one goes back and one is killed at its first start",
-  async () => {
-    const built = await folders.make();
-    buildRelease("0.2.0", built);
-    const former = join(built, "dist/main.js");
-    cluster = await ProcessCluster.prepare(3, SETTINGS);
-    const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-    const current = first.main;
-    for (const node of cluster.nodes) Object.assign(node, { main: former }).start();
-    await untilComplete();
-    // Version 0.2 is consistent only for a client that waits for each answer.
-    const clients = new NameClients(cluster.nodes, "mixed");
-    const restart = async (node: NodeProcess, main: string, isKilled = false) => {
-      clients.avoided.add(node);
-      // The only client may still have one request at this node.
-      await clients.untilAnswered(1);
-      await node.stop();
-      Object.assign(node, { main }).start();
-      if (isKilled) {
-        await until("it listens", async () => (await fetch(`${node.url}/healthz`)).ok);
-        await node.kill();
-        node.start();
-      }
-      await cluster.untilMet();
-      clients.avoided.delete(node);
-      await clients.untilAnswered(48);
-    };
-    await clients.during(1, async () => {
-      await clients.untilAnswered(48);
-      await restart(first, current);
-      expect((await namesOf(first)).older_nodes).toHaveLength(2);
-      await restart(second, current, true);
-      await restart(first, former);
-      await restart(first, current);
-      await restart(third, current);
-    });
-    expect(clients.contradictions()).toEqual([]);
-    // Only a condition can fail: the node that decides it may be the one that stops.
-    expect(clients.failures.filter((text) => !/^(create|replace) /.test(text))).toEqual([]);
-    for (const node of cluster.nodes) expect((await namesOf(node)).older_nodes).toEqual([]);
-    const racing = new NameClients(cluster.nodes, "upgraded");
-    await racing.during(8, () => racing.untilAnswered(500));
-    expect(racing.contradictions()).toEqual([]);
-    expect(racing.failures).toEqual([]);
-  },
-  240_000,
-);
+// Every run upgrades from the last release, in test/e2e/machines/.
+if (IS_LONG_RUN)
+  (reason ? test.skip : test)(
+    "nodes of version 0.2 are upgraded under load, also if one goes back and one is killed at its first start",
+    async () => {
+      const built = await folders.make();
+      buildRelease("0.2.0", built);
+      const former = join(built, "dist/main.js");
+      cluster = await ProcessCluster.prepare(3, SETTINGS);
+      const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+      const current = first.main;
+      for (const node of cluster.nodes) Object.assign(node, { main: former }).start();
+      await untilComplete();
+      // Version 0.2 is consistent only for a client that waits for each answer.
+      const clients = new NameClients(cluster.nodes, "mixed");
+      const restart = async (node: NodeProcess, main: string, isKilled = false) => {
+        clients.avoided.add(node);
+        // The only client may still have one request at this node.
+        await clients.untilAnswered(1);
+        await node.stop();
+        Object.assign(node, { main }).start();
+        if (isKilled) {
+          await until("it listens", async () => (await fetch(`${node.url}/healthz`)).ok);
+          await node.kill();
+          node.start();
+        }
+        await cluster.untilMet();
+        clients.avoided.delete(node);
+        await clients.untilAnswered(48);
+      };
+      await clients.during(1, async () => {
+        await clients.untilAnswered(48);
+        await restart(first, current);
+        expect((await namesOf(first)).older_nodes).toHaveLength(2);
+        await restart(second, current, true);
+        await restart(first, former);
+        await restart(first, current);
+        await restart(third, current);
+      });
+      expect(clients.contradictions()).toEqual([]);
+      // Only a condition can fail: the node that decides it may be the one that stops.
+      expect(clients.failures.filter((text) => !/^(create|replace) /.test(text))).toEqual([]);
+      for (const node of cluster.nodes) expect((await namesOf(node)).older_nodes).toEqual([]);
+      const racing = new NameClients(cluster.nodes, "upgraded");
+      await racing.during(8, () => racing.untilAnswered(500));
+      expect(racing.contradictions()).toEqual([]);
+      expect(racing.failures).toEqual([]);
+    },
+    240_000,
+  );

@@ -1,5 +1,6 @@
 import { deriveGossipKey } from "../../../src/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../../support/gossip/memberlist-peer.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import { type NodeProcess, ProcessCluster, SECRET, type Status, until } from "../../support/processes/processes.ts";
 
 const reason = whyNoMemberlist();
@@ -10,9 +11,14 @@ const KINDS = {
   "unencrypted, like Go Cask": { settings: { CASK_GOSSIP_ENCRYPTION: "false", CASK_VNODES: "16" }, flags: {} },
   encrypted: { settings: {}, flags: { key: deriveGossipKey(SECRET).toString("hex") } },
 } as const;
-const CASES = Object.entries(KINDS).flatMap(([name, kind]) =>
-  (["local", "lan", "wan"] as const).map((profile) => ({ name, profile, ...kind })),
-);
+const CASES = firstOrAll(2, [
+  ["unencrypted, like Go Cask", "local"],
+  ["encrypted", "lan"],
+  ["unencrypted, like Go Cask", "lan"],
+  ["unencrypted, like Go Cask", "wan"],
+  ["encrypted", "local"],
+  ["encrypted", "wan"],
+] as const).map(([name, profile]) => ({ name, profile, ...KINDS[name] }));
 
 /** Metadata in the format of a Go Cask node. */
 function caskMeta(uuid: string, writeable = true): string {

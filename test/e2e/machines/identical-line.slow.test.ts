@@ -1,3 +1,4 @@
+import { firstOrAll } from "../../support/long-run.ts";
 import { withUrls } from "../../support/machines/commands.ts";
 import { killEachInTurn } from "../../support/machines/kill-each.ts";
 import { whyNoMachines } from "../../support/machines/machine.ts";
@@ -7,7 +8,7 @@ const reason = whyNoMachines();
 if (reason) console.log(`identical line: skipped, ${reason}`);
 
 (reason ? test.skip : test)(
-  "four machines with two drives start from one command line, and serve with any one of them killed",
+  "four machines with two drives start from one command line, and serve with one of them killed",
   async () => {
     const { failure } = await runTrial(async (trial) => {
       const { fleet, judge } = trial;
@@ -16,7 +17,7 @@ if (reason) console.log(`identical line: skipped, ${reason}`);
       for (let i = 0; i < 4; i++) fleet.add(2).start(command);
       await judge.expectMembers();
       await judge.fill();
-      await killEachInTurn(trial, () => command);
+      await killEachInTurn(trial, () => command, firstOrAll(1, fleet.machines));
     });
     expect(failure).toBeNull();
   },

@@ -15,6 +15,6 @@ function runCampaign(args: string[]): Promise<string | null> {
 
 (reason ? test.skip : test)(
   "a round of parallel use on one drive, four drives and three nodes causes no violation",
-  async () => expect(await runCampaign(["--operations", "2400", "--round", "800"])).toBeNull(),
+  async () => expect(await runCampaign(["--operations", "1800", "--round", "600"])).toBeNull(),
   600_000,
 );

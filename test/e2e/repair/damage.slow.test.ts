@@ -85,7 +85,11 @@ describe.each(Object.keys(DAMAGES))("a replica that was %s", (damage) => {
 
 test("a blob without an intact replica is answered with 503, never with 404", async () => {
   const { key } = await post(cluster.node(0), Buffer.from("will be lost"));
+  // Running nodes could repair the first replica before the last one is damaged.
+  await Promise.all(cluster.nodes.map((node) => node.stop()));
   for (const node of cluster.nodes) await DAMAGES["emptied"]?.(await pathOf(node, key), "");
+  for (const node of cluster.nodes) node.start();
+  await cluster.untilMet();
   for (let i = 0; i < 3; i++) {
     for (const node of cluster.nodes) expect((await complete(node, key))?.status).toBe(503);
   }

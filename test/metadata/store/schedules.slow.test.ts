@@ -1,8 +1,9 @@
+import { IS_LONG_RUN } from "../../support/long-run.ts";
 import { type Mistake, randomSchedule } from "../../support/metadata/schedules.ts";
 
 test("metadata stores converge after random orders of changes, lost messages, purges and restored disks", () => {
   // Continues after the seeds of directory-schedules.test.ts.
-  for (let seed = 41; seed <= 300; seed++) expect(randomSchedule(seed)).toBeNull();
+  for (let seed = 41; seed <= (IS_LONG_RUN ? 300 : 120); seed++) expect(randomSchedule(seed)).toBeNull();
 });
 
 test.each<[Mistake]>([["keep series"], ["purge early"], ["ignore purges"], ["apply in parts"]])(

@@ -5,8 +5,9 @@ import type { Trial } from "./trial.ts";
 export async function killEachInTurn(
   { fleet, judge, note }: Trial,
   commandOf: (machine: Machine) => Command,
+  victims = fleet.machines,
 ): Promise<void> {
-  for (const machine of fleet.machines) {
+  for (const machine of victims) {
     note(`kill ${machine.host}, and start it again`);
     await judge.goAhead(machine);
     await machine.kill();
