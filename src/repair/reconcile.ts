@@ -381,14 +381,13 @@ export class Reconcile {
       const { targets, postponed, holders } = planFor(key, pass.view, statuses, this.options.refusals);
       if (targets.length > 0) {
         pass.missing += Math.max(targets.length, pass.view.replication - holders.length);
-        noteLacking(pass, key);
-        // This is no upload on its way, although the last pass did not miss it.
-        if (targets.some(({ node }) => this.options.refusals?.hasEver(key, node))) pass.lacking = null;
         this.options.queue.add(key, holders.length);
-      } else if (postponed.length > 0) {
-        findings.postponed++;
       }
-      const places = [...holders, ...targets.map(({ node }) => node)];
+      // A node that has refused the blob is offered it again now and then, but nothing may rely on that.
+      const likely = targets.map(({ node }) => node).filter((node) => !this.options.refusals?.hasEver(key, node));
+      if (likely.length > 0) noteLacking(pass, key);
+      if (postponed.length > 0 || likely.length < targets.length) findings.postponed++;
+      const places = [...holders, ...likely];
       findings.spread = Math.min(findings.spread, new Set(places.map(failureDomainOf)).size);
     }
   }

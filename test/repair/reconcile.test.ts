@@ -456,7 +456,7 @@ describe("among owners that are short of space", () => {
     await pass();
     await clock.advance(REFUSAL_REMEMBERED_MS);
     await pass();
-    expect(onCaughtUp.mock.calls).toEqual([[2]]);
+    expect(onCaughtUp.mock.calls).toEqual([[2], [2]]);
   });
 
   test("a last replica is found behind more postponed blobs than one comparison reports", async () => {

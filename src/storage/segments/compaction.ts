@@ -88,12 +88,16 @@ export class Compaction {
 
   private async compactNext(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
-    if (segments.truncatingCount > 0) await segments.finishTruncations();
+    // A file that keeps failing must not hold up the other segments. Its error is reported once they are done.
+    if (segments.truncatingCount > 0) await segments.finishTruncations().catch(() => undefined);
     const volume = await this.options.volume();
     const segment = segments.hasUnread
       ? undefined
       : (this.emptiest(volume) ?? (await this.sealedLast(volume)) ?? (await this.nextToErase(volume)));
-    if (!segment) return { segment: null, corrupt: [] };
+    if (!segment) {
+      if (segments.truncatingCount > 0) await segments.finishTruncations();
+      return { segment: null, corrupt: [] };
+    }
     this.postponed.delete(segment.id);
     const corrupt = await this.empty(segment, signal);
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);

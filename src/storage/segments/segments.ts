@@ -243,7 +243,7 @@ export class Segments {
     this.uncheckpointedBytes = Number.POSITIVE_INFINITY;
     segment.endBytes = endBytes;
     for (const { target } of deletions) segment.addDeletions(target.segment, -1);
-    await this.finishTruncations();
+    await this.finishTruncation(segment);
   }
 
   /** Such a segment still has its deleted data on disk. */
@@ -253,14 +253,16 @@ export class Segments {
 
   /** If it rejects, call it again. */
   async finishTruncations(): Promise<void> {
-    for (const segment of this.truncating) {
-      try {
-        await this.folder.truncate(segment);
-      } catch (error) {
-        throw storageFailure(error, `truncating ${segment.path}`);
-      }
-      this.truncating.delete(segment);
+    for (const segment of this.truncating) await this.finishTruncation(segment);
+  }
+
+  private async finishTruncation(segment: SegmentFile): Promise<void> {
+    try {
+      await this.folder.truncate(segment);
+    } catch (error) {
+      throw storageFailure(error, `truncating ${segment.path}`);
     }
+    this.truncating.delete(segment);
   }
 
   /** The next start would not find the records behind a damaged header. Never rejects. */
@@ -368,7 +370,7 @@ export class Segments {
     const segments = this.describe();
     // The highest id must stay known. If it were used again, old deletions could match new records.
     const highest = segments.at(-1)?.id ?? 0;
-    const removable = [...this.gone].filter((id) => id < highest);
+    const removable = [...this.gone].filter((id) => id < highest && !this.set.exists(id));
     const entries: Checkpoint["entries"] = (from, limit, each) => this.set.index.walkRecords(from, limit, each);
     this.checkpointBytes = await writeCheckpoint(this.options.files, this.folder.checkpoint, { segments, entries });
     for (const id of removable) {
