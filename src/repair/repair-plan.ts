@@ -154,6 +154,8 @@ function addsFailureDomain(node: ViewNode, others: readonly ViewNode[], situatio
 function withRescue(situation: RepairSituation, walk: Walk): Walk {
   if (situation.replication === 1 || walk.counted.length > 1) return walk;
   if (walk.targets.length > 0) return walk;
+  // A full node that does not respond may have a second replica. Gossip soon tells whether it is down.
+  if (situation.order.some((node) => node.live && !node.draining && !situation.statuses.has(node.uuid))) return walk;
   const able = walk.short.filter((node) => hasRoom(node, "rescue", situation));
   const node = able.find((each) => addsFailureDomain(each, walk.counted, situation)) ?? able[0];
   if (!node) return walk;

@@ -74,3 +74,10 @@ describe("the last replica of a blob", () => {
     expect(plan("bA", { b: "upload" }, { replication: 1 }).targets).toEqual([]);
   });
 });
+
+test("nothing is rescued because a full node does not respond", () => {
+  const peers = ["a", "b", "c"].map((name) => new FakePeer(name));
+  const view = viewOf({ peers, replication: 3, readOnly: ["b", "c"], shortages: { b: "upload", c: "upload" } });
+  const statuses = new Map<string, ReplicaStatus>().set("a", PRESENT).set("c", { state: "absent" });
+  expect(planFor(KEY, view, statuses)).toMatchObject({ targets: [], unsure: true });
+});
