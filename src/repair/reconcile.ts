@@ -271,7 +271,10 @@ export class Reconcile {
     const again = part.maybeSurplus && own.count > 0 && this.passes % SURPLUS_AGAIN_PASSES === SURPLUS_AGAIN_PASSES - 1;
     const settled = this.settled.get(part.range.from);
     const isUnchanged = all && !again && settled?.state === state;
-    if (isUnchanged && settled.findings.postponed === 0) return addFindings(pass, settled.findings);
+    // A rebuild may wait long for room. Skipping the part would end it, although replicas are missing.
+    const mayHoldUpRebuild = part.isUneven && this.options.isRebuilding?.() === true;
+    if (isUnchanged && settled.findings.postponed === 0 && !mayHoldUpRebuild)
+      return addFindings(pass, settled.findings);
     const lacking = new Map<Key, ViewNode[]>();
     const compared = [pass.view.ownNode];
     let isMissingHere = false;
@@ -292,9 +295,10 @@ export class Reconcile {
     }
     if (isMissingHere && (await this.needsReplicas(pass.view, { part, own, answered }, signal))) {
       pass.complete = false;
-      if (this.isHurried) pass.expectsReplicas = true;
-      // Otherwise the next pass would skip this part, and end the rebuild.
-      if (this.isHurried || (part.isUneven && this.options.isRebuilding?.())) inOrder = false;
+      if (this.isHurried) {
+        pass.expectsReplicas = true;
+        inOrder = false;
+      }
     }
     const missingBefore = pass.missing;
     const findings = { ...NO_FINDINGS };

@@ -468,6 +468,22 @@ describe("among owners that are short of space", () => {
     expect(queue.take(10, 0)).toEqual(keys.slice(-1));
   });
 
+  test("a rebuild that waits for room does not keep extra replicas from being trimmed", async () => {
+    const { peers, pass, surplus, state, isRebuilding } = setUp({
+      count: 4,
+      order: ["b", "c", "d", "a"],
+      keptReplicas: 3,
+      shortages: { a: "repair", d: "repair" },
+    });
+    isRebuilding.mockReturnValue(true);
+    const everywhere = KEYS.slice(0, 10);
+    for (const peer of peers) peer.hold(everywhere);
+    for (const peer of peers.slice(1, 3)) peer.hold(KEYS);
+    for (let i = 0; i < 40; i++) await pass();
+    expect(new Set(surplus)).toEqual(new Set(everywhere));
+    expect(state.completed).toBe(0);
+  });
+
   test("a rebuild ends when the blobs that this node lacks have enough replicas elsewhere", async () => {
     const { peers, pass, state, isRebuilding } = setUp({ count: 4, shortages: { a: "repair" } });
     isRebuilding.mockReturnValue(true);
