@@ -113,10 +113,9 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   const { objects, replicator, sidecars, removal } = objectLayer;
   const { buckets, history } = objects;
-  if (config.CASK_HISTORY_GIVES_WAY) {
-    const reclaimer = new SpaceReclaimer({ metastore, buckets, history, writes, removal, clock, log });
-    writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
-  }
+  const historyGivesWay = config.CASK_HISTORY_GIVES_WAY;
+  const reclaimer = new SpaceReclaimer({ metastore, buckets, history, historyGivesWay, writes, removal, clock, log });
+  writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
   const foreground = new ForegroundLoad(clock);
   const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);
   const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });

@@ -50,7 +50,7 @@ export class WriteState {
   /** Less than CASK_KEEP_FREE is free. */
   isLow = false;
   isHanging = false;
-  /** Tries to free space for an upload. Set only with CASK_HISTORY_GIVES_WAY. */
+  /** Tries to free space for an upload. */
   makeRoom?: (sizeBytes: number) => Promise<void>;
   onShortageChange: () => void = () => undefined;
   private readonly options: WriteStateOptions;

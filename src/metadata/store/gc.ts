@@ -14,7 +14,18 @@ import { after, list, version } from "./lists.ts";
 import { idAt } from "./order.ts";
 import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
-import { FOLLOWS_RULE, GONE, LIVE, MODIFIED, OPEN, PARTS, SIDECARS, versionOf, wireRowOf } from "./schema.ts";
+import {
+  FOLLOWS_RULE,
+  GONE,
+  LIVE,
+  MODIFIED,
+  OPEN,
+  PARTS,
+  SIDECARS,
+  versionOf,
+  WAS_ABORTED,
+  wireRowOf,
+} from "./schema.ts";
 import type { Row, SqliteFile } from "./sqlite-file.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
@@ -32,6 +43,10 @@ const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 /** We assume that no client repeats the completion of a multipart upload later than this. */
 const COMPLETION_RETRY_MAX_MS = 86_400_000;
 
+/** Matches a row whose last change no member can undo. Takes the version vector of such changes. */
+const isSettled = (row: string) => `EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
+  WHERE series.id = ${row}.series AND value >= ${row}.number)`;
+
 /**
  * Matches an ended multipart upload that may need its data again: a peer that does not know of the end may have
  * completed it before the abort, or may complete it a second time. Takes two parameters: since when a completion may be
@@ -39,8 +54,7 @@ const COMPLETION_RETRY_MAX_MS = 86_400_000;
  */
 const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
   AND (${row}.size = ${ABORTED} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
-  AND NOT EXISTS (SELECT 1 FROM json_each(?) JOIN series ON series.name = key
-    WHERE series.id = ${row}.series AND value >= ${row}.number))`;
+  AND NOT ${isSettled(row)})`;
 
 /** A part of an upload that may still become an object. Takes the values of `mayReturn`. */
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
@@ -174,14 +188,17 @@ export function beginRemoval(
 
 /**
  * Like `beginRemoval`, for *leftovers*: data that no rollback can bring back. These are the unused parts of multipart
- * uploads that have ended, and the blobs that re-encryption has replaced or given up.
+ * uploads that have ended, the replicas of refused uploads, and the blobs that re-encryption has replaced or given up.
  */
 export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: number, settled: Vector): ObjectVersion[] {
-  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
+  const settledJson = JSON.stringify(expanded(db, settled));
+  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, settledJson];
   const select = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
     AND bucket = '${SYSTEM_BUCKET}' AND name >= ? AND name < ? AND changed_ms <= ? AND size <> ${MARKER_SIZE}
     AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
-  const rows: Row[] = [];
+  const selectRefused = `SELECT * FROM versions INDEXED BY aborted WHERE ${WAS_ABORTED} AND changed_ms <= ?
+    AND bucket <> '${SYSTEM_BUCKET}' AND ${isSettled("versions")} LIMIT ?`;
+  const rows = db.all(selectRefused, untilMs, settledJson, limit);
   for (const prefix of [PARTS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix]) {
     rows.push(...db.all(select, prefix, after(prefix), untilMs, ...limits, ...limits, limit - rows.length));
   }

@@ -34,6 +34,9 @@ export const COUNTED = `state = ${LIVE} AND size >= 0`;
 /** A version or delete marker that was overwritten or deleted, and is not garbage-collected yet. */
 export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND size >= ${MARKER_SIZE}`;
 
+/** An upload that was never published, and is not garbage-collected yet. */
+export const WAS_ABORTED = `state = ${GONE} AND removed = 0 AND size = ${ABORTED}`;
+
 /** An object to which its bucket's TTL applies. */
 export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;
 
@@ -118,6 +121,7 @@ export const SCHEMA = `
   CREATE INDEX IF NOT EXISTS kept ON versions (bucket, name, ${RANK}) WHERE state = ${NONCURRENT};
   CREATE INDEX IF NOT EXISTS kept_null ON versions (bucket, name) WHERE state = ${NONCURRENT} AND ${IS_NULL_VERSION};
   CREATE INDEX IF NOT EXISTS unremoved ON versions (bucket, changed_ms) WHERE state = ${GONE} AND removed = 0;
+  CREATE INDEX IF NOT EXISTS aborted ON versions (changed_ms) WHERE ${WAS_ABORTED};
   DROP INDEX IF EXISTS oldest;
   CREATE INDEX IF NOT EXISTS by_age ON versions (bucket, ${MODIFIED}) WHERE ${FOLLOWS_RULE};
   CREATE INDEX IF NOT EXISTS least_used ON versions (bucket, ${LAST_USE}) WHERE ${COUNTED};

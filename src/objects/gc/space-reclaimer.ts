@@ -25,11 +25,13 @@ export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "c
   readonly removal: Pick<GarbageCollector, "removeEarly" | "removeLeftovers">;
   readonly history: Pick<History, "reclaimedUntilMs">;
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "volume" | "soonFreeBytes">;
+  /** CASK_HISTORY_GIVES_WAY. */
+  readonly historyGivesWay: boolean;
 }
 
 /**
- * CASK_HISTORY_GIVES_WAY: removes the oldest deleted and replaced objects when the disk is nearly full, as far as
- * compaction and the leftovers of multipart uploads and re-encryption don't make enough room.
+ * Frees space when the disk is nearly full. It removes the leftovers of uploads and re-encryption first. If these and
+ * compaction don't make enough room, it removes the oldest deleted and replaced objects, where that is allowed.
  */
 export class SpaceReclaimer {
   private readonly options: SpaceReclaimerOptions;
@@ -44,12 +46,12 @@ export class SpaceReclaimer {
 
   /** Waits only while an upload of this size does not fit and deleted versions can be collected. Never rejects. */
   async makeRoom(sizeBytes: number): Promise<void> {
-    const { writes, clock } = this.options;
+    const { writes, historyGivesWay, clock } = this.options;
     const endMs = clock.nowMs() + UPLOAD_WAIT_MS;
     await writes.look();
     while (this.wantedBytes(sizeBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
       const hasLeftoversDue = clock.nowMs() >= this.leftoversDueMs;
-      if (!hasLeftoversDue && this.isHopeless(sizeBytes)) return;
+      if (!hasLeftoversDue && (!historyGivesWay || this.isHopeless(sizeBytes))) return;
       this.round ??= this.giveWay(() =>
         hasLeftoversDue ? this.removeLeftovers() : this.removeHistory(sizeBytes),
       ).finally(() => {

@@ -163,6 +163,16 @@ describe("leftovers", () => {
     expect(leftoversOf(table)).toEqual([partOf("3").key, partOf("4").key]);
   });
 
+  test("include a refused upload only when all members know that it has ended", () => {
+    const [table] = cluster();
+    table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [partOf("failed")], sha1: "failed" }) });
+    expect(leftoversOf(table)).toEqual([]);
+    table.endAll([UPLOAD_ID]);
+    expect(leftoversOf(table, table.nowMs, {})).toEqual([]);
+    expect(leftoversOf(table, table.nowMs - 1)).toEqual([]);
+    expect(leftoversOf(table)).toEqual([partOf("failed").key]);
+  });
+
   test("of a failed upload give way with the history", () => {
     const [table] = cluster();
     table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [partOf("failed")], sha1: "failed" }) });

@@ -9,9 +9,10 @@ test.each([
   { leftoverBytes: 300, soonFreeBytes: 500, historyBytes: 200 },
   { leftoverBytes: 1_000, soonFreeBytes: 0, historyBytes: 0 },
   { leftoverBytes: 0, soonFreeBytes: 1_000, historyBytes: 0 },
+  { leftoverBytes: 300, soonFreeBytes: 0, historyBytes: 0, historyGivesWay: false },
 ])(
   "history gives only what leftovers and compaction don't: %j",
-  async ({ leftoverBytes, soonFreeBytes, historyBytes }) => {
+  async ({ leftoverBytes, soonFreeBytes, historyBytes, historyGivesWay = true }) => {
     const size = { totalBytes: 1_000 * MIB, keepFreeBytes: 0 };
     const volume = { ...size, freeBytes: reserveFor("history", size) - 1_000 };
     let takenBytes = 0;
@@ -30,6 +31,7 @@ test.each([
         removal: { removeLeftovers, removeEarly: async () => 1 },
         history: { reclaimedUntilMs: 0 },
         writes: { volume, soonFreeBytes, lackingBytes: () => 0, look: async () => undefined },
+        historyGivesWay,
         clock: new ManualClock(),
         log: spyLog(),
       }),
@@ -38,6 +40,7 @@ test.each([
       await reclaimer.makeRoom(0);
       await settle();
     }
+    expect(volume.freeBytes).toBe(reserveFor("history", size) - 1_000 + leftoverBytes);
     expect(takenBytes).toBe(historyBytes);
   },
 );
