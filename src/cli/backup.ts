@@ -8,6 +8,7 @@ import { restore } from "../backup/restore.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Environment } from "../config/config.ts";
+import { masterKeysIn } from "../config/setting-files.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
@@ -232,9 +233,8 @@ export async function runExport(
   for (const [name, why] of NOT_FOR_EXPORTS)
     if (options[name]) throw new CaskError("BAD_REQUEST", `--${name} is not for --to, which ${why}`);
   if (/^$|^\w+:\/\//.test(to)) throw new CaskError("BAD_REQUEST", `--to ${to}: expected a folder`);
-  // They load SQLite, about which Node.js 22 prints a warning.
+  // It loads SQLite, about which Node.js 22 prints a warning.
   const { exportSnapshot } = await import("../backup/exporting/export.ts");
-  const { masterKeysIn } = await import("../launch/cluster-secret.ts");
   const onEscaped = (object: string, path: string) =>
     terminal.result({ object, path }, `escaped ${JSON.stringify(object)} as ${JSON.stringify(path)}`);
   const chosen = {

@@ -1,7 +1,7 @@
 import type { Environment } from "../config/config.ts";
+import { masterKeysIn } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { Keyring } from "../encryption/keyring.ts";
-import { masterKeysIn } from "../launch/cluster-secret.ts";
 import { lockedSecret, openSecrets, readSecrets } from "../launch/layout/secrets.ts";
 import type { Terminal } from "./terminal.ts";
 

@@ -1,4 +1,7 @@
-import { messageOf } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import { Keyring } from "../encryption/keyring.ts";
+import { isEncryptedSecretFile, openSecretFile } from "../encryption/secret-file.ts";
+import { MinioVariables } from "./minio/variables.ts";
 import { SETTINGS } from "./settings.ts";
 import { readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
@@ -40,13 +43,37 @@ export function readSettingFiles(given: Variables): ReadEnvironment {
     if (given[name]?.trim()) problems.set(name, `${variable}: ${name} is set, too; set one of them`);
     else {
       try {
-        env[name] = contentOf(file, name);
+        const content = contentOf(file, name);
+        env[name] = content && name.startsWith("CASK_CLUSTER_SECRET") ? decrypted(content, given) : content;
       } catch (error) {
         problems.set(name, `${variable}: ${messageOf(error)}`);
       }
     }
   }
   return { env, problems };
+}
+
+/** Returns the master keys as `cask server` reads them, from cask's variables or MinIO's. Throws BAD_CONFIG. */
+export function masterKeysIn(env: Variables): readonly string[] {
+  const name = "CASK_ENCRYPTION_KEYS";
+  const file = env[`${name}_FILE`]?.trim();
+  try {
+    const own = file ? contentOf(file, name) : env[name]?.trim();
+    const text = own || new MinioVariables(env).secret("MINIO_KMS_SECRET_KEY");
+    return text ? SETTINGS[name]._parse(text) : [];
+  } catch (error) {
+    if (error instanceof CaskError) throw error;
+    throw new CaskError("BAD_CONFIG", `${file ? `${name}_FILE` : name}: ${messageOf(error)}`);
+  }
+}
+
+/** The file may be the `cluster-secret` of a drive, which `cask server` encrypts with its master keys. */
+function decrypted(content: string, env: Variables): string {
+  if (!isEncryptedSecretFile(content)) return content;
+  const { text, lockedBy } = openSecretFile(content, new Keyring(masterKeysIn(env)));
+  if (text) return text;
+  if (lockedBy.length === 0) throw new Error("the encrypted file is damaged. Use that of another drive");
+  throw new Error(`the file is encrypted with the key ${lockedBy.join(" or ")}. Add that key to CASK_ENCRYPTION_KEYS`);
 }
 
 function contentOf(file: string, name: string): string | undefined {

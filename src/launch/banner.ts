@@ -2,13 +2,19 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../core/log.ts";
 import { localHost } from "./planner.ts";
 
-/** Tells a person where to connect, and as whom. `config` must have the ports that are really used. */
+/**
+ * Tells a person where to connect, and as whom. Scripts wait for these lines, so the server must be serving already.
+ * `config` must have the ports that are really used.
+ */
 export function logBanner(config: Config, log: Logger): void {
   if (!["trace", "debug", "info"].includes(config.CASK_LOG_LEVEL)) return;
   const { CASK_HOST: host, CASK_S3_API_HOST: s3Host = host, CASK_CONSOLE_URL: consoleUrl = "off" } = config;
   const urlOf = (bound: string, port = 0) =>
     port === 0 ? "any free port" : `${config.CASK_SSL_KEY ? "https" : "http"}://${localHost(bound)}:${port}`;
-  log.info({}, `S3 API: ${urlOf(s3Host, config.CASK_S3_API_PORT)}`);
+  const readyLine = `S3 API: ${urlOf(s3Host, config.CASK_S3_API_PORT)}`;
+  log.info({}, readyLine);
   log.info({}, `Console: ${consoleUrl === "off" ? urlOf(host, config.CASK_PORT) : consoleUrl}`);
   log.info({}, `Root user: ${config.CASK_ADMIN_KEY?.name ?? "none; use a key of CASK_ACCESS_KEYS"}`);
+  // Testcontainers waits for "API:" in the standard error, where MinIO prints it.
+  console.error(readyLine);
 }

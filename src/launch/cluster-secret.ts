@@ -1,6 +1,7 @@
-import { type Config, type Environment, loadConfig } from "../config/config.ts";
-import { isSet, readLine, type Start, settingOf } from "../config/minio/translation.ts";
+import { type Config, loadConfig } from "../config/config.ts";
+import { isSet, type Start, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
+import { hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { deriveSecret } from "../iam/seal.ts";
@@ -55,7 +56,8 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
     // The operator must copy it to the machines for which this one is about to wait.
     if (hasNeighbors) await save(start.folders[0]);
   }
-  const former = [...stored.variants, ...stored.derived].filter((secret) => secret !== current);
+  const known = new Set([...stored.variants, ...stored.derived, ...secretsOfCutPassword(start)]);
+  const former = [...known].filter((secret) => secret !== current);
   return { current, former, isGenerated: !given && !derived, keys, save };
 }
 
@@ -76,13 +78,20 @@ class DriveKeys {
   }
 }
 
-/** Reads the master keys as `cask server` does, from cask's variables or MinIO's. Throws BAD_CONFIG. */
-export function masterKeysIn(env: Environment): readonly string[] {
-  const file = env["CASK_ENCRYPTION_KEYS_FILE"]?.trim();
-  const given = file
-    ? { CASK_ENCRYPTION_KEYS_FILE: file }
-    : { CASK_ENCRYPTION_KEYS: settingOf(readLine([], env), "CASK_ENCRYPTION_KEYS") };
-  return loadConfig(given).config.CASK_ENCRYPTION_KEYS;
+/**
+ * Up to version 0.5, a root password in MINIO_CONFIG_ENV_FILE ended at its first `#`. Backups from then are encrypted
+ * with the secret that was derived from it, and may be restored to empty drives.
+ */
+function secretsOfCutPassword(start: Start): string[] {
+  if (start.minio.ambiguous.length === 0) return [];
+  try {
+    const given = settingOf({ ...start, minio: start.minio.asDotenv() }, "CASK_ADMIN_KEY");
+    const root = loadConfig({ CASK_ADMIN_KEY: given }).config.CASK_ADMIN_KEY;
+    return root ? [deriveSecret(`${root.name}:${root.secret}`)] : [];
+  } catch (error) {
+    if (hasCode(error, "BAD_CONFIG")) return []; // no server has started with these credentials
+    throw error;
+  }
 }
 
 /** Without a record, that is assumed unless the drives show a lone server with a secret of its own. */

@@ -84,7 +84,6 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
-  logBanner(machine.config, services.log);
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
@@ -116,11 +115,12 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   const gathering = new SharedRun(() => gatherMetrics(supervisor, services.clock));
   for (const name of STOP_SIGNALS) process.on(name, () => supervisor.stop());
   process.on("SIGHUP", () => supervisor.signal("SIGHUP"));
+  const serve = async () => {
+    await gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } });
+    if (!supervisor.stopping.aborted) logBanner(machine.config, services.log);
+  };
   try {
-    [process.exitCode] = await Promise.all([
-      supervisor.run(),
-      gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } }),
-    ]);
+    [process.exitCode] = await Promise.all([supervisor.run(), serve()]);
   } finally {
     supervisor.stop();
     for (const child of supervisor.children) gateway.release(child);

@@ -86,6 +86,31 @@ test("takes the default key only without any other, and warns", () => {
   expect(keysOf({ MINIO_CONFIG_ENV_FILE: file })).toEqual([["file", "a-secret"]]);
 });
 
+describe("MINIO_CONFIG_ENV_FILE", () => {
+  const withFile = (text: string) => ({ ...ROOT, MINIO_CONFIG_ENV_FILE: write("env", text) });
+
+  test.each([
+    ["MINIO_A=one#two # three", "one#two # three"],
+    ["MINIO_B= \r\n  # comment\r\n export MINIO_A=a=b \r\n", "a=b"],
+    ['MINIO_A="one\\n"two"', 'one\\n"two'],
+    ["MINIO_A='one\nMINIO_B=two'", "'one"],
+    ["MINIO_A=`one`", "`one`"],
+  ])("reads %j as MinIO does", (text, value) => {
+    expect(new MinioVariables(withFile(text)).get("MINIO_A")).toBe(value);
+  });
+
+  test("names the lines that have no effect or may be meant otherwise", () => {
+    expect(load(withFile("CASK_ENCRYPT_ALL=true\nMINIO_BROWSER=off # for now")).warnings).toEqual([
+      expect.stringMatching(/ignored.*: CASK_ENCRYPT_ALL$/),
+      expect.stringMatching(/rest of its line.*: MINIO_BROWSER$/),
+    ]);
+  });
+
+  test("refuses a line that sets nothing", () => {
+    expect(() => load(withFile("\nMINIO_KMS_AUTO_ENCRYPTION: on"))).toThrow("line 2: expected NAME=VALUE");
+  });
+});
+
 test("finds Docker's secrets under the names that MinIO's image expects", () => {
   write("secret_key", "a-secret\n");
   expect(new MinioVariables({}, dir).secret("MINIO_ROOT_PASSWORD")).toBe("a-secret");

@@ -2,7 +2,7 @@ import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { join } from "node:path";
 import { showSecret } from "../../src/cli/secret.ts";
 import type { Terminal } from "../../src/cli/terminal.ts";
-import type { Config, Environment } from "../../src/config/config.ts";
+import { type Config, type Environment, loadConfig } from "../../src/config/config.ts";
 import { LogRing, silentLogger } from "../../src/core/log.ts";
 import { Keyring } from "../../src/encryption/keyring.ts";
 import { thisMachine } from "../../src/node/machine.ts";
@@ -43,6 +43,15 @@ describe("with a master key", () => {
     expect(allBytes()).not.toContain(secret);
     expect(await printed("d2", { MINIO_KMS_SECRET_KEY: `name:${OLD}` })).toBe(secret);
     await expect(printed("d2", {})).rejects.toThrow(OLD_ID);
+  });
+
+  test("CASK_CLUSTER_SECRET_FILE reads the file of a drive, but only with the key", async () => {
+    const secret = await secretOf(at("d"), withKeys(OLD));
+    const read = (env: Environment) =>
+      loadConfig({ ...env, CASK_CLUSTER_SECRET_FILE: at("d/.cask/cluster-secret") }).config.CASK_CLUSTER_SECRET;
+    expect(read(withKeys(NEW, OLD))).toBe(secret);
+    expect(read({ MINIO_KMS_SECRET_KEY: `name:${OLD}` })).toBe(secret);
+    expect(() => read(withKeys(NEW))).toThrow(OLD_ID);
   });
 
   test.each([{}, { CASK_CLUSTER_SECRET: "chosen-later" }])(
@@ -131,10 +140,12 @@ describe("after the loss of the only drive", () => {
   }
 
   const OTHER = { MINIO_ROOT_PASSWORD: "another-password" };
+  const UNCUT = "test/fixtures/uncut-password.txt";
   const DEFAULT = { MINIO_ROOT_USER: undefined, MINIO_ROOT_PASSWORD: undefined };
 
   test.each([
     ["the same root credentials restore", {}, {}, true],
+    ["the whole of a password that 0.5.0 cut at # restores", OTHER, { MINIO_CONFIG_ENV_FILE: UNCUT }, true],
     ["another password does not restore", {}, OTHER, false],
     ["the master key with another password restores", withKeys(OLD), { ...withKeys(NEW, OLD), ...OTHER }, true],
     ["the password without the master key does not restore", withKeys(OLD), withKeys(NEW), false],

@@ -39,9 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "plaintext-secret",
     what: "each drive holds the cluster secret in the clear, although there is a master key",
-    edits: [
-      { file: "src/launch/layout/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" },
-    ],
+    edits: [{ file: "src/encryption/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" }],
     test: "test/launch/secrets.test.ts",
   },
   {

@@ -132,11 +132,18 @@ export function serverSettings(words: readonly string[], env: Environment): Give
       `it can't do what these variables promise. Remove them to start anyway:\n  ${broken.join("\n  ")}`,
     );
   }
-  const warnings = new Set<string>();
+  const warnings = new Set(configFileWarnings(minio));
   const { made, origins } = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
   const ignored = minio.unread();
   if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
   return { env: { ...env, ...made }, origins, warnings: [...warnings] };
+}
+
+function* configFileWarnings({ ambiguous, foreign }: MinioVariables): Iterable<string> {
+  if (foreign.length > 0)
+    yield `MINIO_CONFIG_ENV_FILE sets only MINIO_… variables. These are ignored until you set them in the environment: ${foreign.join(", ")}`;
+  if (ambiguous.length > 0)
+    yield `in MINIO_CONFIG_ENV_FILE, a value is the rest of its line, including any #. Check these, and put their values in single quotes: ${ambiguous.join(", ")}`;
 }
 
 function apply(start: Source): Record<"made" | "origins", Environment> {

@@ -2,8 +2,9 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { parseEnv } from "node:util";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import type { Environment } from "../config.ts";
 import { readTextFile } from "../text-file.ts";
+
+type Environment = Readonly<Record<string, string | undefined>>;
 
 /** MinIO's image sets these, and tools copy them to the next container. The files need not exist. */
 const FILES_OF_IMAGE: Environment = {
@@ -19,12 +20,18 @@ const OFF = /^(off|false|no|0|disabled?)$/i;
 
 /** The `MINIO_*` variables. Remembers which were read, so that none is ignored silently. */
 export class MinioVariables {
+  /** The variables in MINIO_CONFIG_ENV_FILE that have another value by the rules of `.env` files. */
+  readonly ambiguous: readonly string[];
+  /** The variables in MINIO_CONFIG_ENV_FILE that are not MinIO's. They have no effect. */
+  readonly foreign: readonly string[];
+  private readonly env: Environment;
   private readonly values = new Map<string, string>();
   private readonly read: string[] = [];
   private readonly secretsFolder: string;
 
   /** `secretsFolder`: where Docker mounts secrets. Throws BAD_CONFIG. */
-  constructor(env: Environment, secretsFolder = "/run/secrets") {
+  constructor(env: Environment, secretsFolder = "/run/secrets", parse = parseConfigFile) {
+    this.env = env;
     this.secretsFolder = secretsFolder;
     this.add(env);
     const hasPassword = this.values.has("MINIO_ROOT_PASSWORD") || this.values.has("MINIO_SECRET_KEY");
@@ -34,7 +41,18 @@ export class MinioVariables {
       // Without a password, a missing file must stop the start: the node would take the default key.
       else if (hasPassword && !existsSync(file)) this.values.delete(name);
     }
-    this.add(parseEnv(this.fileOf("MINIO_CONFIG_ENV_FILE") ?? ""));
+    const text = this.fileOf("MINIO_CONFIG_ENV_FILE") ?? "";
+    const inFile = parse(text);
+    const inDotenv = parseEnv(text.trim());
+    const names = Object.keys(inFile);
+    this.ambiguous = names.filter((name) => name.startsWith("MINIO_") && inFile[name] !== inDotenv[name]);
+    this.foreign = names.filter((name) => !name.startsWith("MINIO_"));
+    this.add(inFile);
+  }
+
+  /** The same variables, with MINIO_CONFIG_ENV_FILE read by the rules of `.env` files. */
+  asDotenv(): MinioVariables {
+    return new MinioVariables(this.env, this.secretsFolder, (text) => parseEnv(text.trim()));
   }
 
   /** Returns the value of the first variable that is set. */
@@ -46,7 +64,7 @@ export class MinioVariables {
   /** As in MinIO, the file in `NAME_FILE` wins. Throws BAD_CONFIG if it is missing or empty. */
   secret(name: string): string | undefined {
     const plain = this.get(name);
-    return this.fileOf(`${name}_FILE`) ?? plain;
+    return this.fileOf(`${name}_FILE`)?.trim() ?? plain;
   }
 
   isOff(name: string): boolean {
@@ -73,13 +91,27 @@ export class MinioVariables {
     const file = this.get(name);
     if (file === undefined) return undefined;
     try {
-      const text = readTextFile(existsSync(file) ? file : path.resolve(this.secretsFolder, file)).trim();
-      if (text === "") throw new Error(`${file} is empty`);
+      const text = readTextFile(existsSync(file) ? file : path.resolve(this.secretsFolder, file));
+      if (text.trim() === "") throw new Error(`${file} is empty`);
       return text;
     } catch (error) {
       throw cannotStart(`${name}: ${messageOf(error)}. Mount the file, or remove the variable`);
     }
   }
+}
+
+/** As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. */
+function parseConfigFile(text: string): Environment {
+  const variables: Record<string, string> = {};
+  for (const [index, untrimmed] of text.split("\n").entries()) {
+    const line = untrimmed.trim();
+    if (line === "" || line.startsWith("#")) continue;
+    const [, name, value = ""] = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s.exec(line) ?? [];
+    // The message omits the line, which may have a secret.
+    if (!name) throw cannotStart(`MINIO_CONFIG_ENV_FILE, line ${index + 1}: expected NAME=VALUE, or # for a comment`);
+    variables[name] = value.replace(/^(["'])(.*)\1$/s, "$2");
+  }
+  return variables;
 }
 
 export function cannotStart(why: string): CaskError {

@@ -4,7 +4,7 @@ import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
 import type { Random } from "../../core/random.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
-import { openSecretFile, readSecretFile, writeSecretFile } from "./secret-file.ts";
+import { openSecretFile, readSecretFile, writeSecretFile } from "../../encryption/secret-file.ts";
 
 const [GENERATED_FILE, DERIVED_FILE] = ["cluster-secret", "derived-secrets"];
 

@@ -12,11 +12,15 @@ let [folder, s3, pages] = ["", "", ""];
 let output = "";
 let child: ChildProcess;
 let ended: Promise<unknown[]>;
+let errors = "";
 
 async function start(): Promise<void> {
   const env = { MINIO_ROOT_USER: KEY.name, MINIO_ROOT_PASSWORD: KEY.secret, MINIO_DEFAULT_BUCKETS: "docs" };
   const words = ["minio", "server", folder, "--address", s3, `--console-address=${pages}`];
-  child = spawn(process.execPath, ["dist/cli/cask.js", ...words], { env, stdio: ["ignore", "pipe", "ignore"] });
+  child = spawn(process.execPath, ["dist/cli/cask.js", ...words], { env, stdio: ["ignore", "pipe", "pipe"] });
+  child.stderr?.on("data", (chunk) => {
+    errors += chunk;
+  });
   child.stdout?.on("data", (chunk) => {
     output += chunk;
   });
@@ -49,6 +53,11 @@ test("the first lines name the S3 endpoint, the console and the user, but not th
     expect.arrayContaining([`S3 API: http://${s3}`, `Console: http://${pages}`, `Root user: ${KEY.name}`]),
   );
   expect(output).not.toContain(KEY.secret);
+});
+
+test("the standard error has the ready line too", async () => {
+  await until("the line is printed", async () => errors.includes("API:"));
+  expect(errors).toContain(`S3 API: http://${s3}\n`);
 });
 
 test("a server is closed to strangers, and keeps files and added keys over a restart", async () => {

@@ -1,10 +1,10 @@
 /** A file on a drive that holds secrets: in the clear without master keys, and otherwise encrypted with each of them. */
 import { mkdir, open, readFile } from "node:fs/promises";
 import path from "node:path";
-import { systemCode } from "../../core/errors.ts";
-import type { Random } from "../../core/random.ts";
-import type { Keyring } from "../../encryption/keyring.ts";
-import { replaceFile, systemFiles } from "../../storage/fs/file-system.ts";
+import { systemCode } from "../core/errors.ts";
+import type { Random } from "../core/random.ts";
+import { replaceFile, systemFiles } from "../storage/fs/file-system.ts";
+import type { Keyring } from "./keyring.ts";
 
 /** With more than one line, no release takes the file's text for the secret. */
 const HEADER = "encrypted 1";
@@ -22,6 +22,10 @@ export interface OpenedFile {
 /** Resolves with undefined if the file is missing, and with the empty text if it is unreadable. */
 export function readSecretFile(file: string): Promise<string | undefined> {
   return readFile(file, "utf8").catch((error) => (systemCode(error) === "ENOENT" ? undefined : ""));
+}
+
+export function isEncryptedSecretFile(content: string): boolean {
+  return content.startsWith(`${HEADER}\n`);
 }
 
 export function openSecretFile(content: string | undefined, keyring: Keyring): OpenedFile {
