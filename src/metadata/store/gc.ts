@@ -37,6 +37,12 @@ export const PURGE_AFTER_MS = 86_400_000;
 /** Blobs that an operator has deleted, by their hashes. */
 export const DELETED_BLOBS = collection("blobs/", {});
 
+/**
+ * Leftovers have a horizon, like a bucket of this name, so that all nodes follow the first one that removes them. A node
+ * that kept its replicas would try again and again to repair those of the others.
+ */
+const LEFTOVERS = "(leftovers)";
+
 /** Deleted replicas may reappear after disk corruption, so their hashes are remembered for this long. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 
@@ -175,13 +181,14 @@ export function beginRemoval(
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
     const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
     const due = db.all(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
-    raiseHorizon(db, bucket, Math.max(0, ...due.map((row) => row["changed_ms"] as number)));
+    raiseHorizon(db, bucket, lastEndMs(due));
     rows.push(...due);
     if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, objectsMs, limit - rows.length));
     bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
   }
-  const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
-  for (const version of versions) noteBlobsOf(db, version);
+  const dueIds = new Set(rows.map(({ id }) => id));
+  const leftovers = leftoverRows(db, horizonMs(db, LEFTOVERS, db.timesMs[0] as number), limit, settled);
+  const versions = beginRemovalOf(db, [...rows, ...leftovers.filter(({ id }) => !dueIds.has(id))].slice(0, limit));
   db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
   return versions;
 }
@@ -191,20 +198,35 @@ export function beginRemoval(
  * uploads that have ended, the replicas of refused uploads, and the blobs that re-encryption has replaced or given up.
  */
 export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: number, settled: Vector): ObjectVersion[] {
+  const rows = leftoverRows(db, untilMs, limit, settled);
+  raiseHorizon(db, LEFTOVERS, lastEndMs(rows));
+  return beginRemovalOf(db, rows);
+}
+
+function leftoverRows(db: SqliteFile, untilMs: number, limit: number, settled: Vector): Row[] {
   const settledJson = JSON.stringify(expanded(db, settled));
-  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, settledJson];
-  const select = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
-    AND bucket = '${SYSTEM_BUCKET}' AND name >= ? AND name < ? AND changed_ms <= ? AND size <> ${MARKER_SIZE}
-    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
   const selectRefused = `SELECT * FROM versions INDEXED BY aborted WHERE ${WAS_ABORTED} AND changed_ms <= ?
     AND bucket <> '${SYSTEM_BUCKET}' AND ${isSettled("versions")} LIMIT ?`;
-  const rows = db.all(selectRefused, untilMs, settledJson, limit);
-  for (const prefix of [PARTS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix]) {
-    rows.push(...db.all(select, prefix, after(prefix), untilMs, ...limits, ...limits, limit - rows.length));
-  }
+  const refused = db.all(selectRefused, untilMs, settledJson, limit);
+
+  const isContent = [PARTS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix]
+    .map((prefix) => `name GLOB '${prefix}*'`)
+    .join(" OR ");
+  const selectUnused = `SELECT * FROM versions INDEXED BY unremoved WHERE state = ${GONE} AND removed = 0
+    AND bucket = '${SYSTEM_BUCKET}' AND changed_ms <= ? AND (${isContent}) AND size <> ${MARKER_SIZE}
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, settledJson];
+  return [...refused, ...db.all(selectUnused, untilMs, ...limits, ...limits, limit - refused.length)];
+}
+
+function beginRemovalOf(db: SqliteFile, rows: readonly Row[]): ObjectVersion[] {
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
   for (const version of versions) noteBlobsOf(db, version);
   return versions;
+}
+
+function lastEndMs(rows: readonly Row[]): number {
+  return Math.max(0, ...rows.map((row) => row["changed_ms"] as number));
 }
 
 /** Marks a row's blobs as deleted. Call it before dropping or overwriting a row whose data may still exist. */

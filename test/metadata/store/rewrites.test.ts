@@ -173,6 +173,17 @@ describe("leftovers", () => {
     expect(leftoversOf(table)).toEqual([partOf("failed").key]);
   });
 
+  test("are due in the regular collection once a node has begun to remove them", () => {
+    const [table] = cluster();
+    table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [partOf("failed")], sha1: "failed" }) });
+    table.endAll([UPLOAD_ID]);
+    table.end(ID);
+    const dueIds = () => table.beginRemoval(0, 100, 0, table.versionVector()).map(({ id }) => id);
+    expect(dueIds()).toEqual([]);
+    leftoversOf(table);
+    expect(dueIds()).toEqual([UPLOAD_ID]);
+  });
+
   test("of a failed upload give way with the history", () => {
     const [table] = cluster();
     table.begin({ ...ROW, id: UPLOAD_ID, details: JSON.stringify({ parts: [partOf("failed")], sha1: "failed" }) });
