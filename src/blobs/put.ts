@@ -1,4 +1,4 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
+import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
@@ -93,7 +93,7 @@ export class Put {
     else
       this.outcomes.note(
         failures.join("; ") || "too few nodes accept uploads",
-        2 * copies.length >= wanted || this.isClusterShort(),
+        (2 * copies.length >= wanted && this.reachesHalf()) || this.isClusterShort(),
       );
     const noSpace = replicated.noSpace || (copies.length + failures.length === 0 && writes.isLow);
     return { ...replicated, noSpace, key: upload.key };
@@ -109,8 +109,16 @@ export class Put {
   private isClusterShort(): boolean {
     const { nodes, writeQuorum } = this.options.view();
     if (nodes.length === 1) return this.options.writes.isLow;
-    const reached = nodes.filter(({ live, peer }) => live && !peer.unreachableBecause);
-    return 2 * reached.length >= nodes.length && reached.filter(({ writeable }) => writeable).length < writeQuorum;
+    const reached = nodes.filter(isReached);
+    const areWritersFew = reached.filter(({ writeable }) => writeable).length < writeQuorum;
+    return areWritersFew && 2 * reached.length >= nodes.length && this.reachesHalf();
+  }
+
+  /** Counts failure domains, because a machine that is cut off still reaches all of its own drives. */
+  private reachesHalf(): boolean {
+    const { nodes } = this.options.view();
+    const countDomains = (some: readonly ViewNode[]) => new Set(some.map(failureDomainOf)).size;
+    return 2 * countDomains(nodes.filter(isReached)) >= countDomains(nodes);
   }
 
   /** A new blob is often read soon. Bytes that were in a file in the meantime are hashed again. */
@@ -150,6 +158,10 @@ export class Put {
     const own = writes.reason === null ? "" : ` (this one: ${writes.reason})`;
     throw new CaskError("READ_ONLY", `no node accepts new blobs${own}`);
   }
+}
+
+function isReached({ live, peer }: ViewNode): boolean {
+  return live && !peer.unreachableBecause;
 }
 
 function belongsToFile(): CaskError {

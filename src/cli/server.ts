@@ -1,10 +1,17 @@
 import { environment } from "../config/config.ts";
 import { readCommandLine, USAGE } from "../config/minio/command-line.ts";
-import { hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { runDrive, runServer } from "../launch/run-server.ts";
-import { EXIT } from "../node/run-node.ts";
+import { EXIT } from "../node/exit-codes.ts";
 import { SUPERVISED } from "../node/supervised.ts";
+
+/** The errors with which a server refuses to start. */
+const EXIT_CODES: Partial<Record<CaskError["code"], number>> = {
+  BAD_CONFIG: EXIT.badConfig,
+  ROOT_IN_USE: EXIT.failed,
+  UUID_IN_USE: EXIT.refused,
+};
 
 /** `cask server`. `words`: those after `server`. */
 export async function server(words: readonly string[]): Promise<void> {
@@ -19,8 +26,9 @@ export async function server(words: readonly string[]): Promise<void> {
     const level = flags.quiet ? "warn" : "info";
     await runServer(words, environment(), createLogger({ level, ring: new LogRing() }));
   } catch (error) {
-    if (!hasCode(error, "BAD_CONFIG")) throw error;
+    const exitCode = error instanceof CaskError ? EXIT_CODES[error.code] : undefined;
+    if (exitCode === undefined) throw error;
     process.stderr.write(`${messageOf(error)}\n`);
-    process.exitCode = EXIT.badConfig;
+    process.exitCode = exitCode;
   }
 }

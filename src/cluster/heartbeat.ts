@@ -4,6 +4,7 @@ import type { Logger } from "../core/log.ts";
 import { type NodeClient, UuidConflict } from "../peer/node-client.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
+import { isFormerAddress } from "./former-addresses.ts";
 import type { Identity } from "./identity.ts";
 import { isLive, isSameProcess, isUnaware } from "./membership.ts";
 
@@ -17,6 +18,8 @@ export interface HeartbeatOptions {
   readonly onConflict: () => void;
   /** Called with the cluster id of each accepted node that has one. */
   readonly onClusterId?: (id: string) => void;
+  /** This process runs at another address than the last one did, so its data folder may be a copy. */
+  readonly hasMoved?: boolean;
   readonly log: Logger;
 }
 
@@ -71,7 +74,7 @@ export class Heartbeat {
   /** Rejects with OTHER_CLUSTER. A member that counts as dead may be back with a new disk, in another cluster. */
   async assertSameCluster(uuid: string): Promise<void> {
     const member = this.options.cluster.member(uuid);
-    if (!member || isLive(member)) return;
+    if (!member || isLive(member) || isFormerAddress(member.nodeInfo.base_url)) return;
     await this.meet(member.nodeInfo.base_url).catch((error: unknown) => {
       if (hasCode(error, "OTHER_CLUSTER")) throw error;
     });
@@ -140,7 +143,7 @@ export class Heartbeat {
     const { cluster, client, log } = this.options;
     try {
       const answer = await client.exchange(known.base_url, cluster.nodeInfo(), signal);
-      return answer.uuid === known.uuid && isSameProcess(answer, known);
+      return answer.uuid === known.uuid && !isSameProcess(answer, nodeInfo);
     } catch (error) {
       log.info(
         {},
@@ -151,22 +154,30 @@ export class Heartbeat {
     }
   }
 
-  /** The process that has not joined yet stops. If both have, both become read-only. */
+  /** The newcomer stops. If both processes are established, both become read-only. */
   private conflict(other: NodeInfo | null, message: string): CaskError {
-    const { cluster, log, onRefused, onConflict } = this.options;
-    const own = cluster.nodeInfo();
+    const { log, onRefused, onConflict } = this.options;
     const error = new CaskError(
       "UUID_IN_USE",
       `${message}. Set a different CASK_UUID for each node, or stop the other one`,
     );
-    const bothStarting = other !== null && !own.joined && !other.joined;
-    if (bothStarting ? startedLater(own, other) : !own.joined) {
+    if (this.isNewcomer(other)) {
       onRefused(error);
     } else if (other === null || other.joined) {
       onConflict();
       log.error({}, `${error.message}. This node is read-only until the other one is gone`);
     }
     return error;
+  }
+
+  /** `other`: the second process with this UUID, or null if a third node has refused this one in its favor. */
+  private isNewcomer(other: NodeInfo | null): boolean {
+    const { cluster, hasMoved = false } = this.options;
+    const own = cluster.nodeInfo();
+    if (!own.joined) return other === null || other.joined || startedLater(own, other);
+    if (other !== null) return false;
+    // A node also counts as joined if it has no neighbors, or has met only other copies.
+    return hasMoved || !cluster.members().some(({ isMet }) => isMet);
   }
 }
 

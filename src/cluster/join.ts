@@ -6,6 +6,7 @@ import { addrOf, formatEndpoint } from "../gossip/wire/endpoint.ts";
 import { tlsAdvice } from "../peer/node-client.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
+import { isFormerAddress } from "./former-addresses.ts";
 import type { GossipMembers } from "./gossip-members.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import type { Member } from "./membership.ts";
@@ -113,7 +114,9 @@ export class Join {
     const { cluster, clock, log } = this.options;
     if (clock.nowMs() < this.lostAtMs) return;
     this.lostAtMs = clock.nowMs() + SEED_RETRY_MAX_MS / 2;
-    const dead = cluster.members().filter(({ state }) => state === "dead");
+    const dead = cluster
+      .members()
+      .filter(({ state, nodeInfo }) => state === "dead" && !isFormerAddress(nodeInfo.base_url));
     const tries = Array.from({ length: Math.min(LOST_CONCURRENCY, dead.length) }, () => {
       const { base_url: url } = (dead[this.lostTurn++ % dead.length] as Member).nodeInfo;
       return this.meet({ kind: "url", url }, signal).catch((error: unknown) =>

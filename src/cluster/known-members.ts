@@ -14,6 +14,8 @@ export interface KnownCluster {
   /** Set once a member has reported data: this node belongs to that cluster, even while it is empty. */
   readonly haveData?: boolean;
   readonly removals?: RemovalRecords | undefined;
+  /** The base URL of the node that saved these members. Empty: some other address than the present one. */
+  readonly ownUrl?: string | undefined;
 }
 
 export class KnownMembers {
@@ -38,7 +40,7 @@ export class KnownMembers {
     }
   }
 
-  async save({ members, forgotten, leastReplicas, haveData, removals }: KnownCluster): Promise<void> {
+  async save({ members, forgotten, leastReplicas, haveData, removals, ownUrl }: KnownCluster): Promise<void> {
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
     const content: KnownCluster = {
       members: sorted,
@@ -46,6 +48,7 @@ export class KnownMembers {
       leastReplicas,
       ...(haveData && { haveData }),
       removals,
+      ownUrl,
     };
     const text = JSON.stringify(content);
     if (text === this.written || this.isClosed) return;
@@ -62,7 +65,7 @@ export class KnownMembers {
 
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
-  const { members, forgotten = [], leastReplicas = null, haveData, removals } = fieldsOf(value);
+  const { members, forgotten = [], leastReplicas = null, haveData, removals, ownUrl } = fieldsOf(value);
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
@@ -71,6 +74,7 @@ function parseKnown(value: object): KnownCluster {
     leastReplicas: leastReplicas as number | null,
     ...(haveData === true && { haveData }),
     ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
+    ...(typeof ownUrl === "string" && { ownUrl }),
   };
 }
 

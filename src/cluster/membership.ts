@@ -1,6 +1,7 @@
 import { CaskError } from "../core/errors.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import { type Neighbor, type NodeInfo, parseNodeInfo, type RemovalRecords } from "../peer/protocol.ts";
+import { isFormerAddress } from "./former-addresses.ts";
 import { RemovalLog } from "./removal-log.ts";
 
 export type MemberState = "alive" | "suspect" | "dead" | "left";
@@ -113,11 +114,20 @@ export class Membership {
     return { uuid: nodeInfo.uuid, baseUrl: nodeInfo.base_url, from, to: state };
   }
 
-  /** Returns whether the member was new. It counts as dead until gossip reports it. */
+  /** Returns whether the member or its address was new. It counts as dead until gossip reports it. */
   heardOf({ uuid, base_url, store, replication, machine, mount_depth }: Neighbor, nowMs: number): boolean {
-    if (this.table.has(uuid) || this.hasForgotten(uuid)) return false;
+    const known = this.table.get(uuid);
+    if (known) return this.learnAddress(known, base_url);
+    if (this.hasForgotten(uuid)) return false;
     this.refuseBeyondBound(uuid);
     this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth }, nowMs));
+    this.version++;
+    return true;
+  }
+
+  private learnAddress(member: Member, base_url: string): boolean {
+    if (!isFormerAddress(member.nodeInfo.base_url) || isFormerAddress(base_url)) return false;
+    this.table.set(member.nodeInfo.uuid, { ...member, nodeInfo: { ...member.nodeInfo, base_url } });
     this.version++;
     return true;
   }

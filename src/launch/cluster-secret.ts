@@ -32,7 +32,7 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
   const keys = new DriveKeys(config.CASK_ENCRYPTION_KEYS);
   const copies = drives.map(({ folder, secrets }) => ({ folder, ...openSecrets(secrets, keys.keyring) }));
   const stored = joinSecrets(copies, derived);
-  const save = (folder: string) => saveSecrets(folder, stored, keys.keyring, random);
+  const save = (folder: string) => saveSecrets(folder, stored, keys, random);
   let current = given ?? derived ?? stored.generated;
   const locked = copies.find(({ lockedBy }) => lockedBy.length > 0);
   // A start without any master key would store the secret in the clear.
@@ -64,6 +64,8 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
 /** The master keys with which a machine encrypts the secrets on its drives. */
 class DriveKeys {
   keyring: Keyring;
+  /** Whether the server has started with these keys. */
+  areConfirmed = false;
   private entries: readonly string[];
 
   constructor(entries: readonly string[]) {

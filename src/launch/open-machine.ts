@@ -1,4 +1,5 @@
 import path from "node:path";
+import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { nameOf } from "../cluster/join.ts";
 import { type Config, type Environment, loadConfig } from "../config/config.ts";
 import { flagWords } from "../config/minio/command-line.ts";
@@ -39,6 +40,8 @@ export interface OpenMachine {
   /** Rejects with the reason while the drive can't be used. */
   prepare(index: number): Promise<DriveStart>;
   noteClusterId(id: string): Promise<void>;
+  /** Call it once the server serves. Until then, the secrets on the drives keep the master keys of the last start. */
+  confirmStart(): Promise<void>;
   /** Reads the master keys again, and encrypts the secrets on the drives with them. Rejects with BAD_CONFIG. */
   reloadKeys(): Promise<void>;
 }
@@ -55,7 +58,7 @@ interface Opening extends Surroundings {
 /**
  * Does all that `cask server` must do before its first node starts: reads the drives, finds the cluster, records
  * the layout, and takes over a MinIO volume. `words`: those after `server`.
- * Rejects with BAD_CONFIG, or with the reason of the signal.
+ * Rejects with BAD_CONFIG, ROOT_IN_USE or UUID_IN_USE, or with the reason of the signal.
  */
 export async function openMachine(
   words: readonly string[],
@@ -110,6 +113,10 @@ async function enroll(inspected: Opening, { env, nodes, derives }: Given): Promi
     folders,
     config,
     noteClusterId: (id) => layout.noteClusterId(id),
+    async confirmStart() {
+      secrets.keys.areConfirmed = true;
+      if (!secrets.keys.keyring.isEmpty) await layout.refresh();
+    },
     async reloadKeys() {
       secrets.keys.renew(masterKeysIn(env));
       if (!secrets.keys.keyring.isEmpty) await layout.refresh();
@@ -158,7 +165,11 @@ async function inspectMachine(start: Start, nodes: readonly Environment[], servi
   );
   const layout = new MachineLayout(places, address, services);
   await layout.inspect();
+  await layout.assertUnused();
   const { drives, own } = layout;
+  // The other drives of a copied machine may have been let in, because their originals were down.
+  const duplicate = own.find(({ isDuplicate, node }) => isDuplicate && (only?.CASK_UUID ?? node) === node);
+  if (duplicate) throw new RefusedAsDuplicate(duplicate.stateFolder, duplicate.node as string);
   const usable = own[0] ?? drives.find(({ problem }) => !problem);
   if (!usable) throw cannotStart(drives.map(({ problem }) => problem).join("\n"));
   // With as many drives of one server as of another, neither is obviously the mistake.

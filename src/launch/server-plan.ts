@@ -6,7 +6,14 @@ import { FIRST_PORTS, START_DEFAULTS } from "../config/start-defaults.ts";
 import type { Layout } from "./layout/record.ts";
 import { localHost, parsePort, planNodes } from "./planner.ts";
 
-const OF_ONE_NODE = ["CASK_DISK_BACKEND_ROOT", "CASK_STATE_DIR", "CASK_COCKATIEL_PORT"] as const;
+const MOVE_FIRST = "move that folder's contents into .cask on the first drive, and only then remove the setting";
+
+/** The settings that only a server with one drive may have, and what to do about each. */
+const OF_ONE_NODE = [
+  { name: "CASK_DISK_BACKEND_ROOT", advice: MOVE_FIRST },
+  { name: "CASK_STATE_DIR", advice: MOVE_FIRST },
+  { name: "CASK_COCKATIEL_PORT", advice: "remove it, or start each node itself" },
+] as const;
 
 const NAME_MAX_CHARS = 64;
 
@@ -14,8 +21,8 @@ const NAME_MAX_CHARS = 64;
 export async function planAddresses(start: Start): Promise<Environment[]> {
   const { env, folders } = start;
   if (folders.length === 1) return [env];
-  const refused = OF_ONE_NODE.find((name) => isSet(env, name));
-  if (refused) throw cannotStart(`${refused} can't apply to several folders: remove it, or start each node itself`);
+  const refused = OF_ONE_NODE.find(({ name }) => isSet(env, name));
+  if (refused) throw cannotStart(`${refused.name} can't apply to several folders: ${refused.advice}`);
   const [base, hasPeers] = [baseOf(start), isSet(env, "CASK_BASE_URL")];
   const firstPort = parsePort("CASK_PORT", settingOf(start, "CASK_PORT")) || Number(base.port);
   const firstGossip = parsePort(

@@ -3,6 +3,7 @@ import { addAbortListener } from "node:events";
 import type { Environment } from "../config/config.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
+import { EXIT } from "../node/exit-codes.ts";
 import { type FromNode, REPORT_EVERY_MS, type Report } from "../node/supervised.ts";
 
 /** The pause before a node is started again. It doubles while the node keeps failing. */
@@ -13,6 +14,9 @@ const RECHECK_MS = 2_000;
 
 /** A node that hangs is killed so long after the request to stop. */
 const KILL_AFTER_MS = 25_000;
+
+/** A node that has served is killed when it misses this many reports in a row, which takes a minute. */
+const MISSED_REPORTS_MAX_COUNT = 60_000 / REPORT_EVERY_MS;
 
 export interface Command {
   /** The arguments of Node.js. */
@@ -38,7 +42,7 @@ export interface Child {
 }
 
 export interface SupervisorOptions extends Services {
-  /** Whether a node that ends is started again. */
+  /** Whether a node that ends or freezes is started again. */
   readonly restarts: boolean;
   readonly onMessage?: (child: Child, message: FromNode) => void;
   /** Called when a node ends without a request to stop. */
@@ -117,7 +121,10 @@ export class Supervisor {
 
   private noteFailure(child: Child, code: number | null): void {
     child.hasFailed = true;
-    if (this.hasServed || !this.children.every(({ hasFailed }) => hasFailed)) return;
+    const cannotStart = !this.hasServed && this.children.every(({ hasFailed }) => hasFailed);
+    // A duplicate suggests that the whole machine is a copy, so none of its nodes may stay in the cluster.
+    const isDuplicate = this.options.restarts && code === EXIT.refused;
+    if (!cannotStart && !isDuplicate) return;
     this.exitCode = code || 1;
     this.stop();
   }
@@ -135,11 +142,33 @@ export class Supervisor {
     const listening = addAbortListener(this.stopping, () => {
       cancelKill = clock.timer(KILL_AFTER_MS, () => running.kill("SIGKILL"));
     });
+    const stopWatching = this.options.restarts ? this.killIfFrozen(child) : undefined;
     const closed = new Promise<number | null>((resolve) => running.on("error", () => undefined).on("close", resolve));
     const [code] = await Promise.all([closed, child.planned.capture?.(running)]);
     listening[Symbol.dispose]();
     cancelKill?.();
+    stopWatching?.();
     child.report = undefined;
     return code;
+  }
+
+  /** Counts checks rather than time, because the whole machine may have been suspended. Returns a function that ends them. */
+  private killIfFrozen(child: Child): () => void {
+    const { clock, log } = this.options;
+    let missedCount = 0;
+    const check = () => {
+      missedCount = child.report && !this.isResponsive(child) ? missedCount + 1 : 0;
+      if (missedCount < MISSED_REPORTS_MAX_COUNT) {
+        cancel = clock.timer(REPORT_EVERY_MS, check);
+        return;
+      }
+      log.error(
+        {},
+        `the node of ${child.planned.folder} has not responded for a minute, and is killed. Check its drive`,
+      );
+      child.process?.kill("SIGKILL");
+    };
+    let cancel = clock.timer(REPORT_EVERY_MS, check);
+    return () => cancel();
   }
 }

@@ -1,7 +1,9 @@
 import { Cluster } from "../cluster/cluster.ts";
 import { Coordinator } from "../cluster/coordinator.ts";
 import { Departures } from "../cluster/departures.ts";
+import { assertNotDuplicate, markAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { Forget } from "../cluster/forget.ts";
+import { hasMoved, withoutFormerAddresses } from "../cluster/former-addresses.ts";
 import { GossipMembers } from "../cluster/gossip-members.ts";
 import { Heartbeat } from "../cluster/heartbeat.ts";
 import { Join, nameOf } from "../cluster/join.ts";
@@ -11,6 +13,7 @@ import { encodeMetadata } from "../cluster/metadata.ts";
 import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
+import { type CaskError, messageOf } from "../core/errors.ts";
 import { late } from "../core/late.ts";
 import type { Metrics } from "../core/metrics.ts";
 import { programBeside } from "../core/threads/thread.ts";
@@ -38,7 +41,11 @@ export interface MembersInput {
 export type Members = Awaited<ReturnType<typeof buildMembers>>;
 
 export async function buildMembers(dependencies: Required<NodeDependencies>, input: MembersInput) {
-  const { config, machine, clock, random, log, onFatal } = dependencies;
+  const { config, machine, clock, random, log } = dependencies;
+  const { identity, writes } = input.replicas;
+  assertNotDuplicate(config.CASK_STATE_DIR, identity.uuid);
+  const isMoved = hasMoved(input.known.ownUrl, config.CASK_BASE_URL);
+  const known = isMoved ? membersAfterMove(dependencies, input.known) : input.known;
   const port = config.CASK_CLUSTER_SECRET === undefined ? null : await machine.bindGossipPort(config);
   try {
     // Without a secret, a random one ensures that no other node is accepted.
@@ -50,12 +57,21 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(dependencies, input, { nodeSecret, keyDigests, port, placements });
+    const cluster = buildCluster(dependencies, { ...input, known }, { nodeSecret, keyDigests, port, placements });
     const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
-    const { identity, writes } = input.replicas;
+    const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
     const onConflict = () => writes.noteConflict();
     const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
-    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused: onFatal, onConflict, onClusterId, log });
+    const heartbeat = new Heartbeat({
+      cluster,
+      client,
+      identity,
+      hasMoved: isMoved,
+      onRefused,
+      onConflict,
+      onClusterId,
+      log,
+    });
     const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
     const forget = new Forget({ cluster, client, log });
     return {
@@ -90,6 +106,28 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
     await port?.transport.stop();
     throw error;
   }
+}
+
+function membersAfterMove({ config, machine, log }: Required<NodeDependencies>, known: KnownCluster): KnownCluster {
+  // A plain node may be set up without neighbors, and then has no other way back into its cluster.
+  if (config.CASK_NEIGHBORS.length === 0 && !machine.drive) return known;
+  if (known.members.length > 0) {
+    log.info({}, "this node has a new address, so it looks for its cluster only at the neighbors that it was given");
+  }
+  return { ...known, members: withoutFormerAddresses(known.members, config.CASK_NEIGHBORS.map(nameOf)) };
+}
+
+async function stopAsDuplicate(dependencies: Required<NodeDependencies>, uuid: string, refusal: CaskError) {
+  const { config, machine, log, onFatal } = dependencies;
+  try {
+    await markAsDuplicate(machine.fileSystem, config.CASK_STATE_DIR, uuid);
+  } catch (error) {
+    log.error(
+      { err: error },
+      `could not record that this node is a duplicate. Do not start it again: ${messageOf(error)}`,
+    );
+  }
+  onFatal(refusal);
 }
 
 interface ClusterParts {
@@ -146,7 +184,7 @@ function buildCluster(
     makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
     known,
     isNew: identity.isNew,
-    save: (changed) => knownMembers.save(changed),
+    save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL }),
     onChange: (change) => countChange(metrics, change),
     clock,
     log,

@@ -1,4 +1,5 @@
 import { setFlagsFromString } from "node:v8";
+import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
@@ -6,12 +7,10 @@ import { createLogger, LogRing } from "../core/log.ts";
 import { letYoungGenerationGrow } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
+import { EXIT } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
-
-/** `refused`: another live node has the same UUID, or uses the same prefix on S3. */
-export const EXIT = { stopped: 0, failed: 1, badConfig: 2, refused: 3 } as const;
 
 /**
  * Lets the heap grow to four times its live size before a full collection. V8 counts buffers as growth, and by
@@ -25,7 +24,7 @@ export interface RunOptions extends Pick<Machine, "drive" | "address"> {
   /** Whether a `Supervisor` has started this process. */
   readonly isSupervised?: boolean;
   /** Called once the ports are open. */
-  readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => void;
+  readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => Promise<void>;
 }
 
 const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
@@ -77,7 +76,7 @@ async function main({ read = fromEnvironment, isSupervised, drive, address, onSt
   process.on("SIGHUP", () => void node.renew(again));
   const { port, s3ApiPort } = await node.start();
   letYoungGenerationGrow();
-  onStart?.({ port, s3ApiPort });
+  await onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(
       node,
@@ -92,6 +91,6 @@ export function runNode(options: RunOptions = {}): Promise<void> {
   return main(options).catch((error: unknown) => {
     const message = error instanceof CaskError ? error.message : String(error instanceof Error ? error.stack : error);
     console.error(`cask cannot start: ${withSourceLines(message)}`);
-    process.exit(EXIT.failed);
+    process.exit(error instanceof RefusedAsDuplicate ? EXIT.refused : EXIT.failed);
   });
 }

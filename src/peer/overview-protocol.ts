@@ -41,6 +41,8 @@ const REPORT = v.object({
     isCaughtUp: v.boolean(),
     waitsForSpace: v.optional(v.boolean()),
   }),
+  /** Whether `isFailing` may change within seconds, because a test write has not ended. */
+  isTestingDrive: v.optional(v.boolean()),
   spread: v.optional(amount),
   /** Equal on nodes that see the same live members in the same zones. */
   ring: text,

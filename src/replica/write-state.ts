@@ -157,6 +157,11 @@ export class WriteState {
     return this.failure !== null;
   }
 
+  /** A test write is running, and has not taken long enough yet to tell whether the drive hangs. */
+  get isTestingDrive(): boolean {
+    return this.probing !== undefined && this.failure === null;
+  }
+
   get isDraining(): boolean {
     return this.options.isDraining?.() ?? false;
   }

@@ -13,6 +13,7 @@ function setUp() {
       writes: { inConflict: false },
       put: { outcomes },
       declaredBuckets: {},
+      replicator: {},
     } as never);
   const fail = (count: number) => {
     for (let i = 0; i < count; i++) outcomes.note("EROFS: read-only file system");

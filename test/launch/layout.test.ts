@@ -253,3 +253,31 @@ test("servers that start at once on empty drives run only with the names and the
     else expect(result.reason.message).toContain("another server is starting");
   }
 });
+
+test.each(["d1", "d{1...2}"])("%s is refused without the setting that put its data elsewhere", async (pattern) => {
+  mkdirSync(at("d1"));
+  const { names } = await open("d1", { CASK_DISK_BACKEND_ROOT: at("elsewhere") });
+  await expect(open(pattern)).rejects.toThrow(`is in ${at("elsewhere")}`);
+  cpSync(at("elsewhere"), at("d1/.cask"), { recursive: true });
+  expect((await open(pattern)).names[0]).toBe(names[0]);
+});
+
+test("a machine with a drive that was refused as a duplicate starts only when the marker is deleted", async () => {
+  const { names } = await open("d{1...2}");
+  const marker = `d2/.cask/duplicate-of-${names[1]}`;
+  write(marker, "");
+  await expect(open("d{1...2}")).rejects.toThrow(`delete ${at(marker)}`);
+  remove(marker);
+  expect((await open("d{1...2}")).names).toEqual(names);
+});
+
+test("a drive of version 0.5, and a new drive beside it, learn that their members are from another address", async () => {
+  const savedIn = (drive: string) => JSON.parse(readFileSync(at(`${drive}/.cask/members.json`), "utf8"));
+  writeNode("d1", "a", { b: "http://m2:9001" });
+  await open("d1", M1);
+  await open("d1", M1);
+  expect(savedIn("d1").ownUrl).toBeUndefined();
+  await open("d{1...2}", { CASK_BASE_URL: "http://staging:9001" });
+  expect(savedIn("d1").ownUrl).toBe("http://m1:9001");
+  expect(savedIn("d2").ownUrl).toBe("");
+});

@@ -5,11 +5,13 @@ import type { Terminal } from "../../src/cli/terminal.ts";
 import { type Config, type Environment, loadConfig } from "../../src/config/config.ts";
 import { LogRing, silentLogger } from "../../src/core/log.ts";
 import { Keyring } from "../../src/encryption/keyring.ts";
+import { openMachine } from "../../src/launch/open-machine.ts";
 import { thisMachine } from "../../src/node/machine.ts";
 import { createNode } from "../../src/node/node.ts";
 import { type DriveAttributes, OwnDrive } from "../../src/node/own-drive.ts";
+import { lockFolder } from "../../src/storage/fs/folder-lock.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { opened } from "../support/machines/opened.ts";
+import { opened, surroundings } from "../support/machines/opened.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -172,4 +174,22 @@ describe("after the loss of the only drive", () => {
       expect(results).toEqual([isRestored, isRestored, isRestored]);
     });
   });
+});
+
+test("a second server on the same drive is refused before it writes anything", async () => {
+  await opened([at("d1")]);
+  const lock = lockFolder(at("d1/.cask/lock"), dir);
+  try {
+    const before = allBytes();
+    await expect(opened([at("d{1...2}")], withKeys(NEW))).rejects.toMatchObject({ code: "ROOT_IN_USE" });
+    expect(allBytes()).toBe(before);
+  } finally {
+    lock.release();
+  }
+});
+
+test("a start with a new master key that never serves leaves the secret readable without that key", async () => {
+  const secret = await secretOf(at("d1"));
+  await openMachine([at("d1")], withKeys(NEW), surroundings());
+  expect(await secretOf(at("d1"))).toBe(secret);
 });

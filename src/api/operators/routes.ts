@@ -2,7 +2,7 @@ import { type Request, type Response, Router } from "express";
 import { type NeighborAddress, readNeighbor } from "../../cluster/neighbor-address.ts";
 import { statusOfAll } from "../../console/dashboard/health-section.ts";
 import { forgottenPage } from "../../console/dashboard/operations.ts";
-import { takeSnapshot } from "../../console/dashboard/overview.ts";
+import { takeConclusiveSnapshot } from "../../console/dashboard/overview.ts";
 import { joinedPage } from "../../console/forms.ts";
 import { placementPage } from "../../console/placement-page.ts";
 import { sendPage } from "../../console/routes.ts";
@@ -55,7 +55,7 @@ export function adminRoutes(context: OperatorContext): Router {
   router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
   router.get(expressPath("status"), async (req, res) => {
     const isOfAll = req.query["notices"] !== undefined;
-    sendJson(res, 200, isOfAll ? statusOfAll(await takeSnapshot(context)) : statusJson(context));
+    sendJson(res, 200, isOfAll ? statusOfAll(await takeConclusiveSnapshot(context)) : statusJson(context));
   });
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));

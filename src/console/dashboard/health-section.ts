@@ -11,6 +11,7 @@ import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notice
 import type { ShownNode, Snapshot } from "./overview.ts";
 import { isOnlyNode } from "./overview.ts";
 
+const DRIVE_FAILS = "Writes to the drive of this node fail or hang. Check the drive, or replace it.";
 const SILENT = "This node does not report its state. It is very busy, or has an older version.";
 
 const HEADLINES = { good: "Healthy", warn: "Needs attention", bad: "Action needed" } as const;
@@ -96,7 +97,10 @@ function allNotices(snapshot: Snapshot): ShownNotice[] {
   const ofCluster = [...aboutOutage(snapshot), ...clusterNotices(status), ...aboutCapacity(snapshot)];
   const common = [...ofCluster.map((notice) => ({ ...notice, from: [] })), ...silent];
   const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
-  const all = [...common, ...grouped(own)];
+  const failing = nodes
+    .filter(({ overview }) => overview?.report?.state.isFailing)
+    .map((node) => ({ level: "bad" as const, text: DRIVE_FAILS, from: [node] }));
+  const all = [...common, ...grouped([...failing, ...own])];
   return all.length === 0 ? [{ ...allIsWell(status, recoveryOfAll(snapshot)), from: [] }] : bySeverity(all);
 }
 

@@ -3,6 +3,7 @@ import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
 import type { NodeOverview } from "../../peer/overview-protocol.ts";
 import type { ClusterSpace } from "../../protocol/status.ts";
+import { DISK_STALL_MS } from "../../replica/write-state.ts";
 import type { StatusContext } from "../../serving/context.ts";
 import { clusterSpaceOf } from "../../serving/status/capacity.ts";
 import { ownReport } from "../../serving/status/report.ts";
@@ -10,6 +11,8 @@ import { objectSizesOf } from "../../serving/status/space.ts";
 import { type Status, statusJson } from "../../serving/status/status.ts";
 import { type Survey, takeSurvey } from "../../serving/status/survey.ts";
 import { hasName, isFetchingNames, ownNotices } from "./notices.ts";
+
+const RETRY_MS = 500;
 
 export interface ShownNode {
   readonly uuid: string;
@@ -30,6 +33,18 @@ export interface Snapshot {
   readonly ended?: EndedTotals;
   /** Missing until this node has all metadata. */
   readonly space?: ClusterSpace | undefined;
+}
+
+/** Like `takeSnapshot`, for callers that ask only once. A drive that hangs looks healthy until its test has timed out. */
+export async function takeConclusiveSnapshot(context: StatusContext): Promise<Snapshot> {
+  const { clock } = context;
+  const endMs = clock.nowMs() + DISK_STALL_MS + 2 * RETRY_MS;
+  for (;;) {
+    const snapshot = await takeSnapshot(context);
+    const isConclusive = [...snapshot.survey.reports.values()].every(({ isTestingDrive }) => !isTestingDrive);
+    if (isConclusive || clock.nowMs() > endMs) return snapshot;
+    await clock.sleep(RETRY_MS);
+  }
 }
 
 /** Asks all live nodes. */

@@ -1,5 +1,6 @@
 import { access, constants, readdir } from "node:fs/promises";
 import path from "node:path";
+import { markerName } from "../../cluster/duplicate-marker.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { dataFolderIn, OWN_FOLDER } from "../../config/minio/folder.ts";
 import { activityOf, MINIO_FOLDER, readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
@@ -9,6 +10,7 @@ import { StateFile } from "../../storage/fs/state-file.ts";
 import { type Mount, mountOf } from "./mount.ts";
 import { type LayoutRecord, readRecord } from "./record.ts";
 import { readSecrets, type SecretFiles } from "./secrets.ts";
+import { dataIsElsewhere, LOCATION_FILE } from "./state-location.ts";
 
 /** With this file, an operator says that an empty folder is meant to replace a drive. */
 export const REBUILD_MARKER = "cask-rebuild";
@@ -35,6 +37,8 @@ export interface Drive extends Place {
   readonly isRecordDamaged?: boolean;
   /** The name of its node. */
   readonly node?: string | undefined;
+  /** The cluster has refused its node, because another one with that name was running. */
+  readonly isDuplicate?: boolean;
   /** Its volume id, once its node has run. */
   readonly store?: string | undefined;
   readonly known?: KnownCluster | undefined;
@@ -58,8 +62,18 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     const mount = await mountOf(isElsewhere ? stateFolder : folder);
     const takeover = await takeoverOf(place, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
     const found = { ...place, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
-    if (signs.some((name) => inner.includes(name)))
-      return { ...found, state: "used", ...(await readState(stateFolder)) };
+    if (
+      !isElsewhere &&
+      inner.includes(LOCATION_FILE) &&
+      !inner.includes("layout.json") &&
+      !inner.includes("files.sqlite")
+    )
+      throw await dataIsElsewhere(folder);
+    if (signs.some((name) => inner.includes(name))) {
+      const state = await readState(stateFolder);
+      const isDuplicate = state.node !== undefined && inner.includes(markerName(state.node));
+      return { ...found, ...state, state: "used", isDuplicate };
+    }
     mayHaveData = false;
     if (!isElsewhere) dataFolderIn(folder);
     await access(outer.includes(OWN_FOLDER) && !isElsewhere ? stateFolder : mount.existing, constants.W_OK);

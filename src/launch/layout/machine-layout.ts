@@ -1,8 +1,11 @@
-import { mkdir, rm } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { appendFile, mkdir, rm } from "node:fs/promises";
 import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { hasMoved } from "../../cluster/former-addresses.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { knownMember } from "../../cluster/membership.ts";
+import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
@@ -13,6 +16,7 @@ import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import { type Arrangement, arrange, ownDrives, type Situation, type Verdict } from "./arrange.ts";
 import { cannotUse, type Drive, inspectDrive, type Place, REBUILD_MARKER } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
+import { saveLocation } from "./state-location.ts";
 
 /** A drive that takes longer is left out until it answers. */
 const DRIVE_WAIT_MS = 10_000;
@@ -54,6 +58,19 @@ export class MachineLayout {
 
   async inspect(): Promise<void> {
     this.drives = await Promise.all(this.places.map((place) => this.inspectOne(place)));
+  }
+
+  /**
+   * Rejects with ROOT_IN_USE if another server runs on these drives, whose files this one must not touch. A few locked
+   * drives do not count: a killed node keeps its lock for as long as its drive hangs.
+   */
+  async assertUnused(): Promise<void> {
+    const used = this.drives.filter(({ state }) => state === "used");
+    const errors = await Promise.all(
+      used.map((drive) => this.bounded(drive, () => testLock(drive)).catch((error: unknown) => error)),
+    );
+    const refusals = errors.filter((error) => hasCode(error, "ROOT_IN_USE"));
+    if (2 * refusals.length > used.length) throw refusals[0];
   }
 
   /** Arranges the inspected drives, and records the result on each that can be used. */
@@ -185,14 +202,34 @@ export class MachineLayout {
       // Before the record: a node that knows these members can never found another cluster with other empty nodes.
       if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);
     }
+    // Before the record, which is about to lose the former address.
+    const ownUrl = this.lastUrlOf(drive);
+    if (drive.known && ownUrl !== drive.known.ownUrl)
+      await new KnownMembers(stateFolder).save({ ...drive.known, ownUrl });
     await (this.enrollment as Enrollment).saveSecrets(folder);
+    if (path.resolve(stateFolder) !== path.join(folder, OWN_FOLDER) && existsSync(folder)) {
+      // The folder may be a MinIO volume that is mounted read-only.
+      await saveLocation(folder, stateFolder).catch((error: unknown) => {
+        log.warn({}, `could not note in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
+      });
+    }
     if (!isDeepStrictEqual(record, drive.record)) await writeRecord(stateFolder, record);
     if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
   }
 
+  /** Up to version 0.5, nodes did not save their address with their members. Only the record shows that they have moved. */
+  private lastUrlOf({ known, record }: Drive): string | undefined {
+    if (!known?.members.length || known.ownUrl !== undefined) return known?.ownUrl;
+    const isAtSameAddress = this.address !== "" && record?.layout.address === this.address;
+    return isAtSameAddress ? undefined : record?.layout.address;
+  }
+
   /** All nodes of the cluster, with those of this machine that have run before. */
   private knownCluster(): KnownCluster {
-    const ofDrives = this.own.find(({ known }) => known?.members.length)?.known;
+    const source = this.own.find(({ known }) => known?.members.length);
+    const ofDrives = source?.known;
+    // A new drive must distrust the addresses that it gets from a drive which has moved.
+    const ownUrl = source && hasMoved(this.lastUrlOf(source), source.url) ? "" : undefined;
     const { members = [], ...rest } = { ...ofDrives, ...this.enrollment?.cluster };
     const forgotten = ofDrives?.forgotten ?? [];
     const siblings = this.own.flatMap(({ node, url, store, known }) => {
@@ -203,7 +240,7 @@ export class MachineLayout {
       const nodeInfo = parseNodeInfo({ uuid: node, base_url: url, store, replication: known?.leastReplicas ?? 1 });
       return knownMember({ nodeInfo, knownStore: store });
     });
-    return { ...rest, members: [...members, ...siblings], forgotten, leastReplicas: null };
+    return { ...rest, members: [...members, ...siblings], forgotten, leastReplicas: null, ownUrl };
   }
 
   private inspectOne(place: Place): Promise<Drive> {
@@ -223,4 +260,12 @@ export class MachineLayout {
       late,
     );
   }
+}
+
+/** Rejects with ROOT_IN_USE while a node runs on the drive. */
+async function testLock({ stateFolder }: Drive): Promise<void> {
+  const file = path.join(stateFolder, "lock");
+  // Locking is synchronous, so a frozen drive must block this call rather than the whole process.
+  await appendFile(file, "");
+  lockFolder(file, stateFolder).release();
 }

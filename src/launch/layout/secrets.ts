@@ -4,7 +4,7 @@ import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
 import type { Random } from "../../core/random.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
-import { openSecretFile, readSecretFile, writeSecretFile } from "../../encryption/secret-file.ts";
+import { type OpenedFile, openSecretFile, readSecretFile, writeSecretFile } from "../../encryption/secret-file.ts";
 
 const [GENERATED_FILE, DERIVED_FILE] = ["cluster-secret", "derived-secrets"];
 
@@ -79,18 +79,20 @@ export function setAside(folder: string, keyId: string): Promise<void> {
 
 /**
  * Writes what the drive lacks, or has for other master keys. A differing generated secret stays, because it may be the
- * undamaged one.
+ * undamaged one. Nothing is re-encrypted with unconfirmed keys, because a refused start must not lock the next one out.
  */
 export async function saveSecrets(
   folder: string,
   wanted: StoredSecrets,
-  keyring: Keyring,
+  { keyring, areConfirmed }: { readonly keyring: Keyring; readonly areConfirmed: boolean },
   random: Random,
 ): Promise<void> {
   const { files, ...found } = openSecrets(await readSecrets(folder), keyring);
   const write = (name: string, text: string) => writeSecretFile(fileIn(folder, name), text, keyring, random);
+  const hasOutdatedKeys = ({ isCurrent }: OpenedFile) => areConfirmed && !isCurrent;
   const generated = found.generated ?? wanted.generated;
-  if (generated && !(found.generated && files.generated.isCurrent)) await write(GENERATED_FILE, generated);
+  if (generated && (!found.generated || hasOutdatedKeys(files.generated))) await write(GENERATED_FILE, generated);
   const derived = joinSecrets([wanted, found]).derived.join("\n");
-  if (derived && !(derived === found.derived.join("\n") && files.derived.isCurrent)) await write(DERIVED_FILE, derived);
+  if (derived && (derived !== found.derived.join("\n") || hasOutdatedKeys(files.derived)))
+    await write(DERIVED_FILE, derived);
 }

@@ -2,11 +2,21 @@ import type { StatusContext } from "../context.ts";
 import type { Status } from "./status.ts";
 
 /** Why `/readyz` answers 503; null when clients should send requests to this node. */
-export function notReadyBecause({ cluster, writes, join, put, declaredBuckets }: StatusContext): string | null {
+export function notReadyBecause(context: StatusContext): string | null {
+  const { cluster, writes, join, put, declaredBuckets } = context;
   if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
   if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
   if (writes.inConflict) return "another node with this UUID is alive";
+  if (isCutOff(context)) return "is cut off from most of the cluster";
   return put.outcomes.areFailing ? `uploads fail: ${put.outcomes.status()?.last_error}` : null;
+}
+
+/** Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody. */
+function isCutOff({ cluster, replicator }: StatusContext): boolean {
+  if (!replicator.needsMajority) return false;
+  const { voters } = replicator.voting();
+  const unreachable = voters.filter((uuid) => cluster.member(uuid)?.state === "dead");
+  return 2 * unreachable.length > voters.length;
 }
 
 /** Says how downloads of named files suffer. Null if they don't. */

@@ -28,6 +28,7 @@ export function ownReport(context: StatusContext) {
     recovering: unfinishedWork(context, voting.voters),
     report: {
       state,
+      isTestingDrive: writes.isTestingDrive,
       spread,
       ring,
       voting,

@@ -225,6 +225,7 @@ test.each([
     notReadyBecause(
       stub({
         cluster: { joined: true },
+        replicator: {},
         declaredBuckets: {},
         join: { hasTried: true },
         writes: {},

@@ -17,6 +17,7 @@ export class Fleet {
   readonly folder = mkdtempSync(join(tmpdir(), "cask-machines-"));
   readonly subnet = `127.${randomInt(1, 255)}.${randomInt(1, 255)}`;
   machines: Machine[] = [];
+  private readonly created: Machine[] = [];
   private readonly built: string;
   private hostCount = 0;
   private readonly killAtExit = () => void this.kill();
@@ -36,11 +37,18 @@ export class Fleet {
 
   /** Adds a machine with empty drives, without starting it. */
   add(driveCount: number, env: Variables = {}): Machine {
+    const machine = this.addOutsider(driveCount, env);
+    this.machines.push(machine);
+    return machine;
+  }
+
+  /** Like `add`, for a machine that does not belong to the cluster. */
+  addOutsider(driveCount: number, env: Variables = {}): Machine {
     const host = this.nextHost();
     const machine = new Machine(join(this.folder, `machine${this.hostCount}`), host, driveCount);
     machine.built = this.built;
     machine.env = { ...SETTINGS, ...env };
-    this.machines.push(machine);
+    this.created.push(machine);
     return machine;
   }
 
@@ -52,7 +60,7 @@ export class Fleet {
 
   /** Kills all machines, and keeps their drives and logs. */
   async kill(): Promise<void> {
-    await Promise.all(this.machines.map((machine) => machine.kill()));
+    await Promise.all(this.created.map((machine) => machine.kill()));
     process.off("exit", this.killAtExit);
   }
 

@@ -25,5 +25,6 @@ export async function opened(words: readonly string[], env: Environment = {}, ar
   const prepare = (index: number): Promise<Node> =>
     settingsOf(index).catch((error: Error) => ({ problem: error.message }));
   const nodes = await Promise.all(machine.folders.map((_, index) => prepare(index)));
+  await machine.confirmStart();
   return { machine, prepare, nodes, names: nodes.map((node) => node.CASK_UUID) };
 }

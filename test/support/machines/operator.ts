@@ -1,10 +1,11 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { cloneMachine } from "./clone.ts";
 import { alone, withUrls, withVariables } from "./commands.ts";
 import type { Fleet } from "./fleet.ts";
 import { type Judge, lastingProblem, unless, whyNoMaintenance, whyWait } from "./judge.ts";
-import type { Machine } from "./machine.ts";
+import type { Command, Machine } from "./machine.ts";
 import type { Action, Maintenance, Plan, PlannedMachine } from "./plan.ts";
 import { nodesOf, type Retirement } from "./retirement.ts";
 
@@ -37,6 +38,7 @@ export class Operator {
     else if (action.kind === "add machines") for (const machine of this.add(action.machines)) this.start(machine);
     else if (action.kind === "retire machines") await this.retire(action.names.map((name) => this.machine(name)));
     else if (action.kind === "lose machine") await this.lose(this.machine(action.name));
+    else if (action.kind === "clone machine") await this.clone(this.machine(action.name), action.peers);
     else await this.maintain(action);
   }
 
@@ -71,6 +73,11 @@ export class Operator {
     await this.fleet.discard(machine);
     await this.judge.expectService();
     await this.retirement.removeDead(machine, this.otherThan([machine]));
+  }
+
+  private clone(original: Machine, peers: "staging" | "production"): Promise<void> {
+    const { fleet, judge } = this;
+    return cloneMachine({ fleet, judge, original, peers, commandOf: (machine, all) => this.commandOf(machine, all) });
   }
 
   private async maintain({ kind, name, drive = 1, end }: Maintenance): Promise<void> {
@@ -143,12 +150,15 @@ export class Operator {
 
   /** The command names the fleet as it is now. Running machines keep their older commands. */
   private start(machine: Machine): void {
-    const { machines } = this.fleet;
+    machine.start(this.commandOf(machine, this.fleet.machines));
+  }
+
+  private commandOf(machine: Machine, machines: readonly Machine[]): Command {
     const { words, env } =
       this.plan.form === "urls" ? withUrls(machines) : withVariables(machine, machines, this.secret);
     const zone = this.zones.get(machine);
     const chosen = { ...(zone && { CASK_ZONE: zone }), ...(this.plan.setsQuorums && QUORUMS) };
-    machine.start(machines.length === 1 ? alone(machine) : { words, env: { ...env, ...chosen } });
+    return machines.length === 1 ? alone(machine) : { words, env: { ...env, ...chosen } };
   }
 
   private machine(name: string): Machine {

@@ -19,8 +19,9 @@ export interface PlannedMachine {
 const DRIVE_WORK = ["add drive", "replace drive", "swap drives", "move drive", "unmount drive"] as const;
 const MACHINE_WORK = ["rename machine", "replace machine"] as const;
 const DEPARTURES = ["retire machines", "lose machine"] as const;
+const CLONES = ["clone for staging", "clone beside production"] as const;
 /** Departures count twice, because they put the most data at risk. */
-const KINDS = [...DEPARTURES, ...DEPARTURES, ...DRIVE_WORK, ...MACHINE_WORK, "add machines"] as const;
+const KINDS = [...DEPARTURES, ...DEPARTURES, ...DRIVE_WORK, ...MACHINE_WORK, "add machines", ...CLONES] as const;
 
 /** Work on a machine that is switched off for it. */
 export interface Maintenance {
@@ -36,6 +37,7 @@ export type Action =
   | { readonly kind: "start"; readonly machines: readonly PlannedMachine[]; readonly late?: string }
   | { readonly kind: "add machines"; readonly machines: readonly PlannedMachine[] }
   | { readonly kind: "retire machines"; readonly names: readonly string[] }
+  | { readonly kind: "clone machine"; readonly name: string; readonly peers: "staging" | "production" }
   | { readonly kind: "lose machine"; readonly name: string };
 
 export interface Plan {
@@ -45,7 +47,7 @@ export interface Plan {
   readonly actions: readonly Action[];
 }
 
-/** A seed fixes the actions, but not the timing of the processes. Any 12 seeds in a row have every kind of action. */
+/** A seed fixes the actions, but not the timing of the processes. Any 14 seeds in a row have every kind of action. */
 export function planOf(seed: number): Plan {
   const random = new SeededRandom(seed);
   const form = pick(random, ["urls", "variables"] as const);
@@ -92,7 +94,13 @@ class Draft {
     if (kind === "add machines") this.addMachines([this.newMachine(this.anyMachine().zone)]);
     else if (kind === "lose machine") this.actions.push({ kind, name: this.takeMachine() });
     else if (kind === "retire machines") this.retire();
+    else if (kind === "clone for staging") this.clone("staging");
+    else if (kind === "clone beside production") this.clone("production");
     else this.maintain(kind);
+  }
+
+  private clone(peers: "staging" | "production"): void {
+    this.actions.push({ kind: "clone machine", name: this.anyMachine().name, peers });
   }
 
   /** The successors come first, because the replicas need somewhere to go. */
@@ -158,6 +166,7 @@ class Draft {
 export function describeAction(action: Action): string {
   if ("names" in action) return `${action.kind} ${action.names.join(", ")}`;
   if ("end" in action) return `${action.end} ${action.name}, ${action.kind} ${action.drive ?? ""}`.trim();
+  if ("peers" in action) return `${action.kind} ${action.name}, naming ${action.peers} hosts`;
   if ("name" in action) return `${action.kind} ${action.name}`;
   const machines = action.machines.map(({ name, drives, zone }) => `${name} (${drives}${zone ? `, ${zone}` : ""})`);
   return `${action.kind} ${machines.join(", ")}${"late" in action ? `, with ${action.late} last` : ""}`;

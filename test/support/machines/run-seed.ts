@@ -2,14 +2,19 @@ import { execFile } from "node:child_process";
 import { resolve } from "node:path";
 import { promisify } from "node:util";
 import { Operator } from "./operator.ts";
-import { describeAction, planOf } from "./plan.ts";
+import { describeAction, type Plan, planOf } from "./plan.ts";
 import { byDrainAndRemove, byRetireCommand } from "./retirement.ts";
 import { type Outcome, runTrial, type Trial } from "./trial.ts";
 
 /** Runs the operator actions of a seed, up to the first one that causes a violation. */
-export async function runSeed(seed: number, built = "."): Promise<Outcome> {
+export function runSeed(seed: number, built = "."): Promise<Outcome> {
+  return runPlan(planOf(seed), { built, seed });
+}
+
+/** `seed` chooses the requests of the clients. */
+export async function runPlan(given: Plan, { built = ".", seed = 1 } = {}): Promise<Outcome> {
   const isCurrent = await hasRetireCommand(built);
-  const plan = { ...planOf(seed), ...(!isCurrent && { form: "variables" as const }) };
+  const plan = { ...given, ...(!isCurrent && { form: "variables" as const }) };
   const work = async ({ fleet, judge, note }: Trial) => {
     const operator = new Operator(fleet, judge, plan, isCurrent ? byRetireCommand(judge) : byDrainAndRemove(judge));
     note(`commands with ${plan.form}, and ${plan.setsQuorums ? "explicit" : "default"} quorums`);
