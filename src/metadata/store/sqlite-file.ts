@@ -34,6 +34,8 @@ export const UNCERTAIN_MS = Date.UTC(10_000, 0);
 /** SQLite found a damaged page, or another file than a database. */
 const DAMAGED = [11, 26];
 
+const SQLITE_IOERR_FSYNC = 1_034;
+
 /** A SQLite database whose statements are prepared once. All methods throw CORRUPT if it is damaged. */
 export class SqliteFile {
   /** Called when the file turns out to be damaged. */
@@ -52,6 +54,7 @@ export class SqliteFile {
   private readonly defined = new Set<string>();
   private readonly path: string;
   private readonly opened: Stats | undefined;
+  private hasSyncFailed = false;
 
   /** Without `series`, it is read only. `image`: the content of a database in memory, as `serialize` returned it. */
   constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
@@ -130,6 +133,7 @@ export class SqliteFile {
   }
 
   transaction<T>(work: () => T): T {
+    if (this.hasSyncFailed) this.replaceLog();
     this.statement("BEGIN IMMEDIATE").run();
     try {
       const result = work();
@@ -137,9 +141,20 @@ export class SqliteFile {
       this.noteChange();
       return result;
     } catch (error) {
+      this.hasSyncFailed = (error as { errcode?: number }).errcode === SQLITE_IOERR_FSYNC;
       if (this.db.isTransaction) this.db.exec("ROLLBACK");
       throw this.problem(error);
     }
+  }
+
+  /**
+   * After a failed sync, Linux treats the unwritten pages of the write-ahead log as clean, so the next sync succeeds without
+   * them. They may belong to an earlier transaction of `withoutSync`. Recovery after a power cut would stop at that gap, and
+   * drop all that was acknowledged since. So the log's content moves into the database while the page cache still has it.
+   */
+  private replaceLog(): void {
+    if (!this.truncateLog()) throw new Error("a sync of its log has failed, and a reader still uses that log");
+    this.hasSyncFailed = false;
   }
 
   /** The next durable transaction also makes the changes of `work` durable. */
