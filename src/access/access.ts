@@ -4,7 +4,6 @@ import type { BucketStatements } from "../buckets/bucket-statements.ts";
 import { type AccessKey, ANONYMOUS, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
-import { inNetworks } from "../core/networks.ts";
 import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
@@ -18,6 +17,7 @@ import type { BrowserCheck } from "./browser-check.ts";
 import { type Caller, noteVerdict } from "./caller.ts";
 import { HistoryAccess, type HistoryAccessOptions } from "./history-access.ts";
 import { ListFilter } from "./list-filter.ts";
+import type { Proxies } from "./proxies.ts";
 import { RequestClient } from "./request-client.ts";
 import { questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
@@ -39,8 +39,7 @@ export interface AccessOptions {
   readonly policies: Pick<StoredPolicies, "statementsOf">;
   /** CASK_TLS_PROXY. */
   readonly hasTlsProxy: boolean;
-  /** CASK_TRUSTED_PROXIES. */
-  readonly trustedProxies?: readonly string[];
+  readonly proxies: Proxies;
   readonly browsers: Pick<BrowserCheck, "check">;
   readonly secrets: Pick<SecretCheck, "acceptsOperator">;
   readonly sessions: Pick<AdminSessions, "accepts">;
@@ -70,14 +69,12 @@ const CORRECTING = new Set<Action>([
 export class Access {
   readonly history: HistoryAccess;
   private readonly options: AccessOptions;
-  private readonly isProxy: (address: string) => boolean;
   private keys: readonly AccessKey[];
   private readonly compiled = new WeakMap<AccessKey | ServiceAccount, readonly Statement[]>();
 
   constructor(options: AccessOptions) {
     this.options = options;
     this.keys = options.keys;
-    this.isProxy = inNetworks(options.trustedProxies ?? []);
     this.history = new HistoryAccess({
       ...options,
       configured: () => this.keys,
@@ -274,7 +271,7 @@ export class Access {
   }
 
   clientOf(req: Head): RequestClient {
-    return new RequestClient(req, this.isProxy);
+    return new RequestClient(req, this.options.proxies);
   }
 
   /** The value of `aws:SecureTransport`. Any client can forge a proxy's header, so it counts only with CASK_TLS_PROXY. */

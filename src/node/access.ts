@@ -2,6 +2,7 @@ import { Access } from "../access/access.ts";
 import { AdminSessions } from "../access/admin-sessions.ts";
 import { BrowserCheck } from "../access/browser-check.ts";
 import { Logins } from "../access/logins.ts";
+import { Proxies } from "../access/proxies.ts";
 import { SecretCheck } from "../access/secret-check.ts";
 import { TemporaryCredentials } from "../access/temporary-credentials.ts";
 import { WebIdentities, type WebIdentitiesOptions } from "../access/web-identity.ts";
@@ -41,7 +42,7 @@ export function buildAccess(parts: NodeParts) {
     buckets,
     deleted: objectLayer.objects.buckets.deleted,
     hasTlsProxy: config.CASK_TLS_PROXY,
-    trustedProxies: config.CASK_TRUSTED_PROXIES,
+    proxies: new Proxies(config.CASK_TRUSTED_PROXIES, log),
     keys,
     stored,
     cacheSpaces,

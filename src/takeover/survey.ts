@@ -9,6 +9,7 @@ import { formatBytes, formatCount } from "../core/format.ts";
 import { text } from "../core/json.ts";
 import { MIB } from "../core/limits.ts";
 import { stageReserveOf } from "../core/space-policy.ts";
+import { addressRuleNotes } from "./address-rules.ts";
 import { readBuckets, type SourceBucket } from "./buckets.ts";
 import { readConfig } from "./content.ts";
 import { readIam, type SourceIam } from "./iam.ts";
@@ -65,7 +66,9 @@ export async function readSetup(volume: Volume, config: Config, problems: Proble
   for (const [folder, note] of Object.entries(NOT_COPIED)) {
     if (await volume.hasObjectsIn(`${MINIO_FOLDER}/${folder}`)) notes.push(note);
   }
-  return { iam, notes: notes.map(printable), buckets: await readBuckets(volume, config, problems) };
+  const buckets = await readBuckets(volume, config, problems);
+  if (config.CASK_TRUSTED_PROXIES.length === 0) notes.push(...addressRuleNotes(buckets, iam));
+  return { iam, notes: notes.map(printable), buckets };
 }
 
 async function checkServerConfig(volume: Volume): Promise<void> {

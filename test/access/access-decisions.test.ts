@@ -29,6 +29,7 @@ function accessWith(keys: string, stored = {}) {
     deleted: { ownerOf: () => undefined },
     buckets: { exists: () => true, statements: () => [], areKnown: () => true, refresh: () => undefined },
     policies: { statementsOf: () => [] },
+    proxies: stub({}),
     hasTlsProxy: false,
     cacheSpaces: ["forks"],
     browsers: { check: () => undefined },
@@ -102,7 +103,7 @@ test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
     const objects = { find, metadataStatus: { isReady } };
     return publicObject(
-      stub({ objects, access: { admit: () => undefined, decide: () => ({ statement: {} }) } }),
+      stub({ objects, access: { admit: () => undefined, may: () => false, decide: () => ({ statement: {} }) } }),
       stub({ bucket, scope: "a" }),
       new CaskError("FORBIDDEN", ""),
     ).then(

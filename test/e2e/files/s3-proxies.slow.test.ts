@@ -1,8 +1,16 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
+import { get } from "node:http";
 import { join } from "node:path";
-import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
+import {
+  CreateBucketCommand,
+  GetObjectCommand,
+  PutBucketPolicyCommand,
+  PutObjectCommand,
+  S3Client,
+} from "@aws-sdk/client-s3";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { allow, forEverybody } from "../../support/access/policies.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -54,7 +62,7 @@ describe.each([NGINX, CADDY])("S3 clients behind $name, as docs/tls.md configure
 
   beforeAll(async () => {
     const settings = { CASK_S3_API_PATH: "/storage", CASK_ACCESS_KEYS: "writer:secret-of-writer:write" };
-    node = await startNode({ CASK_S3_API_PORT: "0", ...settings });
+    node = await startNode({ CASK_S3_API_PORT: "0", CASK_TRUSTED_PROXIES: "127.0.0.1", ...settings });
     const at = `127.0.0.1:${(await freePorts(1))[0]}`;
     url = `http://${at}`;
     const folder = await folders.make();
@@ -76,5 +84,25 @@ describe.each([NGINX, CADDY])("S3 clients behind $name, as docs/tls.md configure
     const { Body, Metadata } = await client.send(new GetObjectCommand(place));
     expect([await Body?.transformToString(), Metadata]).toEqual(["content", { with_underscore: "1" }]);
     client.destroy();
+  });
+
+  test("are admitted by their own address, and can't choose another", async () => {
+    const insider = "127.0.0.7";
+    const outsider = "127.0.9.9";
+    const client = new S3Client({ endpoint: url, region: "x", credentials: KEY, forcePathStyle: true });
+    const Bucket = "intranet";
+    const Policy = forEverybody(allow("GetObject", "intranet/*", { IpAddress: { "aws:SourceIp": "127.0.0.0/24" } }));
+    await client.send(new CreateBucketCommand({ Bucket }));
+    await client.send(new PutObjectCommand({ Bucket, Key: "plan", Body: "internal" }));
+    await client.send(new PutBucketPolicyCommand({ Bucket, Policy }));
+    client.destroy();
+    const statusFrom = (localAddress: string, headers = {}) =>
+      new Promise((resolve, reject) => {
+        const request = get(`${url}/intranet/plan`, { localAddress, headers, agent: false });
+        request.on("response", (response) => resolve(response.resume().statusCode)).on("error", reject);
+      });
+    expect(await statusFrom(insider)).toBe(200);
+    expect(await statusFrom(outsider)).toBe(403);
+    expect(await statusFrom(outsider, { "x-forwarded-for": insider, "x-real-ip": insider })).toBe(403);
   });
 });

@@ -23,6 +23,7 @@ const CONFIG = {
   CASK_ACCESS_KEYS: [{ name: "boss", secret: "secret-of-boss", right: "admin", buckets: null }],
   CASK_BASE_URL: "http://node",
   CASK_ALLOWED_HOSTS: [],
+  CASK_TRUSTED_PROXIES: [],
   CASK_CACHE_SPACES: [],
   CASK_OPENID_URL: "http://issuer.invalid/", // never asked: the simulator issues the credentials itself
   CASK_OPENID_AUDIENCE: "cask",
