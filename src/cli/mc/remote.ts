@@ -23,6 +23,7 @@ export async function clientOf(call: Call, { url, accessKey, secretKey, sessionT
     defaultsMode: "standard",
     useFipsEndpoint: false,
     useDualstackEndpoint: false,
+    customUserAgent: [["mc", "cask"]], // the server shows a public bucket ACL to mc as a policy
     maxAttempts: 1,
     requestChecksumCalculation: "WHEN_SUPPORTED",
     responseChecksumValidation: "WHEN_REQUIRED",

@@ -153,7 +153,9 @@ function statementsOf(
         named.flatMap((name) => (/[*?]/.test(name) ? [] : actionsOf(name, denies))),
       ),
     ];
-  return isForMinio ? translated(statement, arns, read) : [statement];
+  if (!isForMinio) return [statement];
+  const allowsAclsByName = !denies && named.some((name) => /^s3:Put\w+Acl$/i.test(name));
+  return translated({ ...statement, tiesAclsToPolicy: !allowsAclsByName }, arns, read);
 }
 
 function actionsOf(name: string, denies: boolean): Action[] {

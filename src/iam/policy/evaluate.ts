@@ -6,6 +6,8 @@ import type { Pattern } from "./pattern.ts";
 /** Longer than any object key or valid condition value. The limit bounds the time of a match. */
 const TEXT_MAX_CHARS = 1_100;
 
+const SETTING_ACLS: ReadonlySet<Action> = new Set(["s3:PutBucketAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl"]);
+
 export interface Client {
   /** Undefined if it is unknown. */
   readonly address: string | undefined;
@@ -49,6 +51,8 @@ export interface Statement {
   readonly sparesKeys?: boolean;
   /** As on MinIO, a condition on the prefix admits only listings with that very prefix. */
   readonly isLiteral?: boolean;
+  /** As on MinIO, the permission to set the bucket policy also governs public ACLs. */
+  readonly tiesAclsToPolicy?: boolean;
   /** It stands in for a corrupt policy. */
   readonly isUnknown?: boolean;
   readonly actions: ReadonlySet<Action>;
@@ -97,6 +101,26 @@ export interface Decision {
 
 /** Decides each request of every API. Any Deny refuses; otherwise one Allow is needed. */
 export function evaluate(sources: Sources, question: Question, context: ConditionValues): Decision {
+  const setsPublicAcl = context.acl === "public-read" && SETTING_ACLS.has(question.action);
+  return setsPublicAcl ? evaluatePublicAcl(sources, question, context) : evaluateAction(sources, question, context);
+}
+
+/** MinIO publishes only by bucket policies, so the author of a policy for MinIO had no reason to mention ACLs. */
+function evaluatePublicAcl(sources: Sources, question: Question, context: ConditionValues): Decision {
+  const { key, session } = sources;
+  const settingPolicy: Question = { action: "s3:PutBucketPolicy", bucket: question.bucket };
+  const denial = [...key, ...(session ?? [])].find(
+    (each) => each.denies && each.tiesAclsToPolicy && applies(each, settingPolicy, context),
+  );
+  if (denial) return { isAllowed: false, statement: denial };
+  // MinIO accepts an upload with an ACL from every writer. CASK_MINIO_COMPAT decides whether that ACL counts.
+  if (question.isNew || evaluateAction(sources, settingPolicy, context).isAllowed)
+    return evaluateAction(sources, question, context);
+  const counts = (each: Statement) => each.denies || !each.tiesAclsToPolicy;
+  return evaluateAction({ ...sources, key: key.filter(counts), session: session?.filter(counts) }, question, context);
+}
+
+function evaluateAction(sources: Sources, question: Question, context: ConditionValues): Decision {
   const { key, session, anonymous, bucket } = sources;
   const denies = (each: Statement) => each.denies === true && applies(each, question, context);
   const denial = key.find(denies) ?? session?.find(denies) ?? bucket.find((each) => !each.sparesKeys && denies(each));

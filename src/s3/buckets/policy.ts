@@ -1,14 +1,16 @@
+import type { StoredPolicy } from "../../iam/policy/bucket-policy.ts";
 import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
 import { policyChange, shownPolicy } from "../../serving/rules/bucket-access.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { S3Error } from "../errors.ts";
+import { aclChangeBy, policyFor } from "../minio/acl-as-policy.ts";
 import { bodyText, currentSettings, mustExist } from "./buckets.ts";
 
 export const putPolicy: Answer = async (exchange) => {
   const former = await currentSettings(exchange);
   const { context, request } = exchange;
   const text = await bodyText(exchange, POLICY_MAX_BYTES);
-  await context.objects.bucketRequests.set(request.bucket, policyChange(context, request.bucket, former, text));
+  await setPolicy(exchange, policyChange(context, request.bucket, former, text));
   sendEmpty(exchange, 204);
 };
 
@@ -20,12 +22,16 @@ export const getPolicy: Answer = async (exchange) => {
 
 export const deletePolicy: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { policy: null, publicPrefixes: [] });
+  await setPolicy(exchange, { policy: null, publicPrefixes: [] });
   sendEmpty(exchange, 204);
 };
 
+function setPolicy({ context, request }: S3Exchange, policy: StoredPolicy): Promise<void> {
+  return context.objects.bucketRequests.set(request.bucket, { ...policy, ...aclChangeBy(request) });
+}
+
 async function policyOf(exchange: S3Exchange): Promise<string> {
-  const { policy } = await currentSettings(exchange);
+  const policy = policyFor(exchange.request, await currentSettings(exchange));
   if (policy !== null) return shownPolicy(policy);
   throw new S3Error(404, "NoSuchBucketPolicy");
 }
