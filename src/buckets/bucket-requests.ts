@@ -71,6 +71,7 @@ export class BucketRequests {
       if (changes.keep) replicator.assertAllHave("versioning", "keep objects for their own period");
       if (changes.eventRules) replicator.assertAllHave("notifications", "make no events");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
+      if (changes.createdMs && !buckets.exists(bucket)) await buckets.deleted.addIfVanished(bucket);
       await buckets.set(bucket, changes, how);
       // An open proposal's writes precede the new rules and send no notifications, so they must finish first.
       if (changes.eventRules) await this.options.events.decided();
@@ -99,7 +100,7 @@ export class BucketRequests {
     await this.options.replicator.write({ needs: "current", store: () => this.options.buckets.minioOrigin.set() });
   }
 
-  /** Deletes a bucket's settings. A bucket with neither settings nor objects does not exist. */
+  /** Deletes an empty bucket, and closes its history to the next owner of the name. Nothing else ends a bucket. */
   async remove(bucket: string, readers?: readonly string[]): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {

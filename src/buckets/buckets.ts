@@ -5,7 +5,13 @@ import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";
 import { corruptRecord, isCorrupt, type Reading } from "../metadata/collection.ts";
 import { uploadOf } from "../metadata/internal-objects.ts";
-import type { Acl, ObjectAttributes, Rule } from "../metadata/object-version.ts";
+import {
+  type Acl,
+  isInternal,
+  type ObjectAttributes,
+  type ObjectVersion,
+  type Rule,
+} from "../metadata/object-version.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import { EVENT_RULES } from "../metadata/store/events/queues.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
@@ -14,6 +20,7 @@ import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { Place } from "../peer/metadata-protocol.ts";
 import { DeletedBuckets } from "./deleted-buckets.ts";
+import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
 import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect, TTL_MAX_SECONDS } from "./settings.ts";
 import {
@@ -37,6 +44,7 @@ export class Buckets {
   readonly deleted: DeletedBuckets;
   readonly minioOrigin: MinioOrigin;
   private readonly metastore: MetadataStore;
+  private readonly implicit: ImplicitBuckets;
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
@@ -44,6 +52,7 @@ export class Buckets {
   constructor(metastore: MetadataStore) {
     this.metastore = metastore;
     this.deleted = new DeletedBuckets(metastore);
+    this.implicit = new ImplicitBuckets(metastore, this.deleted);
     this.minioOrigin = new MinioOrigin(metastore);
     this.stored = metastore.records.cached((bucket) => {
       const settings = this.read(bucket);
@@ -51,10 +60,10 @@ export class Buckets {
     });
   }
 
-  /** Returns the names of all buckets that have objects, versions or settings. */
+  /** Returns the names of all buckets. */
   list(): string[] {
     const withSettings = OF_EXISTING.flatMap((kind) => this.bucketsWith(kind));
-    return [...new Set([...this.metastore.table.buckets(), ...withSettings])].sort();
+    return [...new Set([...this.metastore.table.buckets(), ...withSettings, ...this.implicit.list()])].sort();
   }
 
   /** Like `list`, with the buckets that do not exist but have a quota. */
@@ -86,13 +95,28 @@ export class Buckets {
 
   /** Whether `list` has the bucket. */
   exists(bucket: string): boolean {
-    if (this.stored(bucket).createdMs !== null) return true; // known for most uploads through S3
+    if (this.stored(bucket).createdMs !== null || this.implicit.has(bucket)) return true; // both are cached
     const { table } = this.metastore;
     if (this.has(COMMON, bucket) || table.list(bucket, { limit: 1 }).files.length > 0) return true;
     return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
 
-  /** An implicitly created bucket has no creation time: it is as old as its settings or its oldest object. */
+  /** Makes the bucket of a version last until it is deleted, even if nobody has created it. */
+  async retain(version: Pick<ObjectVersion, "bucket" | "id">): Promise<void> {
+    if (!isInternal(version) && this.stored(version.bucket).createdMs === null) await this.implicit.add(version);
+  }
+
+  /** Like `retain`, for the buckets that an older release, the build cache or a metadata rebuild has filled. */
+  async retainAll(): Promise<void> {
+    const { table } = this.metastore;
+    for (const bucket of table.buckets()) {
+      if (this.implicit.has(bucket) || this.stored(bucket).createdMs !== null) continue;
+      const [version] = table.list(bucket, { limit: 1 }).files;
+      if (version) await this.retain(version);
+    }
+  }
+
+  /** An implicitly created bucket is as old as its first record or its oldest object. */
   createdMs(bucket: string): number {
     const { createdMs } = this.stored(bucket);
     if (createdMs !== null) return createdMs;
@@ -100,7 +124,11 @@ export class Buckets {
     const times = OF_EXISTING.map((kind) => records.get(kind, bucket)).flatMap((each) =>
       each.state === "present" ? each.timesMs : [],
     );
-    return Math.min(clock.wallMs(), table.leastUsedMs(bucket) ?? Number.POSITIVE_INFINITY, ...times);
+    return Math.min(
+      this.implicit.createdMs(bucket) ?? clock.wallMs(),
+      table.leastUsedMs(bucket) ?? Number.POSITIVE_INFINITY,
+      ...times,
+    );
   }
 
   /** Deletes a bucket's settings, including those that only an unreachable node knows. `readers`: see `DeletedBucket`. */
@@ -110,6 +138,7 @@ export class Buckets {
       this.metastore.records.atomically((batch) => {
         const settings = this.stored(bucket);
         this.deleted.add(batch, bucket, settings.corrupt.includes(POLICY) ? null : settings, readers);
+        this.implicit.remove(batch, bucket);
         for (const kind of [...OF_EXISTING, ...MIRRORED]) batch.delete(kind, bucket);
       }),
     );

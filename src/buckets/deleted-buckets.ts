@@ -56,6 +56,17 @@ export class DeletedBuckets {
     return record.state === "present" && record.value.buckets.some((deleted) => id < deleted.id);
   }
 
+  /**
+   * Before version 0.6, a bucket could vanish with its last object. If a name without a bucket has such a history, this
+   * records the deletion. Its readers are unknown, so only administrators keep their access.
+   */
+  async addIfVanished(name: string): Promise<void> {
+    const { table, records } = this.metastore;
+    if (isCorrupt(this.read(name))) return; // nobody can read the history then
+    const latest = table.lastEnded(name);
+    if (latest && !this.ownerOf(latest)) await records.atomically((batch) => this.add(batch, name, DEFAULTS, []));
+  }
+
   /** `settings` is null if they are unknown. */
   add(batch: RecordBatch, name: string, settings: AccessSettings | null, readers: readonly string[]): void {
     const id = this.metastore.newId();

@@ -74,11 +74,20 @@ export async function endExpired(
 
 /** Adds the bucket settings and the time that the writer thread needs to evaluate a conditional write. */
 export function conditionOf(
-  { bucket, name, expected, excludedEtags, id, markerId, ofVersion, by }: ConditionalChange,
+  { bucket, name, expected, excludedEtags, id, markerId, ofVersion, recordIds, by }: ConditionalChange,
   { metastore, buckets }: Pick<EndingParts, "metastore" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
   const [rule, expiredMs] = [{ ttlSeconds, isForAll }, metastore.clock.certainMs() ?? 0];
   const change = { bucket, name, expected, id: id ?? markerId ?? metastore.newId(), isDeletion: id === null };
-  return { ...change, excludedEtags, ofVersion, by, rule, expiredMs, isOfHistory: buckets.hasVersioning(bucket) };
+  return {
+    ...change,
+    excludedEtags,
+    ofVersion,
+    recordIds,
+    by,
+    rule,
+    expiredMs,
+    isOfHistory: buckets.hasVersioning(bucket),
+  };
 }

@@ -5,6 +5,8 @@ const ORIGIN = collection("taken-over-from-minio", {});
 
 /** Whether the cluster's data comes from a MinIO volume, so that its applications expect MinIO's behaviour. */
 export class MinioOrigin {
+  /** Whether this node's drive has the state file of a takeover. Unlike the record, it survives a loss of the metadata. */
+  isOnDrive = false;
   private readonly metastore: MetadataStore;
   private readonly cached: () => { readonly isSet: boolean };
 
@@ -17,7 +19,7 @@ export class MinioOrigin {
   }
 
   get isSet(): boolean {
-    return this.cached().isSet;
+    return this.isOnDrive || this.cached().isSet;
   }
 
   /** False on a new node that has fetched nothing yet. The record precedes the buckets, so it arrives first. */

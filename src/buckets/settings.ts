@@ -11,7 +11,7 @@ export interface BucketSettings extends Versioning {
   readonly maxBytes: number | null;
   /** Uploads are refused if the objects would exceed this size. Null: no limit. */
   readonly quotaBytes: number | null;
-  /** When an S3 client created the bucket. Null: it exists because it has objects. */
+  /** When an S3 client created the bucket. Null: an upload or a setting has created it. */
   readonly createdMs: number | null;
   readonly cors: readonly CorsRule[];
   /** Applies to objects without their own ACL. */

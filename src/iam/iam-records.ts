@@ -1,15 +1,17 @@
 import * as v from "valibot";
 import type { AccessKey } from "../core/access-key.ts";
+import { CaskError } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import type { Random } from "../core/random.ts";
-import { collection, isCorrupt, json } from "../metadata/collection.ts";
+import { collection, isCorrupt, json, type Reading } from "../metadata/collection.ts";
+import { type RecordServices, updateRecord } from "../metadata/replication/update-record.ts";
 import type { Records } from "../metadata/store/records.ts";
 import type { Sealed } from "./seal.ts";
 
 const GENERATION_BYTES = 8;
 
 const KEY_SHAPE = v.object({ id: text, right: text, buckets: v.nullable(v.array(text)) });
-const KEYS = collection("keys/", { value: json<Omit<SealedKey, "name" | "sealed">>(KEY_SHAPE) });
+const KEYS = collection("keys/", { value: json<MainRecord>(KEY_SHAPE) });
 const SECRETS = collection("key-secrets/", { value: text });
 const ATTACHED = collection("key-policies/", { value: text, generation: v.optional(text) });
 const DISABLED = collection("key-disabled/", { value: text });
@@ -30,7 +32,18 @@ export interface SealedKey extends Omit<AccessKey, "secret" | "claims"> {
   readonly sealed: Sealed;
 }
 
-export type KeyChanges = Pick<SealedKey, "isUser" | "account" | "endsMs">;
+type MainRecord = Omit<SealedKey, "name" | "sealed">;
+
+/** Who changes the status of a key. Only a service account has a parent. */
+type Actor = "administrator" | "parent";
+
+interface KeyEdit {
+  readonly fields?: Pick<SealedKey, "isUser" | "account" | "endsMs">;
+  /** Replaces all encrypted copies of the secret. */
+  readonly sealed: Sealed;
+  /** The time, if the secret is a new one. */
+  readonly revokedMs?: number | undefined;
+}
 
 export interface StoredKey extends SealedKey {
   /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
@@ -51,48 +64,53 @@ export interface SealedPolicy {
 }
 
 /**
- * The records of access keys and policies. A key's main record rarely changes; its encrypted secrets, status and
- * attached policies have their own. So concurrent changes both take effect, and none brings back a removed key.
+ * The records of access keys and policies. A key's status and attached policies have their own records, and its main
+ * record and secrets change conditionally. So concurrent changes both take effect, and none brings back a removed key.
  */
 export class IamRecords {
+  private readonly services: RecordServices;
   private readonly records: Records;
   private readonly random: Pick<Random, "hex">;
 
-  constructor(records: Records, random: Pick<Random, "hex">) {
+  constructor(services: RecordServices, random: Pick<Random, "hex">) {
     this.random = random;
-    this.records = records;
+    this.services = services;
+    this.records = services.metastore.records;
   }
 
   /** Returns the access keys, sorted by name. */
   all(): StoredKey[] {
+    return this.records.list(KEYS).map(([name, record]) => this.assemble(name, record));
+  }
+
+  /** Joins a key's main record with its other records. */
+  private assemble(name: string, record: Reading<{ value: MainRecord }>): StoredKey {
     const { records } = this;
-    const disabled = new Map(records.list(DISABLED));
-    return records.list(KEYS).map(([name, record]) => {
-      if (record.state !== "present")
-        return { name, id: "", right: "read", buckets: [], createdMs: 0, sealed: {}, isCorrupt: true };
-      const key = record.value.value;
-      const [attached, secrets] = [new Map(records.list(ATTACHED, `${key.id}/`)), this.texts(SECRETS, `${key.id}/`)];
-      const revocation = records.get(KEY_REVOCATIONS, name);
-      const revoked = revocation.state === "present" ? revocation.value : undefined;
-      const parts = [...attached.values(), revocation, disabled.get(key.id)];
-      const isDamaged = [...secrets.values()].includes(null) || parts.some((part) => part && isCorrupt(part));
-      const [removedPolicy] =
-        [...attached].find(([policy, attachment]) => {
-          const generation = attachment.state === "present" ? attachment.value.generation : undefined;
-          return generation !== undefined && generation !== (this.generationOf(policy) ?? generation);
-        }) ?? [];
-      return {
-        name,
-        ...key,
-        ...(attached.size > 0 && { policies: [...attached.keys()] }),
-        ...(disabled.has(key.id) && { isDisabled: true }),
-        ...(removedPolicy !== undefined && { removedPolicy, isDisabled: true }),
-        ...(revoked && { revokedMs: revoked.ms }),
-        ...(revoked?.rekeyedId === key.id && { createdMs: revoked.ms }),
-        ...(isDamaged && { isCorrupt: true }),
-        sealed: Object.fromEntries([...secrets].map(([sealId, secret]) => [sealId, secret ?? ""])),
-      };
-    });
+    if (record.state !== "present")
+      return { name, id: "", right: "read", buckets: [], createdMs: 0, sealed: {}, isCorrupt: true };
+    const key = record.value.value;
+    const [attached, secrets] = [new Map(records.list(ATTACHED, `${key.id}/`)), this.texts(SECRETS, `${key.id}/`)];
+    const disabled = records.get(DISABLED, key.id);
+    const revocation = records.get(KEY_REVOCATIONS, name);
+    const revoked = revocation.state === "present" ? revocation.value : undefined;
+    const parts = [...attached.values(), revocation, disabled];
+    const isDamaged = [...secrets.values()].includes(null) || parts.some((part) => isCorrupt(part));
+    const [removedPolicy] =
+      [...attached].find(([policy, attachment]) => {
+        const generation = attachment.state === "present" ? attachment.value.generation : undefined;
+        return generation !== undefined && generation !== (this.generationOf(policy) ?? generation);
+      }) ?? [];
+    return {
+      name,
+      ...key,
+      ...(attached.size > 0 && { policies: [...attached.keys()] }),
+      ...((disabled.state === "present" || isCorrupt(disabled)) && { isDisabled: true }),
+      ...(removedPolicy !== undefined && { removedPolicy, isDisabled: true }),
+      ...(revoked && { revokedMs: revoked.ms }),
+      ...(revoked?.rekeyedId === key.id && { createdMs: revoked.ms }),
+      ...(isDamaged && { isCorrupt: true }),
+      sealed: Object.fromEntries([...secrets].map(([sealId, secret]) => [sealId, secret ?? ""])),
+    };
   }
 
   async add({ name, sealed, policies = [], isDisabled, revokedMs, ...key }: SealedKey): Promise<void> {
@@ -100,29 +118,26 @@ export class IamRecords {
       await this.records.put(KEY_REVOCATIONS, name, { ms: revokedMs });
     for (const policy of policies) await this.setAttached(key.id, policy, true);
     if (isDisabled) await this.setDisabled(key.id, true);
-    for (const [sealId, text] of Object.entries(sealed)) await this.addSecret(key.id, sealId, text);
+    for (const [sealId, text] of Object.entries(sealed)) await this.set(SECRETS, `${key.id}/${sealId}`, text);
     await this.records.put(KEYS, name, { value: key });
   }
 
-  addSecret(id: string, sealId: string, value: string): Promise<void> {
-    return this.set(SECRETS, `${id}/${sealId}`, value);
-  }
-
   /**
-   * Changes a key and its secret. It keeps its id, so concurrent changes of its policies hold. `revokedMs`: the time, if
-   * the secret is a new one.
+   * Changes a key and its secret. `edit` gets the latest state, and runs again after a concurrent edit. The key keeps its
+   * id, so concurrent changes of its policies hold. Resolves with false if it was removed.
    */
-  update(former: StoredKey, changes: KeyChanges, sealed: Sealed, revokedMs?: number): Promise<void> {
-    const { id, name } = former;
-    return this.records.atomically((batch) => {
-      const main = this.records.get(KEYS, name);
-      if (main.state === "present" && Object.keys(changes).length > 0)
-        batch.put(KEYS, name, { value: { ...main.value.value, ...changes } });
-      for (const sealId of Object.keys(former.sealed))
+  update({ id, name }: SealedKey, edit: (current: StoredKey) => KeyEdit): Promise<boolean> {
+    return updateRecord(this.services, KEYS, name, (main, batch) => {
+      if (main.value.id !== id) throw new CaskError("DONT_KNOW", `the key ${name} was replaced meanwhile: try again`);
+      const current = this.assemble(name, { state: "present", value: main, timesMs: [] });
+      const { fields, sealed, revokedMs } = edit(current);
+      for (const sealId of Object.keys(current.sealed))
         if (!(sealId in sealed)) batch.delete(SECRETS, `${id}/${sealId}`);
-      for (const [sealId, value] of Object.entries(sealed)) batch.put(SECRETS, `${id}/${sealId}`, { value });
+      for (const [sealId, value] of Object.entries(sealed))
+        if (value !== current.sealed[sealId]) batch.put(SECRETS, `${id}/${sealId}`, { value });
       if (revokedMs !== undefined)
-        batch.put(KEY_REVOCATIONS, name, { ms: Math.max(revokedMs, validSinceMs(former) + 1), rekeyedId: id });
+        batch.put(KEY_REVOCATIONS, name, { ms: Math.max(revokedMs, validSinceMs(current) + 1), rekeyedId: id });
+      return { value: { ...main.value, ...fields } };
     });
   }
 
@@ -143,8 +158,18 @@ export class IamRecords {
     return this.records.put(ATTACHED, key, { value: policy, generation: this.generationOf(policy) ?? "" });
   }
 
-  setDisabled(id: string, isDisabled: boolean): Promise<void> {
-    return this.set(DISABLED, id, isDisabled ? "true" : null);
+  setDisabled(id: string, isDisabled: boolean, actor: Actor = "administrator"): Promise<void> {
+    if (!isDisabled) return this.records.deleteObserved(DISABLED, id);
+    // The parent's record yields, so that it can't replace one that an administrator writes through another node.
+    const isParent = actor === "parent";
+    return this.records.put(DISABLED, id, { value: isParent ? "parent" : "true" }, isParent);
+  }
+
+  /** Returns undefined if the key is enabled. */
+  disabledBy(id: string): Actor | undefined {
+    const record = this.records.get(DISABLED, id);
+    if (record.state === "absent") return undefined;
+    return record.state === "present" && record.value.value === "parent" ? "parent" : "administrator";
   }
 
   /** Returns the policy documents by name, with null for a corrupt one. */
@@ -168,15 +193,23 @@ export class IamRecords {
     return record.state === "present" ? record.value.value : record.state === "absent" ? "" : null;
   }
 
-  /** A null text removes the policy. */
-  setPolicy(name: string, text: string | null): Promise<void> {
-    const former = this.records.get(POLICIES, name);
-    const id = former.state === "present" ? former.value.id : this.random.hex(GENERATION_BYTES);
+  /** An edit keeps the policy's id. A policy that was removed meanwhile gets a new one, so that no session revives. */
+  async putPolicy(name: string, text: string): Promise<void> {
+    const { records, random } = this;
+    const isEdited =
+      records.get(POLICIES, name).state === "present" &&
+      (await updateRecord(this.services, POLICIES, name, ({ id }) => ({ value: text, id })));
+    await records.atomically((batch) => {
+      if (isCorrupt(records.get(POLICY_GENERATIONS, name)))
+        batch.put(POLICY_GENERATIONS, name, { value: random.hex(GENERATION_BYTES) });
+      if (!isEdited) batch.put(POLICIES, name, { value: text, id: random.hex(GENERATION_BYTES) });
+    });
+  }
+
+  removePolicy(name: string): Promise<void> {
     return this.records.atomically((batch) => {
-      if (text === null || isCorrupt(this.records.get(POLICY_GENERATIONS, name)))
-        batch.put(POLICY_GENERATIONS, name, { value: this.random.hex(GENERATION_BYTES) });
-      if (text === null) batch.delete(POLICIES, name);
-      else batch.put(POLICIES, name, { value: text, id });
+      batch.put(POLICY_GENERATIONS, name, { value: this.random.hex(GENERATION_BYTES) });
+      batch.delete(POLICIES, name);
     });
   }
 

@@ -1,13 +1,13 @@
 import { hash } from "node:crypto";
-import { type AccessKey, administersAll } from "../core/access-key.ts";
+import { type AccessKey, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf, withParents } from "./account-parents.ts";
-import { IamRecords, type KeyChanges, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
+import { IamRecords, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
-import { type Seal, Seals } from "./seal.ts";
+import { Seals } from "./seal.ts";
 
 const [SECRET_BYTES, ID_BYTES] = [20, 8];
 export const KEYS_MAX_COUNT = 1_000;
@@ -42,6 +42,10 @@ export interface ListedKey extends NewKey {
   readonly createdMs: number | null;
   /** Why it does not work, or will stop working. */
   readonly problem: string | null;
+}
+
+interface KeyChanges extends Pick<NewKey, "isUser" | "endsMs"> {
+  readonly account?: Pick<ServiceAccount, "policy" | "label" | "description">;
 }
 
 interface Snapshot {
@@ -82,7 +86,7 @@ export class StoredKeys {
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
-    this.rows = new IamRecords(options.metastore.records, options.random);
+    this.rows = new IamRecords(options, options.random);
     this.seals = new Seals([], options.random);
     this.renew(options);
   }
@@ -189,13 +193,13 @@ export class StoredKeys {
   /** Renews the lease, and encrypts secrets for a new cluster secret. */
   async step(): Promise<StepResult> {
     if (!this.needsLease) return "idle";
-    const isRenewed = await this.renewLease();
+    if (!(await this.renewLease())) return { afterMs: RENEW_RETRY_MS };
     await this.sealAll().catch((error: unknown) => {
       // The worker must not back off, or the lease would end.
       const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
       this.options.log.warn({ err: error }, text);
     });
-    return isRenewed ? "idle" : { afterMs: RENEW_RETRY_MS };
+    return "idle";
   }
 
   /** Lists the stored access keys and those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
@@ -307,13 +311,18 @@ export class StoredKeys {
   }
 
   /** Changes an access key, and optionally its secret. Call it within `change`. */
-  async update(former: StoredKey, changes: KeyChanges, newSecret?: string): Promise<void> {
-    const [key, secret] = [keyIn({ ...former, ...changes }), newSecret ?? this.open(intact(former))?.secret];
-    if (secret === undefined) throw new CaskError("BAD_REQUEST", OTHER_SECRET);
-    checkSecret(secret, key);
-    this.checkUnused({ ...key, secret }, []);
-    const revokedMs = newSecret === undefined ? undefined : this.options.metastore.clock.wallMs();
-    await this.rows.update(former, changes, this.seals.encrypt(secret, contextOf(key)), revokedMs);
+  async update(former: StoredKey, { account, ...changes }: KeyChanges, newSecret?: string): Promise<void> {
+    const exists = await this.rows.update(former, (current) => {
+      const fields = { ...changes, ...(current.account && { account: { ...current.account, ...account } }) };
+      const key = keyIn({ ...intact(current), ...fields });
+      const secret = newSecret ?? this.open(current)?.secret;
+      if (secret === undefined) throw new CaskError("BAD_REQUEST", OTHER_SECRET);
+      checkSecret(secret, key);
+      this.checkUnused({ ...key, secret }, []);
+      const revokedMs = newSecret === undefined ? undefined : this.options.metastore.clock.wallMs();
+      return { fields, sealed: this.seals.encrypt(secret, contextOf(key)), revokedMs };
+    });
+    if (!exists) throw noSuchAccessKey(former.name);
   }
 
   setDisabled(name: string, isDisabled: boolean): Promise<void> {
@@ -346,9 +355,16 @@ export class StoredKeys {
 
   /** Re-encrypts the secret so that older releases can't use the key: they would ignore its status and policies. */
   private async hideFromOlderNodes(row: SealedKey): Promise<void> {
-    const secret = row.isUser ? null : this.seals.decrypt(row.sealed, contextOf(row, false));
-    const sealed = secret === null ? {} : this.seals.encrypt(secret, contextOf(row, true));
-    for (const [sealId, text] of Object.entries(sealed)) await this.rows.addSecret(row.id, sealId, text);
+    if (!row.isUser && this.seals.decrypt(row.sealed, contextOf(row, false)) !== null) await this.reseal(row, true);
+  }
+
+  /** Encrypts a key's secret for all cluster secrets. `isRestricted`: as in `contextOf`. */
+  private async reseal(row: SealedKey, isRestricted?: true): Promise<void> {
+    await this.rows.update(row, (current) => {
+      const key = this.open(current);
+      const renewed = key && this.seals.encrypt(key.secret, contextOf(key, isRestricted));
+      return { sealed: { ...current.sealed, ...renewed } };
+    });
   }
 
   private checkSettings(): void {
@@ -419,13 +435,8 @@ export class StoredKeys {
 
   private async sealAll(): Promise<void> {
     this.refresh();
-    const writes = this.known.rows.flatMap((row) => {
-      const missing = this.seals.all.filter(({ id }) => !(id in row.sealed));
-      const key = missing.length > 0 && this.open(row);
-      if (!key) return [];
-      const encrypt = (seal: Seal) => seal.encrypt(key.secret, contextOf(key), this.options.random);
-      return missing.map((seal) => this.rows.addSecret(row.id, seal.id, encrypt(seal)));
-    });
+    const lacksSeal = (row: StoredKey) => this.seals.all.some(({ id }) => !(id in row.sealed));
+    const writes = this.known.rows.filter((row) => lacksSeal(row) && this.open(row)).map((row) => this.reseal(row));
     await Promise.all(writes);
     if (writes.length > 0) await this.options.replicator.write({ ...NO_CHANGE, quorum: 1 });
   }

@@ -81,7 +81,7 @@ export class StoredPolicies {
       const { policyTexts: stored } = this.keys;
       if (!stored.has(name) && stored.size >= POLICIES_MAX_COUNT)
         throw new CaskError("BAD_REQUEST", `there are ${stored.size} policies: remove one`);
-      if (stored.get(name) !== text) await rows.setPolicy(name, text);
+      if (stored.get(name) !== text) await rows.putPolicy(name, text);
     });
   }
 
@@ -93,7 +93,7 @@ export class StoredPolicies {
       const user = rows.all().find(({ policies }) => policies?.includes(name));
       if (user)
         throw new CaskError("PRECONDITION_FAILED", `the policy ${name} is attached to ${user.name}: detach it first`);
-      await rows.setPolicy(name, null);
+      await rows.removePolicy(name);
       return true;
     });
   }

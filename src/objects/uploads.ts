@@ -187,7 +187,8 @@ export class Uploads {
 
   /** Makes an admitted upload the current version. `copies`: how many nodes have its metadata. */
   private async commit({ bucket, name, id }: OpenRow, expected: Expected | undefined) {
-    const { metastore, replicator, expiry } = this.options;
+    const { metastore, replicator, expiry, buckets } = this.options;
+    await buckets.retain({ bucket, id });
     if (expected !== undefined) {
       const { copies, isNew } = await this.propose({ bucket, name, id, expected });
       return { version: metastore.table.version(id), isNew, copies };

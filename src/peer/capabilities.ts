@@ -18,6 +18,8 @@ const CAPABILITIES = {
   notifications: { field: "hasEvents", versions: BEFORE_0_4, role: "older" },
   /** Enforces a whole bucket policy. An unknown version might ignore a Deny. Go nodes serve no objects. */
   bucketPolicies: { versions: new RegExp(`${BEFORE_0_4.source}|^$`) },
+  /** Decides conditional updates of records. */
+  recordUpdates: { versions: /^0\.[0-5]\.|^$/, role: "older" },
   /** Notices missing replicas without waiting for its next periodic comparison. */
   promptRepair: { versions: BEFORE_0_4 },
 } satisfies Record<string, Exclusions>;

@@ -195,6 +195,7 @@ const VERSION_CHANGE = v.variant("kind", [
 export type VersionChange = Parsed<typeof VERSION_CHANGE>;
 
 export const EXCLUDED_ETAGS_MAX_COUNT = 100;
+const UPDATED_RECORDS_MAX_COUNT = 1_000;
 
 const CONDITIONAL_CHANGE = v.object({
   bucket: text,
@@ -211,6 +212,11 @@ const CONDITIONAL_CHANGE = v.object({
   markerId: v.exactOptional(versionId),
   /** Changes the version `id`. `expected` is then an impossible ETag, so that older nodes refuse the request. */
   ofVersion: v.exactOptional(VERSION_CHANGE),
+  /**
+   * Makes it the update of a record: these pending rows are published together, and `id` is one of them. `expected` is
+   * then the record's revision, which is no ETag, so nodes before version 0.6 refuse the request.
+   */
+  recordIds: v.exactOptional(listOf(versionId, UPDATED_RECORDS_MAX_COUNT)),
   /** For a deletion: the name of the access key. */
   by: v.exactOptional(text),
   /** Another decider got it first, and has not evaluated it. */

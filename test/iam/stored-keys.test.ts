@@ -307,11 +307,22 @@ describe("the keys of a single node", () => {
 
 test.each([0, 1, 2, 3])("an access key never exists without its restrictions, if write %i fails", async (count) => {
   const metastore = await openMetadataStore(":memory:");
-  const records = new IamRecords(metastore.records, new SeededRandom(1));
+  const records = new IamRecords(stub({ metastore }), new SeededRandom(1));
   const key: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: { s: "x" }, policies: ["limits"], isDisabled: true };
   await expect(failingAfter(metastore, count, () => records.add(key))).rejects.toThrow("full");
   expect(records.all()).toEqual([]);
   await records.add(key);
   await expect(failingAfter(metastore, count, () => records.remove(key, 0))).rejects.toThrow("full");
   expect(records.all()).toEqual(count === 0 ? [key] : []);
+});
+
+test("an edit does not undo a concurrent removal while older members prevent consensus", async () => {
+  const { network, nodes, step, answers } = await openCluster(2);
+  const [row] = await nodes.b.keys.current();
+  const recordsOfA = new IamRecords(stub({ metastore: network.metastores.a }), new SeededRandom(1));
+  await recordsOfA.remove(row as SealedKey, 0);
+  await network.clock.advance(100);
+  await nodes.b.keys.update(row as SealedKey, { endsMs: 2 ** 45 });
+  await step();
+  expect(answers()).toEqual(["absent", "absent", "absent"]);
 });

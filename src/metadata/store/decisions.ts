@@ -15,6 +15,7 @@ import { publishedDetails, timesFor } from "./codec.ts";
 import { newStamp } from "./events/stamps.ts";
 import { version } from "./lists.ts";
 import { type Order, orderOf, publishedMsOf } from "./order.ts";
+import { rowsOfUpdate } from "./record-updates.ts";
 import { put, update } from "./rows.ts";
 import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -45,6 +46,8 @@ export interface Condition {
   readonly isDeletion: boolean;
   /** If set, the existing version `id` is permanently deleted or gets another lock, and `expected` is ignored. */
   readonly ofVersion?: VersionChange | undefined;
+  /** If set, the write is a `RecordUpdate`. */
+  readonly recordIds?: readonly string[] | undefined;
   /** The name of the access key that deletes. */
   readonly by?: string | undefined;
   /** Whether the bucket has versioning. */
@@ -86,6 +89,11 @@ export function hasOpenProposal(db: SqliteFile): boolean {
   return proposalIn(db)?.isChosen === false;
 }
 
+/** Whether choosing the open proposal would change records. */
+export function proposesRecords(db: SqliteFile): boolean {
+  return proposalIn(db)?.rows.some(({ bucket }) => bucket === SYSTEM_BUCKET) ?? false;
+}
+
 /** Returns the number of the open proposal, or null. */
 export function openSlot(db: SqliteFile): number | null {
   const proposal = proposalIn(db);
@@ -115,9 +123,18 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
   let chars = 0;
   for (const condition of conditions) {
-    const { id, bucket, name, ofVersion, expiredMs } = condition;
+    const { id, bucket, name, expected, ofVersion, recordIds, expiredMs } = condition;
     const place = `${bucket}/${name}`;
     if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
+    if (recordIds) {
+      const records = rowsOfUpdate(db, { name, expected, recordIds });
+      verdicts.push(records ? "done" : { refusal: "the record has changed" });
+      for (const record of records ?? []) {
+        rows.push(record);
+        chars += record.details.length;
+      }
+      continue;
+    }
     const examined = () => current.get(place) ?? currentOf(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
@@ -146,6 +163,7 @@ function mustWait(condition: Condition, earlier: readonly Condition[]): boolean 
   const onlyIf = ({ ofVersion }: Condition) => (ofVersion?.kind === "destroy" ? ofVersion.onlyIf : undefined);
   return earlier.some((other) => {
     if (other.bucket !== condition.bucket || other.name !== condition.name) return false;
+    if (condition.recordIds) return true;
     if (!other.ofVersion || !condition.ofVersion) return other.ofVersion !== condition.ofVersion;
     return other.id === condition.id || onlyIf(other) !== onlyIf(condition);
   });

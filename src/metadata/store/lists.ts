@@ -171,6 +171,14 @@ export function deletedVersion(db: SqliteFile, bucket: string, name: string): Ob
   return row ? parsed(db, row) : null;
 }
 
+/** Returns the version of a bucket that was deleted or overwritten last, unless it is garbage-collected. */
+export function lastEnded(db: SqliteFile, bucket: string): ObjectVersion | null {
+  const sql = `SELECT * FROM versions INDEXED BY unremoved
+    WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? ORDER BY changed_ms DESC LIMIT 1`;
+  const row = db.get(sql, bucket);
+  return row ? parsed(db, row) : null;
+}
+
 /** Yields the blob hashes of noncurrent versions, and of deleted ones that are not garbage-collected yet. */
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   const sets = [

@@ -11,6 +11,7 @@ import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../pe
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
+import type { Condition } from "./decisions.ts";
 import { PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
@@ -205,7 +206,7 @@ export class MetadataStore {
     name: K,
     ...args: Parameters<MetadataTable[K]>
   ): Promise<ReturnType<MetadataTable[K]>> {
-    const { isShared, renewsToken, isOfUploads, changesRecords } = WRITES[name];
+    const { isShared, renewsToken, isOfUploads } = WRITES[name];
     if (isOfUploads) {
       this.uploadWrites.count++;
       this.uploadWrites.lastMs = this.options.clock.nowMs();
@@ -214,14 +215,13 @@ export class MetadataStore {
       const { clock, owner } = this;
       const newMs = clock.newMs();
       const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
+      const changesRecords = this.mayChangeRecords(name, args[0]);
       const call = { name, args, owner, ...time };
       const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
       if (renewsToken) this.onChange();
       if (isShared) this.ownCount++;
       if (name === "markIncomplete" || name === "apply") this.isKnownComplete = false;
-      if (changesRecords === "always" || (changesRecords === "system" && args[0] === SYSTEM_BUCKET)) {
-        this.recordChanges++;
-      }
+      if (changesRecords) this.recordChanges++;
       if (isShared) this.notifyWatchers();
       return result as ReturnType<MetadataTable[K]>;
     } catch (error) {
@@ -231,6 +231,14 @@ export class MetadataStore {
     } finally {
       if (!isOfUploads) this.known = {};
     }
+  }
+
+  private mayChangeRecords(name: WriteName, firstArgument: unknown): boolean {
+    const { changesRecords } = WRITES[name];
+    if (changesRecords === "system") return firstArgument === SYSTEM_BUCKET;
+    if (changesRecords === "conditions") return (firstArgument as Condition[]).some(({ recordIds }) => recordIds);
+    if (changesRecords === "proposal") return this.table.proposesRecords();
+    return changesRecords === "always";
   }
 
   /** SQLite has rolled back a call that found the disk full, so it is safe to repeat. */

@@ -25,6 +25,11 @@ export interface Entry {
   readonly isLost?: true;
 }
 
+/** Returns a value that changes with each write of a record, given the entries of its name. */
+export function revisionOf(entries: readonly Entry[]): string {
+  return `revision ${entries.at(-1)?.id ?? "none"}`;
+}
+
 export function decodeRecord<T>({ schema }: Collection<T>, entry: Entry | undefined): Reading<T> {
   if (!entry || entry.row?.["size"] === MARKER_SIZE) return { state: "absent" };
   if (!entry.row) return CORRUPT;

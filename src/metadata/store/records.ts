@@ -7,7 +7,7 @@ import { SYSTEM_BUCKET } from "../object-version.ts";
 import { markerOf } from "./changes.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
-import { decodeRecord, type Entry, encodeRecord } from "./record-rows.ts";
+import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-rows.ts";
 import type { NewVersion } from "./schema.ts";
 import type { MetadataTable } from "./table.ts";
 
@@ -31,7 +31,8 @@ export interface RecordBatch {
 
 /**
  * Typed access to what cask stores about itself, such as bucket settings, access keys and policies. Reads and writes are
- * local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster.
+ * local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster. If a new value
+ * depends on the former one, use `updateRecord`.
  */
 export class Records {
   /** Called when a record is found to be corrupt. */
@@ -49,6 +50,11 @@ export class Records {
   get<T>(kind: Collection<T>, key = ""): Reading<T> {
     const entry = this.entries(kind.prefix + key, `${kind.prefix + key}\0`).at(-1);
     return entry || this.store.isComplete ? decodeRecord(kind, entry) : { state: "unknown", reason: "unfetched" };
+  }
+
+  /** Returns a value that changes with each write of the record. */
+  revision(kind: Collection<unknown>, key: string): string {
+    return revisionOf(this.entries(kind.prefix + key, `${kind.prefix + key}\0`));
   }
 
   /** Returns the present and the corrupt records whose keys begin with `below`, sorted by the rest of their keys. */
@@ -69,6 +75,14 @@ export class Records {
 
   /** Writes several records in one transaction. */
   async atomically(fill: (batch: RecordBatch) => void): Promise<void> {
+    const rows = this.rowsOf(fill);
+    const replaced = rows.flatMap(({ name }) => this.entries(name, `${name}\0`));
+    const corruptIds = replaced.flatMap(({ id, row }) => (row ? [] : id));
+    if (rows.length > 0) await this.store.write("putRecord", rows, corruptIds);
+  }
+
+  /** Returns the rows of a batch without storing them. */
+  rowsOf(fill: (batch: RecordBatch) => void): NewVersion[] {
     const rows: NewVersion[] = [];
     fill({
       put: (kind, key, value, yields) => {
@@ -77,9 +91,7 @@ export class Records {
       },
       delete: (kind, key) => rows.push(markerOf({ id: this.store.newId(), ...locationOf(kind, key) })),
     });
-    const replaced = rows.flatMap(({ name }) => this.entries(name, `${name}\0`));
-    const corruptIds = replaced.flatMap(({ id, row }) => (row ? [] : id));
-    if (rows.length > 0) await this.store.write("putRecord", rows, corruptIds);
+    return rows;
   }
 
   /** Deletes only the value that this node knows, so a concurrent write through another node survives. */

@@ -6,6 +6,7 @@ import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
 import * as localState from "./local-state.ts";
 import * as merging from "./merge.ts";
+import { updateRecord } from "./record-updates.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import * as staged from "./staged.ts";
@@ -27,8 +28,11 @@ interface Needs {
   readonly renewsToken: boolean;
   /** It is part of each upload, and leaves valid what `MetadataStore` remembers for uploads. */
   readonly isOfUploads: boolean;
-  /** When it may change records. `system`: if its first argument is the system bucket. */
-  readonly changesRecords: "never" | "system" | "always";
+  /**
+   * When it may change records. `system`: if its first argument is the system bucket. `conditions`: if one of the
+   * conditions in its first argument is for a record. `proposal`: if the open proposal has one.
+   */
+  readonly changesRecords: "never" | "system" | "conditions" | "proposal" | "always";
 }
 
 const PLAIN: Needs = {
@@ -63,6 +67,7 @@ export const WRITES = {
 
   putDeleteMarker: write(changes.putDeleteMarker),
   putRecord: write(changes.putRecord, { changesRecords: "always" }),
+  updateRecord: write(updateRecord, { changesRecords: "always" }),
   remove: write(changes.remove, { changesRecords: "system" }),
   end: write(end),
   abandon: write(changes.abandon),
@@ -71,9 +76,9 @@ export const WRITES = {
   endDeleteMarkers: write(gc.endDeleteMarkers, LONG),
   shrink: write(changes.shrink, LONG),
 
-  propose: write(decisions.propose),
+  propose: write(decisions.propose, { changesRecords: "conditions" }),
   proposeAgain: write(decisions.proposeAgain),
-  choose: write(decisions.choose),
+  choose: write(decisions.choose, { changesRecords: "proposal" }),
 
   setEventRules: write(queues.setEventRules, { changesRecords: "always" }),
   addReplay: write(queues.addReplay, { changesRecords: "always" }),

@@ -165,12 +165,12 @@ async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, 
   };
 }
 
-async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, body: string) {
+async function add(context: S3Context, caller: AccessKey, body: string) {
+  const { storedKeys, random, clock } = context;
   const given = newAccountIn(parseJsonObject(body));
-  const [parent, rows] = [userFor(caller, given.targetUser), await storedKeys.current()];
+  const parent = userFor(caller, given.targetUser);
   const parentId = await parentIdOf(storedKeys, parent);
-  if (!administersAll(caller) && accountsOf(rows, parent).length >= SELF_MADE_MAX_COUNT)
-    throw new CaskError("BAD_REQUEST", `a user can create at most ${SELF_MADE_MAX_COUNT} service accounts: remove one`);
+  if (!administersAll(caller)) await makeRoom(context, parent);
   const account = {
     parent,
     parentId,
@@ -194,24 +194,39 @@ async function add({ storedKeys, random, clock }: S3Context, caller: AccessKey, 
   };
 }
 
+/** At the limit, an expired account is removed. If it merely did not count, a user could store any number of them. */
+async function makeRoom({ storedKeys, clock }: S3Context, parent: string): Promise<void> {
+  const accounts = (await storedKeys.current()).filter(({ account }) => account?.parent === parent);
+  if (accounts.length < SELF_MADE_MAX_COUNT) return;
+  const expired = accounts.find(({ endsMs }) => endsMs !== undefined && endsMs <= clock.wallMs());
+  if (!expired)
+    throw new CaskError("BAD_REQUEST", `a user can create at most ${SELF_MADE_MAX_COUNT} service accounts: remove one`);
+  await storedKeys.remove(expired.name);
+}
+
 function update({ storedKeys, clock }: S3Context, caller: AccessKey, name: string, body: string): Promise<void> {
   const { newPolicy, newName, newDescription, newExpiration, newSecretKey, newStatus } = changesIn(
     parseJsonObject(body),
   );
   return storedKeys.change(async (records) => {
     const row = accountIn(records.all(), name, caller);
+    const disables = newStatus === "off" || newStatus === "disabled";
+    const actor = administersAll(caller) ? "administrator" : "parent";
+    const isStatusLocked = actor === "parent" && records.disabledBy(row.id) === "administrator";
+    if (newStatus && !disables && isStatusLocked)
+      throw new CaskError("FORBIDDEN", "an administrator has disabled this service account: ask one to enable it");
     const edits = {
       ...(newPolicy && { policy: accountPolicyIn(newPolicy) }),
       ...(newName && { label: newName }),
       ...(newDescription && { description: newDescription }),
     };
     const changes = {
-      ...(Object.keys(edits).length > 0 && { account: { ...row.account, ...edits } }),
+      ...(Object.keys(edits).length > 0 && { account: edits }),
       ...(newExpiration && { endsMs: endIn(newExpiration, clock.wallMs()) }),
     };
     if (newSecretKey || Object.keys(changes).length > 0)
       await storedKeys.update(row, changes, newSecretKey || undefined);
-    if (newStatus) await records.setDisabled(row.id, newStatus === "off" || newStatus === "disabled");
+    if (newStatus && !isStatusLocked) await records.setDisabled(row.id, disables, actor);
   });
 }
 
@@ -220,8 +235,17 @@ export function accountPolicyIn(given: Record<string, unknown> | null | undefine
   return Object.values(given ?? {})
     .flat()
     .some(Boolean)
-    ? fromMinio(JSON.stringify(given))
+    ? fromMinio(policyTextOf(given))
     : undefined;
+}
+
+function policyTextOf(document: unknown): string {
+  try {
+    return JSON.stringify(document);
+  } catch {
+    // Unlike JSON.parse, JSON.stringify is recursive and can overflow the stack.
+    throw new CaskError("BAD_REQUEST", "the policy is nested too deeply");
+  }
 }
 
 function endIn(expiration: string | null | undefined, nowMs: number): number | undefined {

@@ -95,8 +95,8 @@ export const headBucket: Answer = async (exchange) => {
   sendEmpty(exchange, 200);
 };
 
+/** The caller has checked that the bucket exists. */
 export const deleteBucket: Answer = async (exchange) => {
-  await mustExist(exchange);
   const { objects, multipart } = exchange.context;
   const { bucket } = exchange.request;
   const { files: some } = await objects.history.list(bucket, { limit: 1 });

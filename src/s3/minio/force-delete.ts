@@ -5,7 +5,7 @@ import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { versionIdOf } from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { checkAccess } from "../auth/check-access.ts";
-import { currentSettings, deleteBucket } from "../buckets/buckets.ts";
+import { currentSettings, deleteBucket, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { deleteItem, deleteObject } from "../delete-objects.ts";
 import { notImplemented, S3Error } from "../errors.ts";
@@ -40,7 +40,7 @@ export const deleteBucketAndContents: Answer = async (exchange) => {
     checkAccess(exchange, { action: "s3:ForceDeleteBucket", bucket: exchange.request.bucket });
     if ((await currentSettings(exchange)).objectLock) throw new S3Error(405, "MethodNotAllowed", LOCKED);
     await deleteAll(exchange, [{ prefix: "" }]);
-  }
+  } else await mustExist(exchange);
   await deleteBucket(exchange);
 };
 

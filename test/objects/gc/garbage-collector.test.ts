@@ -309,6 +309,7 @@ describe("a step of the removal", () => {
         },
         buckets: {
           list: () => ["docs"],
+          retainAll: async () => undefined,
           ownKeepMs: () => new Map(),
           rule: () => ({ ttlSeconds: 2, isForAll: true }),
           settings: () => ({ maxBytes: 9 }),

@@ -46,10 +46,21 @@ test.each<[string, (bucket: string) => Promise<unknown>]>([
   expect((await s3(`GET /${bucket}?${setting}`)).body).not.toMatch(/Statement|AllUsers|<Status>/);
 });
 
-test("without settings it ends with its last object, but its uploads go on", async () => {
+test("without settings it outlasts its last object, and its uploads go on", async () => {
   const bucket = await madeByUpload();
   const upload = await beginUpload(boss, `/${bucket}/second`);
   await s3(`DELETE /${bucket}/first`);
-  expect((await s3(`GET /${bucket}/second?uploadId=${"0".repeat(32)}`)).code).toBe("NoSuchBucket");
+  expect((await s3(`GET /${bucket}/second?uploadId=${"0".repeat(32)}`)).code).toBe("NoSuchUpload");
   expect((await upload.complete(await upload.putPart("x"))).status).toBe(200);
+});
+
+test("it ends only when it is deleted, also by force", async () => {
+  const bucket = await madeByUpload();
+  await s3(`DELETE /${bucket}/first`);
+  expect(await isListed(bucket)).toBe(true);
+  expect((await s3(`DELETE /${bucket}`)).status).toBe(204);
+  expect(await isListed(bucket)).toBe(false);
+  await http(`PUT /files/${bucket}/again`, "x");
+  expect((await s3(`DELETE /${bucket}`, "", { "x-minio-force-delete": "true" })).status).toBe(204);
+  expect(await isListed(bucket)).toBe(false);
 });
