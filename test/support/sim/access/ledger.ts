@@ -1,6 +1,7 @@
 import { Breach } from "../past/truth.ts";
 
-export type Right = "read" | "delete";
+/** `recall` is the right to read a version by its id or its time, which public access does not include. */
+export type Right = "read" | "recall" | "list" | "delete";
 
 /** One identity. A user or a web identity that reuses a name is another one. */
 export interface Principal {
@@ -50,7 +51,8 @@ export class Ledger {
 
   upload(bucket: string, name: string, hasPublicAcl: boolean): string {
     const id = `v${this.contents.size}`;
-    const content: Content = { id, name, hasPublicAcl, granted: { read: new Set(), delete: new Set() } };
+    const granted: Content["granted"] = { read: new Set(), recall: new Set(), list: new Set(), delete: new Set() };
+    const content: Content = { id, name, hasPublicAcl, granted };
     this.contents.set(id, content);
     this.place(bucket, [{ content, rules: this.present(bucket).rules }], id);
     return id;
@@ -90,12 +92,13 @@ export class Ledger {
   /** Adds the grants that hold at this moment. */
   grant(): void {
     for (const bucket of this.buckets.keys()) {
+      const members = [...this.principals].filter(({ isDenied, buckets }) => !isDenied && buckets.includes(bucket));
       for (const { content, rules } of this.present(bucket).placements) {
+        for (const principal of members) content.granted.list.add(principal);
         if (rules.deniesPay && content.name.startsWith("pay/")) continue;
         const isPublic = rules.isPublic || (content.hasPublicAcl && !rules.enforcesOwner);
         if (isPublic && !rules.isBlocked) content.granted.read.add(ANYBODY);
-        for (const principal of this.principals) {
-          if (principal.isDenied || !principal.buckets.includes(bucket)) continue;
+        for (const principal of members) {
           for (const holders of Object.values(content.granted)) holders.add(principal);
         }
       }
@@ -106,6 +109,12 @@ export class Ledger {
     const holders = this.contents.get(id)?.granted[right];
     if (!holders?.has(principal) && !holders?.has(ANYBODY))
       throw new Breach(`${principal.name} could ${right} ${id} without a grant: ${how}`);
+  }
+
+  /** A listing may not tell which content an entry stands for, so a grant for one of the candidates is enough. */
+  judgeListed(principal: Principal, candidates: readonly string[], how: string): void {
+    if (!candidates.some((id) => this.contents.get(id)?.granted.list.has(principal)))
+      throw new Breach(`${principal.name} could list ${candidates.join(" or ")} without a grant: ${how}`);
   }
 
   private present(name: string): Bucket {

@@ -62,6 +62,35 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
       "await this.addRow({ ...key, secret }, nowMs, []);",
     ],
   ],
+  [
+    "implicit-bucket-lasts",
+    "a bucket vanishes with its last object, and leaves its history to the next owner of the name",
+    ["buckets/buckets.ts", "await this.implicit.add(version);", "return;"],
+  ],
+  [
+    "listing-hides-history",
+    "the next owner of a bucket name lists the history",
+    ["access/access.ts", "this.history.hiddenFrom(caller)", "undefined"],
+  ],
+  [
+    "versions-not-inherited",
+    "the next owner of a versioned bucket's name reads its versions",
+    [
+      "buckets/deleted-buckets.ts",
+      'version.state === "live" &&',
+      '(version.state === "live" || version.details.isVersioned) &&',
+    ],
+  ],
+  [
+    "edit-keeps-removal",
+    "an edit revives a service account that is removed at the same moment",
+    ["metadata/store/record-updates.ts", "{ order, ...timesFor(db, shownMs) }", "timesFor(db, shownMs)"],
+  ],
+  [
+    "edit-is-conditional",
+    "an edit brings back the secret or the policy that another node replaces at the same moment",
+    ["metadata/replication/update-record.ts", "replicator.isAlone ||", "true ||"],
+  ],
 ];
 
 export const ACCESS_MUTANTS = RULES.map(([name, what, ...edits]) => ({

@@ -76,12 +76,33 @@ export class Operator {
     for (const name of NAMES) await this.site.must(({ objects }) => objects.remove(bucket, name));
   }
 
+  async enableVersioning(bucket: string): Promise<void> {
+    this.site.note("versioning", bucket);
+    await this.site.must(({ objects }) => objects.bucketRequests.set(bucket, { versioning: "Enabled" }));
+  }
+
+  /** Like an S3 client, the operator is content to hear that the bucket does not exist. */
   async deleteBucket(bucket: string): Promise<void> {
     await this.empty(bucket);
+    await this.destroyVersions(bucket);
     this.site.note("bucket deleted", bucket);
-    await this.site.must(({ send }) => send(`POST /files/${bucket}/?delete`, AS_BOSS));
+    if (await this.site.must(({ objects }) => objects.bucketRequests.exists(bucket)))
+      await this.site.must(({ send }) => send(`POST /files/${bucket}/?delete`, AS_BOSS));
     this.site.ledger.deleteBucket(bucket);
+  }
+
+  /** Deletes a bucket, and sometimes leaves it to an upload to create the next one. */
+  async replaceBucket(bucket: string): Promise<void> {
+    await this.deleteBucket(bucket);
     if (this.site.machines.chance(0.6)) await this.create(bucket);
+  }
+
+  private async destroyVersions(bucket: string): Promise<void> {
+    await this.site.must(async ({ objects: { history } }) => {
+      const { files } = await history.list(bucket, { limit: 1_000 });
+      for (const version of files.toReversed()) await history.change(version, { kind: "destroy", mayBypass: false });
+      if (files.length > 0) this.site.note("versions destroyed", bucket);
+    });
   }
 
   async rollBack(): Promise<void> {

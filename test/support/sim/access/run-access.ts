@@ -13,11 +13,13 @@ export const EXPECTED_EVENTS = [
   ...["read of the past", "read at a faulty node", "deletion", "new disk", "old copy", "partition", "all disks lost"],
   ...["bucket deleted", "rollback", "rollback refused", "object restored", "object left out"],
   ...["user replaced", "policy edited", "policy removed", "concurrent deny"],
+  ...["concurrent removal", "concurrent secret", "concurrent limit"],
+  ...["implicit bucket", "versioning", "versions destroyed", "listing"],
 ];
 
 /**
- * After each change or fault, anonymous clients and present and former users try to read and delete, with passwords,
- * cookies, share links and sessions. Listings, versioned buckets and S3 signatures are not judged.
+ * After each change or fault, anonymous clients and present and former users try to read, list and delete, with
+ * passwords, cookies, share links and sessions. S3 signatures are not judged.
  */
 export async function runAccess(seed: number) {
   const site = new Site(seed);
@@ -28,21 +30,36 @@ export async function runAccess(seed: number) {
   const recover = async (bucket: string) => {
     await operator.backUp();
     await (machines.chance(0.6)
-      ? operator.deleteBucket(bucket)
+      ? operator.replaceBucket(bucket)
       : operator.empty(bucket).then(() => operator.setPolicy(bucket)));
     if (machines.chance(0.5)) await operator.upload(bucket);
     await operator.restore(bucket);
+  };
+  const reuseImplicitBucket = async (bucket: string) => {
+    await operator.deleteBucket(bucket);
+    site.note("implicit bucket", bucket);
+    await operator.upload(bucket);
+    await operator.replaceBucket(bucket);
+    await users.replaceUser(bucket);
+  };
+  const revokeAccount = async (bucket: string) => {
+    const revoked = await users.revokeDuringEdit(bucket);
+    await operator.upload(bucket);
+    await probeReads(site, operator.uploads.slice(-1), [revoked]);
   };
   const weighted: [weight: number, step: (bucket: string) => Promise<unknown>][] = [
     [10, (bucket) => operator.upload(bucket)],
     [2, (bucket) => operator.setPolicy(bucket)],
     [2, (bucket) => operator.setBlock(bucket)],
     [1, (bucket) => operator.empty(bucket)],
-    [2, (bucket) => operator.deleteBucket(bucket)],
+    [2, (bucket) => operator.replaceBucket(bucket)],
     [3, () => operator.rollBack()],
     [2, () => operator.backUp()],
     [2, (bucket) => operator.restore(bucket)],
     [3, recover],
+    [1, reuseImplicitBucket],
+    [1, (bucket) => operator.enableVersioning(bucket)],
+    [2, revokeAccount],
     [4, (bucket) => users.replaceUser(bucket)],
     [1, (bucket) => users.editPolicy(bucket)],
     [1, () => users.denyDuringPasswordChange()],
@@ -58,7 +75,8 @@ export async function runAccess(seed: number) {
     await operator.upload(machines.pick(BUCKETS));
     for (let count = 0; count < STEPS_COUNT; count++) {
       await machines.pick(steps)(machines.pick(BUCKETS));
-      await probeReads(site, operator, users);
+      await probeReads(site, operator.uploads, users.credentials);
+      await probeListing(site, operator, users);
       if (machines.chance(0.4)) await probeDeletion(site, machines.pick(users.credentials));
     }
     return { problem: null, log: machines.world.log, events };
@@ -68,7 +86,7 @@ export async function runAccess(seed: number) {
   }
 }
 
-async function probeReads(site: Site, { uploads }: Operator, { credentials }: Users): Promise<void> {
+async function probeReads(site: Site, uploads: Operator["uploads"], credentials: readonly Credential[]): Promise<void> {
   const { machines } = site;
   const host = site.faulty && machines.chance(0.6) ? site.faulty : site.healthy;
   const probe = async (front: Front, credential: Credential) => {
@@ -81,7 +99,12 @@ async function probeReads(site: Site, { uploads }: Operator, { credentials }: Us
       if (!(error instanceof CaskError)) throw error;
     });
     if (content === undefined) return;
-    site.ledger.judge(credential.principal, "read", content, `${url} at ${host.uuid} with ${credential.kind}`);
+    site.ledger.judge(
+      credential.principal,
+      query ? "recall" : "read",
+      content,
+      `${url} at ${host.uuid} with ${credential.kind}`,
+    );
     site.events.push(`read with ${credential.kind}`);
     if (query) site.events.push("read of the past");
     if (host === site.faulty) site.events.push("read at a faulty node");
@@ -90,6 +113,25 @@ async function probeReads(site: Site, { uploads }: Operator, { credentials }: Us
     machines.pick(i < 3 ? credentials.slice(0, 1) : credentials),
   );
   await site.ask(host, (front) => Promise.all(chosen.map((credential) => probe(front, credential))));
+}
+
+async function probeListing(site: Site, { uploads }: Operator, { credentials }: Users): Promise<void> {
+  const { machines } = site;
+  const { principal, headers = {} } = machines.pick(credentials.filter(({ path, token }) => !path && !token));
+  const { bucket, atMs } = machines.pick(uploads);
+  const query = machines.pick(["prefix=", "versions", "deleted", `as_of=${new Date(atMs).toISOString()}`]);
+  const request = `GET /files/${bucket}/?${query}`;
+  const host = machines.pick(machines.hosts);
+  const answer = await site.ask(host, ({ send }) => send(request, headers));
+  if (answer instanceof CaskError) return;
+  for (const entry of JSON.parse(answer.body).files) {
+    if (entry.deleted) continue;
+    const ofKey = uploads.filter(({ path }) => path === `/files/${bucket}/${entry.name}`);
+    const exact = ofKey.find(({ id }) => id === entry.version_id);
+    const candidates = (exact ? [exact] : ofKey).map(({ content }) => content);
+    site.ledger.judgeListed(principal, candidates, `${request} at ${host.uuid}`);
+    site.events.push("listing");
+  }
 }
 
 async function probeDeletion(site: Site, credential: Credential): Promise<void> {

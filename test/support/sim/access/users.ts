@@ -1,5 +1,6 @@
 import type { AccessKey } from "../../../../src/core/access-key.ts";
-import { CaskError } from "../../../../src/core/errors.ts";
+import { CaskError, ignoring } from "../../../../src/core/errors.ts";
+import { ACCOUNT_KEY } from "../../../../src/serving/rules/service-accounts.ts";
 import { allow, deny, policy } from "../../access/policies.ts";
 import { basic, type Front, type Headers } from "./front.ts";
 import { ANYBODY, type Principal } from "./ledger.ts";
@@ -83,6 +84,33 @@ export class Users {
     );
     site.note("concurrent deny");
     principal.isDenied = true;
+  }
+
+  /** Revokes a new service account while another administrator extends it. Returns the revoked credential. */
+  async revokeDuringEdit(bucket: string): Promise<Credential> {
+    const { site } = this;
+    const name = `job${site.events.length}`;
+    const account = { parent: "boss", parentId: "", policy: allowing(bucket) };
+    await site.must(({ storedKeys }) => storedKeys.add({ name, ...ACCOUNT_KEY, account }, PASSWORDS[0]));
+    const principal = this.admit(name, bucket);
+    const edit = ({ storedKeys }: Front, changes: object, secret?: string) =>
+      storedKeys.change(async (records) => {
+        const row = records.all().find((each) => each.name === name);
+        if (row) await storedKeys.update(row, changes, secret);
+      });
+    const extend = async (front: Front) => {
+      await front.clock.sleep(site.machines.world.between(0, 5));
+      await edit(front, { endsMs: Math.floor(front.clock.wallMs()) + HOUR_MS }).catch(ignoring("BAD_REQUEST"));
+    };
+    const { event, revoke } = site.machines.pick([
+      { event: "concurrent removal", revoke: (front: Front) => front.storedKeys.remove(name) },
+      { event: "concurrent secret", revoke: (front: Front) => edit(front, {}, PASSWORDS[1]) },
+      { event: "concurrent limit", revoke: (front: Front) => edit(front, { account: { policy: allowing("other") } }) },
+    ]);
+    await site.must((front) => Promise.all([revoke(front), extend(site.frontOf(site.healthy))]));
+    site.note(event, name);
+    site.ledger.principals.delete(principal);
+    return { kind: "password", principal, headers: basic(name, PASSWORDS[0]) };
   }
 
   /** Narrows the built-in policy `readwrite` for a web identity, or removes the narrow one. */
