@@ -72,14 +72,20 @@ export interface CaskNode extends Supervisable {
 
 /** Creates all parts of a node. Does not listen for requests yet. */
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
+  let isTakenOver = false;
   for (const folder of [dependencies.config.CASK_STATE_DIR, dependencies.config.CASK_DISK_BACKEND_ROOT]) {
-    if (existsSync(join(folder, TAKEOVER_FILE)) && (await readTakeover(folder))?.state === "running")
+    const takeover = existsSync(join(folder, TAKEOVER_FILE)) ? await readTakeover(folder) : null;
+    isTakenOver ||= takeover?.state === "done";
+    if (takeover?.state === "running")
       throw new CaskError(
         "BAD_ROOT",
         `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`,
       );
   }
-  return withParts(dependencies, withServers);
+  return withParts(dependencies, (parts) => {
+    parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = isTakenOver;
+    return withServers(parts);
+  });
 }
 
 /** Opens the data folder and builds the parts. Releases the folder if that or `complete` fails. */

@@ -53,7 +53,7 @@ export async function publicObject(
     const mayKnow = () =>
       access.may(caller, { ...question, file: {} }) &&
       access.listFilter(withConditions(caller, { prefix: name }), { action: "s3:ListBucket", bucket }).has(name);
-    throw hasCode(error, "DONT_KNOW") || (api === "s3" && hasCode(error, "NOT_FOUND") && mayKnow()) ? error : refusal;
+    throw hasCode(error, "DONT_KNOW") || (hasCode(error, "NOT_FOUND") && mayKnow()) ? error : refusal;
   });
   const { acl } = file.details;
   // While a peer answers, only the object's own ACL can make it public: the bucket's grants are unknown.

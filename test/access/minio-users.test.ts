@@ -3,6 +3,7 @@
 import { backUp } from "../../src/backup/back-up.ts";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { restore } from "../../src/backup/restore.ts";
+import { Buckets } from "../../src/buckets/buckets.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { openEnvelope } from "../../src/protocol/envelope.ts";
 import { sealed } from "../support/access/envelope.ts";
@@ -76,6 +77,20 @@ describe("a user policy", () => {
     expect([await purge("bob/"), await purge("ann/a"), await reads(BOSS)]).toEqual([403, 204, [404, 200]]);
   });
 
+  test.each([
+    { statements: [allow("*", "docs/*")], setting: 200, uploading: 200 },
+    { statements: [allow("*", "*"), deny("PutBucketPolicy", "docs")], setting: 403, uploading: 403 },
+    { statements: [allow("*", "docs/ann/*")], setting: 403, uploading: 200 },
+    { statements: [allow("PutObject PutObjectAcl", "docs/ann/*")], setting: 200, uploading: 200 },
+  ])("ties public ACLs to PutBucketPolicy, unless it names them (%#)", async ({ statements, setting, uploading }) => {
+    const put = async (path: string, acl: string) =>
+      (await node.s3(ANN, `PUT ${path}`, "", { "x-amz-acl": acl })).status;
+    await giveAnn(...statements);
+    expect(await put("/docs/ann/a?acl", "public-read")).toBe(setting);
+    expect(await put("/docs/ann/new", "public-read")).toBe(uploading);
+    expect(await put("/docs/ann/a?acl", "private")).toBe(200);
+  });
+
   test("gives each user a prefix by a variable", async () => {
     await giveAnn(allow("GetObject", "docs/${aws:username}/* docs/${jwt:sub}*"));
     await node.operate("/keys/", {
@@ -123,7 +138,7 @@ describe("a bucket policy", () => {
   };
 
   test.each([
-    ["", "127.0.0.0/8", "10.0.0.1", 2],
+    ["", "127.0.0.0/8", "10.0.0.1", 0],
     ["", "10.0.0.0/8", "10.0.0.1", 0],
     ["127.0.0.1", "10.0.0.0/8", "10.0.0.1", 2],
     ["127.0.0.1", "10.0.0.0/8", "10.0.0.1, 192.0.2.1", 0],
@@ -145,6 +160,23 @@ describe("a bucket policy", () => {
     },
   );
 
+  test("without statements makes the bucket private", async () => {
+    await set(allow("GetObject", "docs/*"));
+    await set();
+    expect(await servedTo({})).toBe(0);
+    expect(await statuses(BOSS, "GET /docs?policy")).toEqual([404]);
+  });
+
+  test("includes the bucket ACL for mc, and for no other client", async () => {
+    const asMc = { "user-agent": "MinIO (linux; amd64) minio-go/v7.0.90 mc/RELEASE.2025-08-13T08-35-41Z" };
+    await node.s3(BOSS, "PUT /docs?acl", "", { "x-amz-acl": "public-read" });
+    expect(await statuses(BOSS, "GET /docs?policy", "DELETE /docs?policy")).toEqual([404, 204]);
+    expect(await servedTo({})).toBe(2);
+    expect((await node.s3(BOSS, "GET /docs?policy", "", asMc)).body).toContain("arn:aws:s3:::docs/*");
+    await node.s3(BOSS, "DELETE /docs?policy", "", asMc);
+    expect(await servedTo({})).toBe(0);
+  });
+
   test("admits by the referer, and share links are signed then", async () => {
     await set(allow("GetObject", "docs/*", { StringLike: { "aws:Referer": "https://shop.example/*" } }));
     expect([
@@ -160,6 +192,8 @@ describe("a bucket policy", () => {
     expect(await statuses(null, "GET /docs/ann/none", "HEAD /docs/ann/none", "GET /docs/bob/none")).toEqual([
       404, 404, 403,
     ]);
+    expect((await node.http(null, "GET /files/docs/ann/none")).status).toBe(404);
+    expect((await node.http(null, "GET /files/docs/bob/none")).status).toBe(401);
   });
 
   test("with s3:* opens the objects, but neither private ones nor the settings", async () => {
@@ -212,6 +246,21 @@ describe("a service account", () => {
     expect(await add({ accessKey: "own" }, ANN)).toBe(403);
   });
 
+  test("that an administrator has disabled can't be enabled by its parent", async () => {
+    const setStatus = async (newStatus: string, who: Who) =>
+      (await admin("POST update-service-account?accessKey=job", { newStatus }, who)).status;
+    await giveAnn(allow("*", "*"));
+    await add({}, ANN);
+    await setStatus("off", ANN);
+    expect(await setStatus("on", ANN)).toBe(204);
+    await setStatus("off", BOSS);
+    await setStatus("off", ANN);
+    expect(await setStatus("on", ANN)).toBe(403);
+    expect(await reads(JOB)).toEqual([403, 403]);
+    await setStatus("on", BOSS);
+    expect(await reads(JOB)).toEqual([200, 200]);
+  });
+
   test("needs a parent with an identity, or an administrator", async () => {
     await node.stop();
     await start({ CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,app:secret-of-app:read" });
@@ -250,4 +299,15 @@ test("mc quota limits a bucket, and mc admin info counts its objects", async () 
   await admin("PUT set-bucket-quota?bucket=docs", "{}");
   expect((await node.s3(BOSS, "PUT /docs/more", "too much")).status).toBe(200);
   expect(JSON.parse((await admin("GET info")).body)).toMatchObject({ objects: { count: 3 }, usage: { size: 18 } });
+});
+
+test("a new bucket closes the history of one that vanished under an older release", async () => {
+  const retain = jest.spyOn(Buckets.prototype, "retain").mockResolvedValue();
+  await node.http(BOSS, "PUT /files/former/contract", "text");
+  await node.http(BOSS, "DELETE /files/former/contract");
+  retain.mockRestore();
+  await giveAnn(allow("*", "former/*"));
+  expect(await statuses(ANN, "PUT /former")).toEqual([200]);
+  expect(JSON.parse((await node.http(ANN, "GET /files/former/?deleted")).body).files).toEqual([]);
+  expect((await node.http(BOSS, "GET /files/former/?deleted")).body).toContain("contract");
 });

@@ -369,7 +369,8 @@ test("a search for lost names reports its progress once a second", async () => {
       yield { found: [{ modifiedMs: 0, restored: ms === 1 }] };
     }
   }
-  await answerFound(stub({ clock, orphans: { askAll: jest.fn(), scan } }), stub(res), {
+  const objects = { buckets: { minioOrigin: { isOnDrive: false } } };
+  await answerFound(stub({ clock, objects, orphans: { askAll: jest.fn(), scan } }), stub(res), {
     restore: true,
     bucket: null,
   });

@@ -1,10 +1,13 @@
 import { AccessGuard } from "../../src/backup/restoring/access-guard.ts";
 import { strictest } from "../../src/buckets/restrictions.ts";
 import { DEFAULTS } from "../../src/buckets/settings.ts";
+import { writeTakeover } from "../../src/config/minio/takeover-state.ts";
 import { isMarked, markedForMinio } from "../../src/iam/policy/minio.ts";
 import type { RestoredObject } from "../../src/objects/restore.ts";
 import { effectiveCompat } from "../../src/s3/minio/compat.ts";
+import { addressRuleNotes } from "../../src/takeover/address-rules.ts";
 import { allow, BOSS, deny, forEverybody, startPolicyNode } from "../support/access/policies.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const STATEMENTS = [allow("GetObject", "docs/*"), deny("GetObject", "docs/private/*")];
 const ofCask = { ...DEFAULTS, policy: forEverybody(...STATEMENTS) };
@@ -50,4 +53,29 @@ test.each([
   [{ isSet: false, isKnown: false }, [true, false, "unknown", "unknown"]],
 ])("with the origin %j, CASK_MINIO_COMPAT=true, false, auto and hint mean %j", (origin, meanings) => {
   expect(([true, false, "auto", "hint"] as const).map((setting) => effectiveCompat(setting, origin))).toEqual(meanings);
+});
+
+test("a drive that was taken over ignores upload ACLs even after it has lost its metadata", async () => {
+  const folders = new TemporaryFolders();
+  const stateFolder = await folders.make();
+  await writeTakeover(stateFolder, { state: "done", digest: "", activity: "" });
+  const node = await startPolicyNode({ CASK_STATE_DIR: stateFolder });
+  try {
+    expect((await node.s3(BOSS, "PUT /docs/a", "a", { "x-amz-acl": "public-read" })).status).toBe(200);
+    expect((await node.s3(null, "GET /docs/a")).status).toBe(403);
+  } finally {
+    await node.stop();
+    await folders.removeAll();
+  }
+});
+
+test("the report names each policy that depends on CASK_TRUSTED_PROXIES", () => {
+  const policy = forEverybody(allow("GetObject", "docs/*", { IpAddress: { "aws:SourceIp": "10.0.0.0/8" } }));
+  const policies = new Map(Object.entries({ office: policy, other: ofCask.policy }));
+  expect(
+    addressRuleNotes([{ name: "docs", settings: { createdMs: 1, policy } }], { policies, keys: [], notes: [] }),
+  ).toEqual([
+    expect.stringMatching(/bucket docs .*CASK_TRUSTED_PROXIES/),
+    expect.stringMatching(/policy office .*CASK_TRUSTED_PROXIES/),
+  ]);
 });

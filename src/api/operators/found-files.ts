@@ -15,6 +15,9 @@ const PROGRESS_EVERY_MS = 1_000;
 export async function answerFound(context: OperatorContext, res: Response, options: ScanOptions): Promise<void> {
   const signal = closeSignal(res);
   await context.orphans.askAll(signal);
+  const { buckets, bucketRequests } = context.objects;
+  // Nodes that joined after a takeover know of it only from the metadata.
+  if (options.restore && buckets.minioOrigin.isOnDrive) await bucketRequests.setMinioOrigin();
   await sendLines(res, linesOf(context, options, signal));
 }
 

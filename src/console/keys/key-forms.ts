@@ -40,7 +40,7 @@ export function accountForm(fields: URLSearchParams, problem?: string): Html {
     problem,
     html`<input type="hidden" name="parent" value="${fields.get("parent")}">
 ${policyEditor("Policy JSON (optional)", fields.get("policy"), problem?.includes("policy") ? problem : undefined)}
-<small>A service account has the permissions of ${fields.get("parent")}. Its own policy can only limit them.</small>`,
+<small>A service account has the permissions of ${fields.get("parent")}. Its own policy can only limit them. As on MinIO, <code>BUCKET/*</code> in that policy also covers the bucket, and actions on objects include their versions.</small>`,
   );
 }
 

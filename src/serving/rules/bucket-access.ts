@@ -1,3 +1,4 @@
+import * as v from "valibot";
 import { type BucketSettings, blocksPolicies } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { readBucketPolicy, type StoredPolicy, settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
@@ -6,6 +7,18 @@ import { isMarked, unmarked, withMeaningOf } from "../../iam/policy/minio.ts";
 import type { BaseContext } from "../context.ts";
 import { notImplemented, S3Error } from "./s3-error.ts";
 
+/** As on MinIO, a policy without statements removes the bucket policy. One with a misspelled field is still refused. */
+const EMPTY_POLICY = v.pipe(
+  v.string(),
+  v.parseJson(),
+  v.strictObject({
+    Version: v.string(),
+    Id: v.optional(v.string()),
+    ID: v.optional(v.string()),
+    Statement: v.nullish(v.strictTuple([])),
+  }),
+);
+
 /** Returns what to store for a new bucket policy. Throws an S3Error. */
 export function policyChange(
   { access }: BaseContext,
@@ -13,6 +26,7 @@ export function policyChange(
   former: BucketSettings,
   text: string,
 ): StoredPolicy {
+  if (v.safeParse(EMPTY_POLICY, text).success) return { policy: null, publicPrefixes: [] };
   const [statements, blocked] = [statementsIn(text, bucket), blocksPolicies(former)];
   if (access.isOpen && statements.some(({ denies }) => denies)) {
     throw notImplemented("a Deny while everybody may do everything: set CASK_ACCESS_KEYS");
