@@ -4,8 +4,8 @@ import { CaskError } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import type { Random } from "../core/random.ts";
 import { collection, isCorrupt, json, type Reading } from "../metadata/collection.ts";
-import { type RecordServices, updateRecord } from "../metadata/replication/update-record.ts";
 import type { Records } from "../metadata/store/records.ts";
+import { type RecordServices, updateRecord } from "../metadata/update-record.ts";
 import type { Sealed } from "./seal.ts";
 
 const GENERATION_BYTES = 8;

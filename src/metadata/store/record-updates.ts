@@ -1,4 +1,4 @@
-/** Evaluates the conditional update of a record within a transaction. `../replication/update-record.ts` makes such updates. */
+/** Evaluates the conditional update of a record within a transaction. `../update-record.ts` makes such updates. */
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
 import { publishedDetails, timesFor } from "./codec.ts";

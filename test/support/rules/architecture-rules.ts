@@ -30,6 +30,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["core"],
   ],
   "src/metadata": [
+    ["update-record.ts"],
     ["replication", "object-key.ts"],
     ["store"],
     ["collection.ts", "internal-objects.ts"],

@@ -89,7 +89,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "edit-is-conditional",
     "an edit brings back the secret or the policy that another node replaces at the same moment",
-    ["metadata/replication/update-record.ts", "replicator.isAlone ||", "true ||"],
+    ["metadata/update-record.ts", "replicator.isAlone ||", "true ||"],
   ],
 ];
 

@@ -1,9 +1,9 @@
-import { CaskError, hasCode } from "../../core/errors.ts";
-import { type Collection, corruptRecord, isCorrupt } from "../collection.ts";
-import { SYSTEM_BUCKET } from "../object-version.ts";
-import type { RecordUpdate } from "../store/record-updates.ts";
-import type { RecordBatch } from "../store/records.ts";
-import type { MetadataServices } from "./replicator.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import { type Collection, corruptRecord, isCorrupt } from "./collection.ts";
+import { SYSTEM_BUCKET } from "./object-version.ts";
+import type { MetadataServices } from "./replication/replicator.ts";
+import type { RecordUpdate } from "./store/record-updates.ts";
+import type { RecordBatch } from "./store/records.ts";
 
 const ATTEMPTS_MAX_COUNT = 20;
 
