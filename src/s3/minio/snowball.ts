@@ -2,7 +2,6 @@
 
 import { hash } from "node:crypto";
 import { posix } from "node:path";
-import { setImmediate as turn } from "node:timers/promises";
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 import { putAs } from "../../access/add-only.ts";
@@ -15,7 +14,7 @@ import { checkAccess, checkNewObject } from "../auth/check-access.ts";
 import { mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { notImplemented, S3Error } from "../errors.ts";
-import { checkedHeader, textOf } from "../headers.ts";
+import { checkedHeader, latin1Of, textOf } from "../headers.ts";
 import { bodyOfExchange, newObject, putObject, uploaderOf } from "../objects.ts";
 import { lockIn } from "../versions/object-lock.ts";
 import { isSnowball } from "./extensions.ts";
@@ -88,10 +87,9 @@ async function extract(exchange: S3Exchange, archive: Buffer): Promise<void> {
   const { http } = exchange.request;
   const [uploader, lock, verdict] = [uploaderOf(exchange), await lockIn(exchange), verdictOf(http)];
   const files = new Map<string, { object: ReturnType<typeof newObject>; bytes: Buffer }>();
-  for (const entry of tarEntries(archive)) {
+  for await (const entry of tarEntries(archive)) {
     const key = keyOf(exchange, entry);
     if (key !== null) files.set(key, { object: admitted(exchange, key, entry), bytes: entry.bytes });
-    await turn();
   }
   const all = [...files.values()];
   for (let at = 0; at < all.length; at += STEP_COUNT) {
@@ -125,7 +123,7 @@ function admitted(exchange: S3Exchange, key: string, { records }: TarEntry) {
   const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OF_FILE.test(name)));
   for (const [record, value] of records) {
     const name = record.slice(METADATA_RECORD.length).toLowerCase();
-    if (record.startsWith(METADATA_RECORD) && OF_FILE.test(name)) headers[name] = checkedHeader(name, value);
+    if (record.startsWith(METADATA_RECORD) && OF_FILE.test(name)) headers[name] = checkedHeader(name, latin1Of(value));
     else if (/^(minio|GNU\.sparse)\./.test(record)) throw notImplemented(`${record} in a snowball archive`);
   }
   const put = { ...exchange, request: { ...request, key, headers } };

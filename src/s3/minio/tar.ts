@@ -1,68 +1,81 @@
-import { isUtf8 } from "node:buffer";
+import { setImmediate as turn } from "node:timers/promises";
+import type { Header } from "tar-stream";
+import { late } from "../../core/late.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 
+const tarLibrary = late<typeof import("tar-stream")>("tar-stream");
+
 const BLOCK_BYTES = 512;
-const EXTENSION_MAX_BYTES = 2 ** 15;
+
+/** The parser is synchronous, so other requests get a turn after this much of the archive. */
+const STEP_BYTES = 2 ** 14;
+
+/** The limits for the headers of one entry. Headers compress well, so a small upload can have very many. */
+const HEADERS_MAX_BYTES = 2 ** 16;
+const RECORDS_MAX_COUNT = 256;
+
+/** Accepts the old V7 format too. The library's types lack this option. */
+const PARSER_OPTIONS: object = { allowUnknownFormat: true };
 
 export interface TarEntry {
   readonly path: string;
   readonly isFolder: boolean;
+  /** A view of the archive. */
   readonly bytes: Buffer;
-  /** Its pax records. Values other than the path are bytes, in Latin-1. */
+  /** Its pax records. */
   readonly records: ReadonlyMap<string, string>;
 }
 
+/** `byteOffset` is where the entry's content begins. */
+type ParsedHeader = Header & { readonly byteOffset: number };
+
 /** Reads the files and folders of an archive in the ustar, pax or GNU format. */
-export function* tarEntries(archive: Buffer): Iterable<TarEntry> {
-  let records = new Map<string, string>();
-  for (let at = 0; at < archive.length; ) {
-    const header = archive.subarray(at, at + BLOCK_BYTES);
-    if (archive.subarray(at, at + 2 * BLOCK_BYTES).every((byte) => byte === 0)) return;
-    const { path, size, type } = parseHeader(header);
-    const bytes = archive.subarray(at + BLOCK_BYTES, at + BLOCK_BYTES + size);
-    if (bytes.length !== size) throw invalidArchive("it ends within a file");
-    at += BLOCK_BYTES * (1 + Math.ceil(size / BLOCK_BYTES));
-    if (/[xL]/.test(type) && (size > EXTENSION_MAX_BYTES || records.size > 0))
-      throw invalidArchive("a header is too long");
-    if (type === "x") records = new Map(paxRecords(bytes));
-    else if (type === "L") records.set("path", utf8Of(textIn(bytes)));
-    else if (type === "0" || type === "5") {
-      yield { path: records.get("path") ?? utf8Of(path), isFolder: type === "5", bytes, records };
-      records = new Map();
-    } else if (type !== "g") throw notImplemented("links and special files in a snowball archive");
+export async function* tarEntries(archive: Buffer): AsyncIterable<TarEntry> {
+  if (endsAt(archive, 0)) return;
+  const parsed: (ParsedHeader | Error)[] = [];
+  const parser = tarLibrary().extract(PARSER_OPTIONS);
+  parser.on("error", (error) => parsed.push(error));
+  parser.on("entry", (header, content, next) => {
+    parsed.push(header as ParsedHeader);
+    content.resume();
+    next();
+  });
+  let entryEnd = 0;
+  for (let at = 0; at < archive.length; at += STEP_BYTES) {
+    if (at - entryEnd > HEADERS_MAX_BYTES) throw invalidArchive("the headers of a file are too long");
+    parser.write(archive.subarray(at, at + STEP_BYTES));
+    await turn();
+    for (const header of parsed.splice(0)) {
+      if (header instanceof Error) throw invalidArchive(header.message);
+      yield entryOf(archive, header);
+      entryEnd = header.byteOffset + BLOCK_BYTES * Math.ceil(header.size / BLOCK_BYTES);
+      if (endsAt(archive, entryEnd)) return;
+    }
   }
+  throw invalidArchive("it ends within the headers of a file");
 }
 
-function parseHeader(header: Buffer) {
-  const field = (start: number, length: number) => textIn(header.subarray(start, start + length));
-  const octal = (start: number, length: number) => Number(`0o${field(start, length).trim()}`);
-  // The checksum counts its own field as spaces.
-  const sum = header.reduce((total, byte, i) => total + (i >= 148 && i < 156 ? 32 : byte), 0);
-  if (header.length < BLOCK_BYTES || sum !== octal(148, 8)) throw invalidArchive("a header is damaged");
-  const folder = field(257, 6) === "ustar" ? field(345, 155) : "";
-  return { path: (folder && `${folder}/`) + field(0, 100), size: octal(124, 12), type: field(156, 1) || "0" };
+/**
+ * An archive ends with two blocks of zeros, which some clients omit. A single one is an erased header: the parser would
+ * skip it, and lose a file silently.
+ */
+function endsAt(archive: Buffer, offset: number): boolean {
+  const isBlank = (start: number) => archive.subarray(start, start + BLOCK_BYTES).every((byte) => byte === 0);
+  if (!isBlank(offset)) return false;
+  if (!isBlank(offset + BLOCK_BYTES)) throw invalidArchive("a header is damaged");
+  return true;
 }
 
-/** Each record is `LENGTH NAME=VALUE\n`. */
-function* paxRecords(bytes: Buffer): Iterable<[string, string]> {
-  for (let at = 0; at < bytes.length; ) {
-    const end = at + Number.parseInt(bytes.toString("latin1", at, at + 10), 10);
-    const [, name, value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(bytes.toString("latin1", at, end)) ?? [];
-    if (name === undefined) throw invalidArchive("a pax record is damaged");
-    yield [name, name === "path" ? utf8Of(value) : value];
-    at = end;
-  }
-}
-
-function textIn(bytes: Buffer): string {
-  return bytes.toString("latin1").split("\0", 1)[0] as string;
-}
-
-/** With replacement characters, different files would get the same object key. */
-function utf8Of(path: string): string {
-  const bytes = Buffer.from(path, "latin1");
-  if (!isUtf8(bytes)) throw invalidArchive("a file name is not UTF-8");
-  return bytes.toString();
+function entryOf(archive: Buffer, { name, type, size, pax, byteOffset }: ParsedHeader): TarEntry {
+  if (type !== "file" && type !== "directory") throw notImplemented("links and special files in a snowball archive");
+  if (type === "directory" && size > 0) throw invalidArchive("a folder has content");
+  // With replacement characters, different files would get the same object key.
+  if (name.includes("\ufffd")) throw invalidArchive("a file name is not UTF-8");
+  const bytes = archive.subarray(byteOffset, byteOffset + size);
+  if (bytes.length !== size) throw invalidArchive("it ends within a file");
+  const records = new Map<string, string>(Object.entries(pax ?? {}));
+  if (records.size > RECORDS_MAX_COUNT) throw invalidArchive(`a file has more than ${RECORDS_MAX_COUNT} pax records`);
+  return { path: name, isFolder: type === "directory", bytes, records };
 }
 
 export function invalidArchive(why: string): S3Error {

@@ -1,6 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
+import { pack } from "tar-stream";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { nodeWithKeys, textsIn } from "../../support/s3/node-with-keys.ts";
 import { type Signed, sendSigned, sha256 } from "../../support/s3/signed-request.ts";
@@ -99,6 +102,25 @@ describe("a snowball upload", () => {
     expect((await upload(bucket, await archive(flag), { "x-amz-meta-minio-snowball-prefix": "p" })).status).toBe(200);
     expect(await keysIn(bucket)).toEqual(["p/empty", "p/in/", `p/${LONG}`]);
     expect((await boss.s3(`GET /${bucket}/p/${encodeURI(LONG)}`)).body).toBe("content");
+  });
+
+  test("stores large files with their metadata, also without the archive's final zeros", async () => {
+    const bucket = await newBucket();
+    const content = "x".repeat(300_000);
+    const packed = pack();
+    for (const name of ["a", "b"]) packed.entry({ name, pax: { "minio.metadata.X-Amz-Meta-Of": name } }, content);
+    packed.finalize();
+    expect((await upload(bucket, (await buffer(Readable.from(packed))).subarray(0, -1_024))).status).toBe(200);
+    expect(await boss.s3(`GET /${bucket}/b`)).toMatchObject({ body: content, headers: { "x-amz-meta-of": "b" } });
+  });
+
+  test("accepts a global header, but not countless ones", async () => {
+    const bucket = await newBucket();
+    const header = Buffer.alloc(512);
+    header.write("000547\0 g", 148); // the checksum and the type
+    const bytes = await archive();
+    expect((await upload(bucket, Buffer.concat([header, bytes]))).status).toBe(200);
+    expect((await upload(bucket, Buffer.concat([...Array(1_000).fill(header), bytes]))).body).toContain("too long");
   });
 
   test("stores nothing if it is damaged, too large, or has a denied key", async () => {
