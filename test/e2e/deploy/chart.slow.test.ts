@@ -103,15 +103,36 @@ const ALL = {
     expect(render(given)).toBe(render(meant));
   });
 
+  test.each([{ open: "never" }, { disks: "two" }, { buckets: [{ name: "a" }] }, { settings: { CASK_BUCKETS: ["a"] } }])(
+    "refuses %j",
+    (values) => {
+      expect(() => helm("template cask", values)).toThrow("schema");
+    },
+  );
+
   test.each([
-    { open: "never" },
     { replicas: 4 },
-    { disks: "two" },
-    { storage: { class: "fast" } },
-    { buckets: [{ name: "a" }] },
-    { settings: { CASK_BUCKETS: ["a"] } },
-  ])("refuses %j", (values) => {
-    expect(() => helm("template cask", values)).toThrow("schema");
+    { ingress: { enabled: false, s3Host: "s3.example.com" } },
+    { ingress: { tls: true, s3Host: "s3.example.com" } },
+  ])("refuses %j, which it would be harmful to ignore", (values) => {
+    expect(() => helm("template cask", values)).toThrow("does not know");
+  });
+
+  test("warns about other unknown values", () => {
+    const values = { ...ALL, team: "web", storage: { class: "fast" } };
+    expect(helm("template cask", values)).toContain('no effect: ["storage.class","team"]');
+    expect(helm("template cask", ALL)).not.toContain("WARNING");
+  });
+
+  test("knows exactly the values of its schema", () => {
+    const schema = JSON.parse(readFileSync("deploy/chart/values.schema.json", "utf8"));
+    const names = Object.entries<{ properties?: object }>(schema.properties).flatMap(([name, { properties = {} }]) => [
+      name,
+      ...Object.keys(properties).map((field) => `${name}.${field}`),
+    ]);
+    const [, listed = ""] =
+      /knownValues" }}([^{]+)/.exec(readFileSync("deploy/chart/templates/_unknown.tpl", "utf8")) ?? [];
+    expect(listed.match(/\S+/g)?.sort()).toEqual(names.sort());
   });
 
   test("takes numbers and lists as strings, and names as numbers", () => {
