@@ -26,7 +26,7 @@ export interface LifecycleRule extends RuleFilter {
   readonly dateMs?: number | undefined;
   /** S3's `ExpiredObjectDeleteMarker`: removes a delete marker that is its object's only version. */
   readonly endsMarkers?: boolean | undefined;
-  /** Versions are deleted this many days after becoming noncurrent, except for the newest `oldKeptCount`. */
+  /** Versions are deleted this many days after becoming noncurrent, except for the newest `oldKeptCount`. 0: at once. */
   readonly oldDays?: number | undefined;
   readonly oldKeptCount?: number | undefined;
   /** Incomplete multipart uploads are aborted this many days after they began. */
@@ -59,9 +59,10 @@ export function endOfNoncurrent(
   sinceMs: number,
   newerCount: number,
 ) {
-  return earliest(rules, version, ({ oldDays, oldKeptCount = 0 }) =>
-    newerCount >= oldKeptCount ? daysAfter(sinceMs, oldDays) : undefined,
-  );
+  return earliest(rules, version, ({ oldDays, oldKeptCount = 0 }) => {
+    if (newerCount < oldKeptCount) return undefined;
+    return oldDays === 0 ? sinceMs : daysAfter(sinceMs, oldDays);
+  });
 }
 
 /** When a delete marker that is its object's only version is removed. As in S3, a rule with `days` removes it too. */

@@ -46,14 +46,19 @@ export function checkSecret(secret: string, { isUser }: NewKey): void {
   throw new CaskError("BAD_REQUEST", `the secret needs ${SECRET_MIN_CHARS} to ${SECRET_MAX_CHARS} printable ${what}`);
 }
 
+/** A user may have the names that MinIO allows, except those of web identities, which begin with `web:`. */
+function checkName({ name, isUser }: NewKey): void {
+  const pattern = isUser ? /^(?!web:)[^\p{C}\p{Zl}\p{Zp}=,]{1,128}$/u : /^\w[\w.-]{0,63}$/;
+  if (pattern.test(name) && name === name.trim() && name !== ANONYMOUS) return;
+  const expected = isUser
+    ? '128 printable characters without "=", ",", outer spaces or a leading "web:"'
+    : "64 letters, digits, dots and dashes";
+  throw new CaskError("BAD_REQUEST", `name: expected up to ${expected}, and not ${ANONYMOUS}`);
+}
+
 export function checkKey(key: NewKey, needsPermissions: boolean): void {
-  const [{ name }, grants] = [key, grantsOf(key)];
-  if (!(key.isUser ? /^\w[\w.@+-]{0,63}$/ : /^\w[\w.-]{0,63}$/).test(name) || name === ANONYMOUS) {
-    throw new CaskError(
-      "BAD_REQUEST",
-      `name: expected up to 64 letters, digits, dots and dashes, and not ${ANONYMOUS}`,
-    );
-  }
+  checkName(key);
+  const grants = grantsOf(key);
   if ((needsPermissions && grants.length === 0) || grants.length > BUCKETS_MAX_COUNT) {
     throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
   }

@@ -4,6 +4,7 @@ import { withVersion } from "../iam/policy/actions.ts";
 import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import { pathOf } from "../protocol/routes.ts";
+import { TAKEN_OVER } from "../protocol/taken-over.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import type { S3Context } from "../serving/context.ts";
 import { countUpload, measure } from "../serving/measure.ts";
@@ -22,6 +23,7 @@ import type { Operation, S3Exchange } from "./context.ts";
 import { admitDeletions } from "./delete-objects.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error, subjectOf } from "./errors.ts";
+import { beginResponse } from "./header-spelling.ts";
 import { withEffectiveAcl, withObjectKey } from "./minio/compat.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
@@ -43,7 +45,7 @@ export function s3Handler(context: S3Context): RequestListener {
   return (req, res) => {
     if (answerProbe(context, req, res)) return;
     measure(context, "s3", req, res);
-    res.setHeader("x-amz-request-id", process + (count++).toString(16).padStart(8, "0"));
+    beginResponse(res, process + (count++).toString(16).padStart(8, "0"));
     answer(context, req, res).catch((error: unknown) => {
       if (error instanceof S3Error && error.code === "NotImplemented") logRefusal(error.advice);
       sendS3Error(context, req, res, error);
@@ -77,6 +79,7 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   const isRead = request.method === "HEAD" || request.method === "GET";
   if (isRead && request.bucket !== "" && request.key === "")
     response.setHeader("x-amz-bucket-region", context.s3Region);
+  if (isRead && request.bucket === "") announceOrigin(context, response);
   if (request.method === "OPTIONS") {
     return answerPreflight({
       context,
@@ -118,6 +121,12 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
 function asCarriedOut(context: S3Context, request: S3Request, { name, headers }: Operation): S3Request {
   if (name === "CreateBucket") return withEffectiveAcl(context, request);
   return headers?.includes(ENCRYPTION) ? withDefaultKey(context, withEffectiveAcl(context, request)) : request;
+}
+
+/** Also in a refusal, because `cask mc` needs it with any access key. */
+function announceOrigin({ objects }: S3Context, response: ServerResponse): void {
+  const { isSet, isKnown } = objects.buckets.minioOrigin;
+  if (isSet || !isKnown) response.setHeader(TAKEN_OVER, isSet ? "true" : "unknown");
 }
 
 function isUpload(request: S3Request): boolean {

@@ -13,7 +13,7 @@ import { checkPolicy, type Fields, type SizeRange, verifyForm } from "./auth/pos
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import { type S3Exchange, sendEmpty, sendXml } from "./context.ts";
 import { operationOf } from "./dispatch.ts";
-import { invalidArgument, S3Error } from "./errors.ts";
+import { invalidArgument, notImplemented, S3Error } from "./errors.ts";
 import { checkedHeader, latin1Of, TOKEN } from "./headers.ts";
 import { objectKeyOf, withEffectiveAcl } from "./minio/compat.ts";
 import { storeObject } from "./objects.ts";
@@ -26,6 +26,8 @@ const FORM_ONLY_FIELDS =
 
 /** Form fields that are stored with the object and returned as headers. */
 const STORED_FIELDS = /^(x-amz-|content-|cache-control$|expires$)/;
+
+const FAN_OUT = "x-minio-fanout-list";
 
 const FILENAME = /\$\{filename\}/g;
 const FIELD_MAX_CHARS = 2 ** 16;
@@ -49,6 +51,7 @@ export async function postObject(context: S3Context, request: S3Request, respons
 
 async function storeForm(context: S3Context, request: S3Request, response: ServerResponse, form: Form): Promise<void> {
   const fields = new Map([...withFilename(form), ["bucket", request.bucket]]);
+  if (fields.has(FAN_OUT)) throw notImplemented(`MinIO's fan-out uploads (${FAN_OUT})`);
   const key = objectKeyOf(context, fields.get("key") ?? "");
   if (!key) throw invalidArgument('the field "key" must come before the file');
   checkLength(key);

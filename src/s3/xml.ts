@@ -82,6 +82,20 @@ export function parseXml(given: string, root: string): Readonly<Record<string, u
   throw malformed();
 }
 
+/** Some SDKs name the root element after their own type. MinIO accepts these names. */
+const OTHER_ROOTS: Readonly<Record<string, RegExp>> = {
+  CompleteMultipartUpload: /./,
+  Delete: /./,
+  LegalHold: /^ObjectLockLegalHold$/,
+  LifecycleConfiguration: /^BucketLifecycleConfiguration$/,
+};
+
+/** Returns the name of the document's root element if it may stand for `usual`, and otherwise `usual`. */
+export function acceptedRoot(text: string, usual: string): string {
+  const [, given = ""] = /<(?:[\w.-]+:)?([\w.-]+)/.exec(plain(text)) ?? [];
+  return OTHER_ROOTS[usual]?.test(given) ? given : usual;
+}
+
 /** Also matches without its end, or the time to search a document would grow with the square of its length. */
 const COMMENT_OR_CDATA = /<!--.*?(-->|$)|<!\[CDATA\[(.*?)(\]\]>|$)|<!/gs;
 

@@ -20,7 +20,18 @@ import { type NodeProcess, ProcessCluster, type Status, until } from "../support
 
 const [KEY, SECRET] = ["clients", "secret-of-clients"];
 const CLIENTS = [...S3_TOOLS, AWS_SDK, ...OTHER_SDKS, ...APPLICATIONS, MOVE, ...BUILD_CACHES];
-const SDKS = ["pyarrow", "obstore", "rclone", "mc", "boto3", AWS_SDK.name, "aws-sdk-ruby", "fog-aws", "minio-js"];
+const SDKS = [
+  "pyarrow",
+  "obstore",
+  "rclone",
+  "mc",
+  "boto3",
+  AWS_SDK.name,
+  "aws-sdk-ruby",
+  "fog-aws",
+  "minio-js",
+  "samtools",
+];
 const isShort = process.argv.includes("--sdks");
 const FILES: Readonly<Record<string, number>> = {
   "one-byte": 1,

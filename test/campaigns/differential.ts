@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { isDeepStrictEqual, parseArgs } from "node:util";
-import { changesNothing, DIFFERENCES } from "../support/differential/differences.ts";
+import { changesNothing, DIFFERENCES, misspelledHeaders } from "../support/differential/differences.ts";
 import { ROOT, startServer } from "../support/differential/servers.ts";
 import { Side } from "../support/differential/side.ts";
 import { SETUP, Steps } from "../support/differential/steps.ts";
@@ -35,6 +35,10 @@ async function compare(urls: readonly string[], seed: number): Promise<void> {
     const line = () => JSON.stringify({ seed, label, ...step, who: step.who?.name, minio, cask });
     if (values.seed) console.log(line());
     counts.requests++;
+    for (const name of misspelledHeaders(first.headerNames, second.headerNames)) {
+      counts.unlisted++;
+      console.log(`misspelled header ${name}: ${line()}`);
+    }
     if (!isDeepStrictEqual(minio, cask)) {
       const [name] = Object.entries(DIFFERENCES).find(([, explains]) => explains({ step, minio, cask, done })) ?? [];
       if (name) listed.set(name, (listed.get(name) ?? 0) + 1);

@@ -104,11 +104,12 @@ function ruleText(rule: LifecycleRule): Html {
     aboveBytes !== undefined && `above ${formatBytes(aboveBytes)}`,
     belowBytes !== undefined && `below ${formatBytes(belowBytes)}`,
   ];
+  const delay = oldDays ? ` after ${formatCount(oldDays, "day")}` : "";
   const except = oldKeptCount ? `, except the newest ${oldKeptCount}` : "";
   const effects = [
     days !== undefined && `Objects expire after ${formatCount(days, "day")}.`,
     dateMs !== undefined && `Objects expire on ${new Date(dateMs).toISOString().slice(0, 10)} (UTC).`,
-    oldDays !== undefined && `Noncurrent versions are deleted after ${formatCount(oldDays, "day")}${except}.`,
+    oldDays !== undefined && `Noncurrent versions are deleted${delay}${except}.`,
     rule.endsMarkers && "Delete markers without versions are removed.",
     uploadDays !== undefined && `Incomplete multipart uploads are aborted after ${formatCount(uploadDays, "day")}.`,
   ];

@@ -68,10 +68,10 @@ export function aclInXml(body: Readonly<Record<string, unknown>>): Acl {
   throw new S3Error(400, "MalformedACLError", `each grant needs a grantee, and one of ${permissions.join(", ")}`);
 }
 
-/** Returns the ACL as S3 describes it. */
+/** Returns the ACL as S3 describes it. Like MinIO, it repeats each type as an element, which minio-java needs. */
 export function grantsOf(owner: XmlElements, isPublic: boolean): XmlElements {
   const grantee = (type: string) => `Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="${type}"`;
-  const grants = [{ [grantee("CanonicalUser")]: owner, Permission: "FULL_CONTROL" }];
-  const toEverybody = { [grantee("Group")]: { URI: EVERYBODY }, Permission: "READ" };
+  const grants = [{ [grantee("CanonicalUser")]: { ...owner, Type: "CanonicalUser" }, Permission: "FULL_CONTROL" }];
+  const toEverybody = { [grantee("Group")]: { URI: EVERYBODY, Type: "Group" }, Permission: "READ" };
   return { Owner: owner, AccessControlList: { Grant: isPublic ? [...grants, toEverybody] : grants } };
 }

@@ -10,7 +10,7 @@ import { checkChecksum } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
 import { countIn } from "../request.ts";
-import { checkElements, parseXml, parseXmlList } from "../xml.ts";
+import { acceptedRoot, checkElements, parseXml, parseXmlList } from "../xml.ts";
 
 const XML_MAX_BYTES = 2 * 2 ** 20;
 const PAGE_MAX_COUNT = 10_000;
@@ -130,10 +130,11 @@ export function noSuchBucket(): S3Error {
 /** Parses the XML request body. Rejects as `bodyText` does. `item` is an element that may occur thousands of times. */
 export async function bodyXml(
   exchange: S3Exchange,
-  root: string,
+  usualRoot: string,
   { isOfObject = false, item = "" }: { readonly isOfObject?: boolean; readonly item?: string } = {},
 ) {
   const text = await bodyText(exchange, XML_MAX_BYTES, isOfObject);
+  const root = acceptedRoot(text, usualRoot);
   return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
 }
 

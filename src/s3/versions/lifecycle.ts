@@ -144,6 +144,8 @@ function filterIn(rule: Elements): RuleFilter & Pick<LifecycleRule, "form"> {
   if (rule["Filter"] === undefined) return { form: "rule", prefix: textIn(rule["Prefix"]) };
   const filter = elementsIn(rule["Filter"], [...CONDITIONS, "And"]);
   const names = Object.keys(filter).filter((name) => name !== "#text" && filter[name] !== "");
+  // MinIO stores an empty filter beside the prefix of a rule.
+  if (rule["Prefix"] && names.length === 0) return { form: "rule", prefix: textIn(rule["Prefix"]) };
   if (rule["Prefix"] || names.length > 1 || Array.isArray(filter["Tag"])) throw malformed();
   const { form, conditions } = conditionsIn(filter, names[0]);
   const tags = tagsIn(conditions);
@@ -190,12 +192,13 @@ function actionsIn(rule: Elements) {
   const old = elementsIn(rule["NoncurrentVersionExpiration"], ["NoncurrentDays", "NewerNoncurrentVersions"]);
   const uploads = elementsIn(rule["AbortIncompleteMultipartUpload"], ["DaysAfterInitiation"]);
   const markers = textIn(expiration["ExpiredObjectDeleteMarker"]);
+  const oldKeptCount = numberIn(old, "NewerNoncurrentVersions", 1, KEPT_MAX_COUNT);
   const actions = {
     days: numberIn(expiration, "Days"),
     dateMs: dateIn(expiration),
     endsMarkers: markers === undefined ? undefined : markers === "true",
-    oldDays: numberIn(old, "NoncurrentDays"),
-    oldKeptCount: numberIn(old, "NewerNoncurrentVersions", 1, KEPT_MAX_COUNT),
+    oldDays: numberIn(old, "NoncurrentDays") ?? (oldKeptCount === undefined ? undefined : 0),
+    oldKeptCount,
     uploadDays: numberIn(uploads, "DaysAfterInitiation"),
   };
   const needed = [actions.days ?? actions.dateMs ?? markers, actions.oldDays, actions.uploadDays];
@@ -235,7 +238,10 @@ function xmlOfRule(rule: LifecycleRule): XmlElements {
     ...(form === "rule" ? { Prefix } : { Filter: form === "and" ? { And: conditions } : conditions }),
     Status: rule.isEnabled ? "Enabled" : "Disabled",
     Expiration: (days ?? dateMs ?? endsMarkers) === undefined ? undefined : expiration,
-    NoncurrentVersionExpiration: oldDays && { NoncurrentDays: oldDays, NewerNoncurrentVersions: rule.oldKeptCount },
+    NoncurrentVersionExpiration:
+      oldDays === undefined
+        ? undefined
+        : { NoncurrentDays: oldDays || undefined, NewerNoncurrentVersions: rule.oldKeptCount },
     AbortIncompleteMultipartUpload: uploadDays && { DaysAfterInitiation: uploadDays },
   };
 }

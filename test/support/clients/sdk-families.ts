@@ -1,5 +1,6 @@
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { sendSigned } from "../s3/signed-request.ts";
 import { assertSame, type CheckedClient, type ClientRun, command, mustEqual, mustMatch } from "./client-run.ts";
 
 /** What each client of this file does, through different nodes. */
@@ -119,6 +120,7 @@ export const OTHER_SDKS: readonly CheckedClient[] = [
   ruby("aws-sdk-ruby", "aws-sdk-s3", RUBY_SDK),
   ruby("fog-aws", "fog/aws", FOG),
   { name: "mc", command: "mc", library: ["mc", "alias", "--help"], check: checkMc }, // not Midnight Commander
+  { name: "samtools", command: "samtools", check: checkSamtools },
 ];
 
 async function checkMc(run: ClientRun): Promise<string> {
@@ -139,4 +141,17 @@ async function checkMc(run: ClientRun): Promise<string> {
   mustMatch(await mc("ready", "node2"), /is ready/);
   await mc("rb", "--force", "node2/minio");
   return `${DONE}, mirror --preserve, ilm, ready`;
+}
+
+/** It has its own S3 client, which searches responses for the text `ETag:`. */
+async function checkSamtools(run: ClientRun): Promise<string> {
+  const { s3, key, secret, folder } = run;
+  const samtools = (url: string, ...args: string[]) =>
+    command(run, ["samtools", ...args], { env: { HTS_S3_HOST: new URL(url).host, HTS_S3_ADDRESS_STYLE: "path" } });
+  const read = "read\t0\tone\t1\t9\t4M\t*\t0\t0\tACGT\t*\n";
+  await writeFile(join(folder, "reads.sam"), `@SQ\tSN:one\tLN:50\n${read}`);
+  await sendSigned(s3[0], { method: "PUT", path: "/genomes" }, { name: key, secret });
+  await samtools(s3[1], "sort", "-o", "s3+http://genomes/sorted.bam", "reads.sam");
+  mustEqual(await samtools(s3[2], "view", "s3+http://genomes/sorted.bam"), read);
+  return "upload in parts, read";
 }

@@ -92,6 +92,14 @@ export const DIFFERENCES: Record<string, (seen: Disagreement) => boolean> = {
     (step.operation === "DeleteObjects" || cask.code === "InvalidAccessKeyId"),
 };
 
+/** Returns the headers that cask spells differently. MinIO capitalizes some `x-amz-` headers, which Amazon does not. */
+export function misspelledHeaders(minio: readonly string[], cask: readonly string[]): string[] {
+  return cask.filter((name) => {
+    const ofMinio = minio.find((each) => each.toLowerCase() === name.toLowerCase()) ?? name;
+    return name !== (ofMinio.startsWith("X-Amz-") ? ofMinio.toLowerCase() : ofMinio);
+  });
+}
+
 export function changesNothing({ status, shown }: Outcome): boolean {
   return status >= 300 || (shown.length > 0 && shown.every((fact) => fact.startsWith(".Error.")));
 }

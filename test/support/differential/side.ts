@@ -21,6 +21,8 @@ const XML = new XMLParser({ parseTagValue: false, trimValues: false, htmlEntitie
 export class Side {
   /** The label `@7` stands for the id that the response to step 7 had. */
   readonly ids = new Map<string, string>();
+  /** Those of the latest response, as the server spelled them. */
+  headerNames: readonly string[] = [];
   private readonly url: string;
 
   constructor(url: string) {
@@ -42,6 +44,7 @@ export class Side {
       body,
     };
     const answer = await (who ? sendSigned(this.url, sent, who) : sendRaw(this.url, sent));
+    this.headerNames = answer.headerNames;
     const { status } = answer;
     if (status >= 300)
       return { status, code: answer.code || (/"Code":"(\w+)"/.exec(answer.body)?.[1] ?? ""), shown: [] };

@@ -24,6 +24,8 @@ export interface ToSend {
 export interface Answered {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  /** As the server spelled them. */
+  readonly headerNames: readonly string[];
   readonly body: string;
   readonly bytes: Buffer;
   /** The code in an error, or "". */
@@ -113,7 +115,8 @@ export function sendRaw(url: string, { method, path, headers = {}, body = "" }: 
       const bytes = Buffer.concat(parts);
       const text = bytes.toString();
       const code = /<Code>(\w+)<\/Code>/.exec(text)?.[1] ?? "";
-      resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body: text, bytes, code });
+      const headerNames = answer.rawHeaders.filter((_, i) => i % 2 === 0);
+      resolve({ status: answer.statusCode ?? 0, headers: answer.headers, headerNames, body: text, bytes, code });
     });
     sent.on("error", reject).end(body);
   });
