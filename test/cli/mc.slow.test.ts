@@ -35,7 +35,10 @@ afterAll(async () => {
 });
 
 /** In `line`, B is the bucket of the test, and ~ its folder. Pauses take no time. */
-async function run(line: string, { env = {}, input = "", onPause = async (): Promise<unknown> => undefined } = {}) {
+async function run(
+  line: string,
+  { env = {}, input = "" as string | Buffer, onPause = async (): Promise<unknown> => undefined } = {},
+) {
   const stdout = new PassThrough();
   const output = text(stdout);
   let nowMs = 0;
@@ -161,7 +164,7 @@ test("lifecycle rules survive an export and import, and an unknown filter is ref
   await ok("ilm rule remove --id one B");
   expect(await run("ilm import B", { input: input.replace("And", "Or") })).toEqual(failure("Filter.Or"));
   expect(await run("ilm ls B")).toEqual(failure("NoSuchLifecycleConfiguration"));
-  await ok("ilm rule import B", { input });
+  await ok("ilm rule import B", { input: Buffer.from(`\ufeff${input}`, "utf16le") }); // as PowerShell saves it
   expect(await ok("ilm export B")).toBe(input);
 });
 
@@ -195,9 +198,14 @@ test.each([
   ["rm -r --force B//", "empty folder name"],
   ["rm -r --force B/logs//", "empty folder name"],
   ["mirror --remove ~ B//", "empty folder name"],
+  ["rb --force B//", "empty folder name"],
+  ["anonymous set download B//", "empty folder name"],
+  ["ilm rule add --expire-days 1 B//", "empty folder name"],
+  ["mirror B// ~", "empty folder name"],
+  ["cp -r B// ~", "empty folder name"],
   ["mirror --remove B/typo/ B/logs", "does not exist"],
   ["mirror --remove B/typo/ ~", "does not exist"],
-])("mc %s removes nothing", async (line, reason) => {
+])("mc %s is refused, and changes no object or file", async (line, reason) => {
   await ok("cp ~/a.txt B/logs/1");
   expect(await run(line)).toEqual(failure(reason));
   expect([await keys(), await readdir(home)]).toEqual([["logs/1"], ["a.txt"]]);
@@ -224,4 +232,61 @@ test("a download stays in its folder", async () => {
   await ok("cp ~/a.txt B/in/../out");
   expect(await run("mirror B/in ~/down")).toEqual(failure("would leave the folder"));
   expect(await readdir(home)).not.toContain("out");
+});
+
+test("an upload may have an empty folder name in its target", async () => {
+  await ok("cp ~/a.txt B//");
+  expect(await keys()).toEqual(["a.txt"]);
+});
+
+test("a user may have the names that MinIO allows, but not that of a web identity", async () => {
+  const name = "+k7/Q:m*";
+  await ok(`admin user add it ${name} secret-of-user`);
+  await ok(`admin policy attach it readwrite --user ${name}`);
+  await ok(`alias set own ${node.s3Url} ${name} secret-of-user`);
+  await ok(`ls own/${bucket}`);
+  expect(await run("admin user add it web:ann secret-of-user")).toEqual(failure("web:"));
+});
+
+describe("after a takeover", () => {
+  let fresh: StartedNode;
+  beforeAll(async () => {
+    fresh = node;
+    node = await startNode(SETTINGS);
+    const headers = { authorization: `Bearer ${SECRET}`, "content-type": "application/json" };
+    await fetch(`${node.url}/backup/`, { method: "POST", headers, body: '{"isFromMinio":true}\n' });
+  });
+  afterAll(async () => {
+    await node.stop();
+    node = fresh;
+  });
+
+  test.each([
+    ["policy set public B", 0],
+    ["policy download B", 0],
+    ["anonymous public B", 1],
+  ])("mc %s publishes nothing, and exits with %d", async (line, code) => {
+    await ok("cp ~/a.txt B/a");
+    expect(await run(line)).toEqual({ code, output: expect.stringContaining("use `mc anonymous set`") });
+    expect(await anonymous("a")).toBe(403);
+    await ok("anonymous set download B");
+    expect(await anonymous("a")).toBe(200);
+  });
+
+  test("mc config host add sets no alias, even one without a key", async () => {
+    expect(await run(`config host add old ${node.s3Url} root ${SECRET} --api S3v4`)).toEqual(failure("mc alias set"));
+    expect(await run(`config host add old ${node.s3Url}`)).toEqual(failure("mc alias set"));
+    expect(await run(`rm -r --force old/${bucket}`)).toEqual(failure("no alias"));
+  });
+
+  test("an alias that mc config host add has set while its server was down works only elsewhere", async () => {
+    const down = `http://127.0.0.1:${await freePorts(1)}`;
+    await ok(`config host add old ${down} root ${SECRET} --api S3v4`);
+    const file = join(home, ".mc/config.json");
+    const config = await readFile(file, "utf8");
+    await writeFile(file, config.replace(down, node.s3Url));
+    expect(await run(`rm -r --force old/${bucket}`)).toEqual(failure("mc alias set"));
+    await writeFile(file, config.replace(down, fresh.s3Url));
+    await ok("ls old");
+  });
 });

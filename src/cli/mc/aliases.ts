@@ -9,6 +9,8 @@ export interface Alias {
   readonly accessKey: string;
   readonly secretKey: string;
   readonly sessionToken?: string | undefined;
+  /** An obsolete form has set it while its server did not respond, so each use must check for a takeover. */
+  readonly isObsolete?: boolean | undefined;
 }
 
 const LOCAL: Alias = { url: "http://localhost:9000", accessKey: "", secretKey: "" };
@@ -44,9 +46,9 @@ export async function readAliases(call: Call): Promise<Map<string, Alias>> {
   const all = new Map(Object.entries({ local: LOCAL, ...(await readConfig(call)) }));
   const spare = spareFolder(call);
   for (const name of (await isOwn(spare)) ? (await readdir(spare)).filter(isAliasName) : []) {
-    const [, url = "", accessKey = "", secretKey = ""] =
-      /^(.*)\n(.*?):(.*)/.exec(await readFile(join(spare, name), "utf8")) ?? [];
-    all.set(name, { url, accessKey, secretKey });
+    const [, url = "", accessKey = "", secretKey = "", mark] =
+      /^(.*)\n(.*?):(.*)(\nobsolete)?/.exec(await readFile(join(spare, name), "utf8")) ?? [];
+    all.set(name, { url, accessKey, secretKey, isObsolete: mark !== undefined });
   }
   for (const [name, value] of Object.entries(call.io.env)) {
     if (name.startsWith("MC_HOST_") && value) all.set(name.slice("MC_HOST_".length), aliasIn(value));
@@ -89,9 +91,10 @@ export async function storeAlias(call: Call, name: string, alias?: Alias): Promi
   } catch (error) {
     unless(...UNWRITABLE)(error);
     if (alias) {
+      const mark = alias.isObsolete ? "obsolete\n" : "";
       await mkdir(spare, { mode: 0o700 }).catch(unless(...UNWRITABLE));
       if (await isOwn(spare))
-        return replace(join(spare, name), `${alias.url}\n${alias.accessKey}:${alias.secretKey}\n`);
+        return replace(join(spare, name), `${alias.url}\n${alias.accessKey}:${alias.secretKey}\n${mark}`);
       throw new Error(`cannot write in ${configFolder(call)} or ${spare}: use --config-dir or MC_HOST_${name}`);
     }
     if (Object.hasOwn(stored, name)) throw error;

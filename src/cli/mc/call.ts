@@ -2,6 +2,7 @@ import { once } from "node:events";
 import type { Environment } from "../../config/config.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { fieldsOf, messageOf } from "../../core/errors.ts";
+import { type ObsoleteForm, ObsoleteFormError } from "./obsolete.ts";
 
 export interface Surroundings {
   readonly env: Environment;
@@ -15,6 +16,7 @@ export interface Surroundings {
 export class Call {
   readonly flags = new Map<string, string[]>();
   readonly io: Surroundings;
+  obsoleteForm: ObsoleteForm | undefined;
   exitCode = 0;
 
   constructor(io: Surroundings) {
@@ -42,6 +44,7 @@ export class Call {
   }
 
   async fail(error: unknown, subject?: string): Promise<void> {
+    if (error instanceof ObsoleteFormError && error.exitCode === 0) return this.warn(error.message);
     this.exitCode = 1;
     const { Code } = fieldsOf(error);
     const message = `${subject ? `\`${subject}\`: ` : ""}${messageOf(error)}${Code ? ` (${Code})` : ""}`;

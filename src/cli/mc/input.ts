@@ -1,13 +1,15 @@
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
+import { textOf } from "../../config/text-file.ts";
 import type { Call } from "./call.ts";
 
 const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 
 /** /dev/stdin can't be opened if it is a socket or another user's pipe. */
-export function readText(call: Call, file: string): Promise<string> {
-  return file === "-" || file === "/dev/stdin" ? text(call.io.stdin()) : readFile(file, "utf8");
+export async function readText(call: Call, file: string): Promise<string> {
+  const isStandardInput = file === "-" || file === "/dev/stdin";
+  return textOf(await (isStandardInput ? buffer(call.io.stdin()) : readFile(file)));
 }
 
 /** Reads what is missing of an access key and its secret from the standard input, one on each line. */

@@ -1,6 +1,7 @@
 import { BUILD } from "../../core/version.ts";
 import { Call, type Surroundings } from "./call.ts";
 import { COMMAND_SYNONYMS, COMMANDS, type Command, FLAG_SYNONYMS, GLOBAL_FLAGS } from "./commands.ts";
+import { obsoleteFormOf, type ParsedLine } from "./obsolete.ts";
 
 const ALL_FLAGS = [GLOBAL_FLAGS, "help version", ...[...COMMANDS.values()].map(([, , flags]) => flags ?? [])]
   .flat()
@@ -18,7 +19,8 @@ export async function mc(words: readonly string[], io: Surroundings): Promise<nu
 }
 
 async function carryOut(call: Call, words: readonly string[]): Promise<void> {
-  const { name, operands, flags } = parse(call, [...words]);
+  const line = parse(call, [...words]);
+  const { name, operands, flags } = line;
   const command = COMMANDS.get(name);
   if (call.has("version") && !name) return call.write(`mc version cask-${BUILD} (cask's stand-in for mc)\n`);
   if (call.has("help")) return call.write(`${usageOf(name)}\n`);
@@ -28,11 +30,12 @@ async function carryOut(call: Call, words: readonly string[]): Promise<void> {
   }
   if (!command) throw new Error(`a command is missing. ${usageOf(name)}`);
   if (!takes(command, operands.length)) throw new Error(`wrong number of arguments. ${usageOf(name)}`);
+  call.obsoleteForm = obsoleteFormOf(line);
   await command[0](call, ...operands);
 }
 
 /** Flags may be anywhere, with one dash or two. Their values go into `call`. */
-function parse(call: Call, words: string[]) {
+function parse(call: Call, words: string[]): ParsedLine {
   const [operands, typed, flags] = [[] as string[], [] as string[], new Map<string, string>()];
   let name = "";
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
@@ -51,8 +54,11 @@ function parse(call: Call, words: string[]) {
       call.flags.set(flag, [...(call.flags.get(flag) ?? []), value]);
       flags.set(flag, dashes + given);
     } else if (COMMANDS.has(name)) operands.push(word);
-    else if (name === "anonymous" && /^(none|private|download|upload|public)$/.test(word)) words.unshift("set", word);
-    else {
+    else if (name === "anonymous" && /^(none|private|download|upload|public)$/.test(word)) {
+      name = "anonymous set";
+      typed.push(word);
+      operands.push(word);
+    } else {
       typed.push(word);
       const longer = name ? `${name} ${word.replace(/^list$/, "ls").replace(/^remove$/, "rm")}` : word;
       name = COMMAND_SYNONYMS.get(longer) ?? longer;
@@ -62,7 +68,7 @@ function parse(call: Call, words: string[]) {
         );
     }
   }
-  return { name, operands, flags };
+  return { name, typedName: typed.join(" "), operands, flags };
 }
 
 function takes([, operands]: Command, count: number): boolean {

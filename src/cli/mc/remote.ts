@@ -1,7 +1,10 @@
-import { type _Object, type ObjectIdentifier, paginateListObjectsV2, S3 } from "@aws-sdk/client-s3";
+import { type _Object, ListBucketsCommand, type ObjectIdentifier, paginateListObjectsV2, S3 } from "@aws-sdk/client-s3";
+import { fieldsOf } from "../../core/errors.ts";
+import { TAKEN_OVER } from "../../protocol/taken-over.ts";
 import { type Alias, findAlias } from "./aliases.ts";
-import type { Call } from "./call.ts";
+import { type Call, unless } from "./call.ts";
 import { agentFor, IDLE_MS, patiently } from "./connection.ts";
+import { OBSOLETE_ALIAS, ObsoleteFormError } from "./obsolete.ts";
 
 /** `ALIAS/BUCKET/KEY`. The bucket and the key may be empty. */
 export interface Remote {
@@ -13,8 +16,32 @@ export interface Remote {
 
 export type Listed = _Object & { readonly Key: string };
 
+/** Rejects if an obsolete form would reach a server that has taken over a MinIO volume. */
+export async function clientOf(call: Call, alias: Alias): Promise<S3> {
+  const s3 = await connect(call, alias);
+  const form = alias.isObsolete ? OBSOLETE_ALIAS : call.obsoleteForm;
+  if (form && (await isTakenOver(s3))) throw new ObsoleteFormError(form);
+  return s3;
+}
+
+async function isTakenOver(s3: S3): Promise<boolean> {
+  const command = new ListBucketsCommand({});
+  let answer: unknown;
+  command.middlewareStack.add(
+    (next) => async (input) => {
+      const result = await next(input);
+      answer = fieldsOf(fieldsOf(result.response)["headers"])[TAKEN_OVER];
+      return result;
+    },
+    { step: "deserialize", priority: "low" },
+  );
+  await s3.send(command).catch(unless("AccessDenied"));
+  if (answer === "unknown") throw new Error("the server has not fetched its cluster's metadata yet: try again");
+  return answer !== undefined;
+}
+
 /** Sets everything that the SDK would take from `AWS_…` variables, which are meant for other programs. */
-export async function clientOf(call: Call, { url, accessKey, secretKey, sessionToken }: Alias): Promise<S3> {
+async function connect(call: Call, { url, accessKey, secretKey, sessionToken }: Alias): Promise<S3> {
   const agent = await agentFor(call, url);
   const s3 = new S3({
     endpoint: new URL(url).origin,
@@ -44,16 +71,24 @@ export async function clientOf(call: Call, { url, accessKey, secretKey, sessionT
 }
 
 export async function remoteAt(call: Call, target: string): Promise<Remote> {
+  if (target.endsWith("//")) refuseEmptyFolder(target);
   const [alias = "", Bucket = "", ...rest] = target.split(/\/+/);
   return { s3: await clientOf(call, await findAlias(call, target)), alias, Bucket, Key: rest.join("/") };
 }
 
-/** An unset variable in `BUCKET/$FOLDER/` must not widen a removal to the whole bucket. */
-export function checkRemovable(target: string): void {
-  if (/^[^/]+\/+[^/].*\/\//s.test(target)) throw new Error(`${target} has an empty folder name, so nothing is removed`);
+/** An unset variable in `BUCKET/$FOLDER/` must not widen a command to the whole bucket. */
+export function refuseEmptyFolder(target: string): void {
+  if (/^[^/]+\/+[^/].*\/\//s.test(target))
+    throw new Error(`${target} has an empty folder name, so nothing is done. Check the script for an unset variable`);
+}
+
+/** For a target that only receives something new, and so selects no existing objects. */
+export function withoutEmptyFolders(target: string): string {
+  return target.replaceAll(/(?<=[^/])\/+/g, "/");
 }
 
 export async function bucketAt(call: Call, target: string): Promise<Remote> {
+  refuseEmptyFolder(target);
   const remote = await remoteAt(call, target);
   if (remote.Bucket === "") throw new Error(`expected ALIAS/BUCKET, not ${target}`);
   return remote;

@@ -1,9 +1,17 @@
 import type { BucketVersioningStatus } from "@aws-sdk/client-s3";
 import { type Call, forEachTarget, unless } from "../call.ts";
-import { bucketAt, bucketsOf, deletePage, remoteAt, versionPagesOf, withSlash } from "../remote.ts";
+import {
+  bucketAt,
+  bucketsOf,
+  deletePage,
+  remoteAt,
+  versionPagesOf,
+  withoutEmptyFolders,
+  withSlash,
+} from "../remote.ts";
 
 export const make = forEachTarget(async (call, target) => {
-  const { s3, Bucket, Key } = await bucketAt(call, target);
+  const { s3, Bucket, Key } = await bucketAt(call, withoutEmptyFolders(target));
   const harmless = Key || call.has("ignore-existing") ? ["BucketAlreadyOwnedByYou", "BucketAlreadyExists"] : [];
   // A user may be allowed to make a folder, but no bucket.
   if (Key) harmless.push("AccessDenied");

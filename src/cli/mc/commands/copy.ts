@@ -3,13 +3,14 @@ import type { ObjectCannedACL, StorageClass } from "@aws-sdk/client-s3";
 import { forEachOf } from "../../../client/for-each.ts";
 import { type Call, unless } from "../call.ts";
 import { type Attributes, type Entry, HEADER_FIELDS, type Place, placeAt } from "../places.ts";
-import { bucketsOf, checkRemovable, hasObjects, withSlash } from "../remote.ts";
+import { bucketsOf, hasObjects, refuseEmptyFolder, withoutEmptyFolders, withSlash } from "../remote.ts";
 
 const CONCURRENCY = 4;
 
 /** As with rsync, `folder/` means its contents, and `folder` the folder itself. */
 export async function copy(call: Call, ...operands: string[]): Promise<void> {
-  const [to, attributes] = [await placeAt(call, operands.pop() as string), attributesOf(call)];
+  const to = await placeAt(call, withoutEmptyFolders(operands.pop() as string));
+  const attributes = attributesOf(call);
   const isIntoFolder = call.has("recursive") || (await to.isFolder());
   if (operands.length > 1 && !isIntoFolder) throw new Error(`several sources need a folder: write ${to.name}/`);
   let count = 0;
@@ -22,6 +23,7 @@ export async function copy(call: Call, ...operands: string[]): Promise<void> {
       return transfer(call, from, into, attributes);
     }
     if (!call.has("recursive")) throw new Error("to copy a folder, the --recursive flag is required");
+    if (from.remote) refuseEmptyFolder(source);
     await forEachOf(from.walk(), CONCURRENCY, ({ path }) => {
       count++;
       return transfer(call, from.child(path), into.child(path), attributes);
@@ -32,11 +34,14 @@ export async function copy(call: Call, ...operands: string[]): Promise<void> {
 }
 
 export async function mirror(call: Call, source: string, target: string): Promise<void> {
-  const [from, to, attributes] = [await placeAt(call, source), await placeAt(call, target), attributesOf(call)];
+  const from = await placeAt(call, source);
+  const to = await placeAt(call, withoutEmptyFolders(target));
+  const attributes = attributesOf(call);
+  if (from.remote) refuseEmptyFolder(source);
   checkEnds(from, to);
   if (!(await from.isFolder())) throw new Error(`${source} is not a folder`);
   if (from.remote?.Key && !(await hasObjects(from.remote))) throw new Error(`${source} does not exist`);
-  if (to.remote && call.has("remove")) checkRemovable(target);
+  if (to.remote && call.has("remove")) refuseEmptyFolder(target);
   if (!to.remote) await mkdir(target, { recursive: true });
   else if (!to.remote.Bucket) {
     if (call.has("remove")) throw new Error("--remove is not supported for all buckets at once: name a bucket");

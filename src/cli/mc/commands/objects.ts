@@ -5,11 +5,11 @@ import { HEADER_FIELDS, placeAt } from "../places.ts";
 import {
   asPrefix,
   bucketsOf,
-  checkRemovable,
   deletePage,
   type Listed,
   pagesOf,
   type Remote,
+  refuseEmptyFolder,
   remoteAt,
   versionPagesOf,
   withSlash,
@@ -99,7 +99,7 @@ export const remove = forEachTarget(async (call, target) => {
     throw new Error("Removal requires --force");
   if (!remote.Key && !call.has("recursive")) throw new Error("Removal requires --recursive");
   if (!remote.Bucket && !call.has("dangerous")) throw new Error("Removal from all buckets requires --dangerous");
-  if (call.has("recursive")) checkRemovable(target);
+  if (call.has("recursive")) refuseEmptyFolder(target);
   const isOld = ({ LastModified }: Listed) =>
     ageMs === undefined || Number(LastModified) <= call.io.clock.wallMs() - ageMs;
   for (const place of await bucketsOf(remote)) {
