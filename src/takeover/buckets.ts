@@ -90,7 +90,8 @@ export async function readBuckets(volume: Volume, config: Config, problems: Prob
 }
 
 async function settingsOf(volume: Volume, bucket: string, config: Config, problems: Problems) {
-  // Such as the folders that a NAS or Windows keeps on each disk.
+  // A NAS or Windows keeps folders on each disk. Its recycle bin and snapshots may even hold copies of objects.
+  if (/^[#@$]/.test(bucket)) return undefined;
   if (!/^[a-z0-9][a-z0-9.-]+[a-z0-9]$/.test(bucket) && !(await volume.hasObjectsIn(bucket))) return undefined;
   checkBucket(bucket);
   const settings: Settings & { createdMs: number } = { createdMs: Math.ceil(volume.stat(bucket)?.mtimeMs || 1) };
@@ -131,8 +132,6 @@ function lifecycleIn(text: string): Settings {
   checkElements(body, ["Rule", "ExpiryUpdatedAt"]);
   const rules = listOf(body["Rule"]);
   checkCount(rules, RULES_MAX_COUNT, "rules");
-  if (rules.flatMap((rule) => listOf(rule["NoncurrentVersionExpiration"])).some((old) => !old["NoncurrentDays"]))
-    throw new Error("a rule for noncurrent versions needs NoncurrentDays, as on Amazon S3");
   return rules.length > 0 ? { lifecycle: { rules: rules.map(lifecycleRuleIn) } } : {};
 }
 

@@ -7,7 +7,7 @@ import { type BodyReader, restoreMarker, restoreObject, restoreVersion } from ".
 import { partObserver } from "../s3/copy-object.ts";
 import type { SourceBucket } from "./buckets.ts";
 import type { SourceIam } from "./iam.ts";
-import { objectsOf, type SourceObject, type SourceVersion, verify } from "./objects.ts";
+import { intactVersions, objectsOf, type SourceObject, type SourceVersion } from "./objects.ts";
 import { Blocker, type Problems } from "./problems.ts";
 import type { Volume } from "./volume.ts";
 
@@ -38,7 +38,7 @@ export class Copy {
       await bucketRequests.set(name, { createdMs, ...(versioning && { versioning }) });
     }
     const copy = (object: SourceObject) =>
-      this.object(object).catch((error: unknown) => {
+      this.object(object, problems).catch((error: unknown) => {
         this.volume.signal.throwIfAborted();
         if (!(error instanceof Unreadable)) throw error;
         problems.add(`${object.bucket}/${object.name}`, error.cause);
@@ -69,27 +69,25 @@ export class Copy {
     }
   }
 
-  private async object(source: SourceObject): Promise<void> {
+  private async object(source: SourceObject, problems: Problems): Promise<void> {
     const { table } = this.node.metastore;
     const hasVersioning = this.node.objects.buckets.hasVersioning(source.bucket);
     const isStored = ({ position }: SourceVersion) =>
       hasVersioning ? table.version(position.id)?.state === "live" : table.find(source.bucket, source.name) !== null;
-    const isPartlyStored = source.versions.some(isStored);
-    if (source.versions.length > 1 && !isPartlyStored) await verify(source).catch(unreadable);
-    for (const version of source.versions) {
-      this.volume.signal.throwIfAborted();
-      if (isStored(version)) this.sizeBytes += version.parts.reduce((sum, part) => sum + part.sizeBytes, 0);
-      else
-        await this.version(source, version, hasVersioning).catch((error: unknown) => {
-          // The object can't be left out any more, and an older version would be the current one.
-          if (!(error instanceof Unreadable) || !source.versions.some(isStored)) throw error;
-          unreadable(
-            new Blocker(
-              messageOf(error.cause),
-              "Check the disk. Then remove cask's data folder, which has only an unfinished copy.",
-            ),
-          );
-        });
+    try {
+      // Damage must be known before the first of several versions is stored.
+      const mustVerify = source.versions.length > 1 && !source.versions.every(isStored);
+      const versions = mustVerify ? await intactVersions(source, problems).catch(unreadable) : source.versions;
+      for (const version of versions) {
+        this.volume.signal.throwIfAborted();
+        if (isStored(version)) this.sizeBytes += version.parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+        else await this.version(source, version, hasVersioning);
+      }
+    } catch (error) {
+      if (!(error instanceof Unreadable) || !source.versions.some(isStored)) throw error;
+      // The object can't be left out any more, and an older version would be the current one.
+      const advice = "Check the disk. Then remove cask's data folder, which has only an unfinished copy.";
+      unreadable(new Blocker(messageOf(error.cause), advice));
     }
   }
 

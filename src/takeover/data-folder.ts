@@ -1,13 +1,13 @@
 /** Guards cask's data folder, so that a takeover never mixes with or deletes data that a client has seen. */
-import { existsSync } from "node:fs";
+import { accessSync, constants, existsSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import path from "node:path";
 import type { Config } from "../config/config.ts";
 import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { MINIO_FOLDER, type TakeoverState } from "../config/minio/takeover-state.ts";
 import { cannotStart } from "../config/minio/variables.ts";
-import type { CaskError } from "../core/errors.ts";
-import { refusal } from "./problems.ts";
+import { type CaskError, messageOf } from "../core/errors.ts";
+import { Blocker, type Problems, refusal } from "./problems.ts";
 
 /** What a node writes. The folder may be a whole disk, with other files. */
 const OF_NODE =
@@ -28,6 +28,22 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
     const advice = `Mount its disk and set CASK_DISK_BACKEND_ROOT as before, or move ${usual} away to copy MinIO's data again`;
     throw refusal(folder, `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} has no data. ${advice}`);
   }
+}
+
+/** Adds a problem for each folder that a start could not write to. */
+export function checkWritable(folder: string, config: Config, problems: Problems): void {
+  const needed = [path.join(folder, OWN_FOLDER), config.CASK_DISK_BACKEND_ROOT, config.CASK_STATE_DIR];
+  for (const existing of new Set(needed.map(nearestExisting))) {
+    try {
+      accessSync(existing, constants.W_OK);
+    } catch (error) {
+      problems.add(existing, new Blocker(messageOf(error), `Let the user ${process.getuid?.()} write to ${existing}.`));
+    }
+  }
+}
+
+function nearestExisting(folder: string): string {
+  return existsSync(folder) ? folder : nearestExisting(path.dirname(folder));
 }
 
 export function bothHaveData(folder: string, dataFolder: string): CaskError {

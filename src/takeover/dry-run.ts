@@ -4,7 +4,8 @@ import { type Environment, loadConfig } from "../config/config.ts";
 import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
 import { isSet, readStart, serverSettings } from "../config/minio/translation.ts";
 import { CaskError } from "../core/errors.ts";
-import { objectsOf, verify } from "./objects.ts";
+import { checkWritable } from "./data-folder.ts";
+import { intactVersions, objectsOf } from "./objects.ts";
 import { Problems } from "./problems.ts";
 import { checkSpace, summaryOf, survey } from "./survey.ts";
 import { inspectVolume } from "./takeover.ts";
@@ -34,10 +35,11 @@ export async function dryRun(words: readonly string[], env: Environment, print: 
   for (const note of found.notes) print(`Note: ${note}`);
   print(`Would copy ${summaryOf(found)}.`);
   print(`In ${config.CASK_DISK_BACKEND_ROOT}, ${checkSpace(found, config, former ? new Problems() : problems)}.`);
+  checkWritable(folder, config, problems);
   if (former) print("An interrupted copy is there, so the rest needs less.");
   print("Reading all objects to find damaged ones. You can interrupt this.");
   for await (const object of objectsOf(volume, found.buckets, new Problems())) {
-    await problems.attempt(`${object.bucket}/${object.name}`, () => verify(object));
+    await problems.attempt(`${object.bucket}/${object.name}`, () => intactVersions(object, problems));
   }
   const advice = problems.advice(config.CASK_TAKEOVER_PARTIAL);
   if (advice.length > 0) throw new CaskError("BAD_CONFIG", ["cask would not start.", ...advice].join("\n"));

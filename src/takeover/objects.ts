@@ -50,7 +50,10 @@ export interface SourceObject {
   readonly metadataBytes: number;
 }
 
-/** An object with a problem in any version is left out whole, or an older version would become current. */
+/**
+ * An object with a problem in its current version is left out whole, or an older version would become current.
+ * A noncurrent version with a problem is left out alone.
+ */
 export async function* objectsOf(
   volume: Volume,
   buckets: readonly SourceBucket[],
@@ -59,59 +62,88 @@ export async function* objectsOf(
   for (const bucket of buckets) {
     for await (const folder of volume.objectsIn(bucket.name, problems)) {
       const name = folder.slice(bucket.name.length + 1).replace(/__XLDIR__$/, "/");
-      const object = await problems.attempt(`${bucket.name}/${name}`, () => readObject(volume, folder, bucket, name));
+      const location = { volume, folder, bucket: bucket.name, name };
+      const object = await problems.attempt(`${bucket.name}/${name}`, () =>
+        readObject(location, bucket.settings, problems),
+      );
       if (object?.versions.length) yield object;
     }
   }
 }
 
-/** Rejects if any byte of any version is damaged. */
-export async function verify({ versions }: SourceObject): Promise<void> {
-  for (const part of versions.flatMap(({ parts }) => parts)) for await (const _chunk of part.read());
+/** Reads every byte. Returns the versions without the damaged noncurrent ones, and rejects if the current one is damaged. */
+export async function intactVersions(object: SourceObject, problems: Problems): Promise<SourceVersion[]> {
+  const intact: SourceVersion[] = [];
+  for (const version of object.versions) {
+    try {
+      for (const part of version.parts) for await (const _chunk of part.read());
+      intact.push(version);
+    } catch (error) {
+      if (version === object.versions.at(-1)) throw error;
+      problems.add(noncurrent(object, version.position), error);
+    }
+  }
+  return intact;
 }
 
-function readObject(
-  volume: Volume,
-  folder: string,
-  { name: bucket, settings }: SourceBucket,
-  name: string,
-): SourceObject {
+interface ObjectLocation {
+  readonly volume: Volume;
+  readonly folder: string;
+  readonly bucket: string;
+  readonly name: string;
+}
+
+function noncurrent({ bucket, name }: Pick<SourceObject, "bucket" | "name">, { foreignId }: RestoredVersion): string {
+  return `${bucket}/${name}: the noncurrent version ${foreignId}`;
+}
+
+function readObject(location: ObjectLocation, settings: SourceBucket["settings"], problems: Problems): SourceObject {
+  const { volume, folder, bucket, name } = location;
   checkObjectKey(name);
   const bytes = volume.read(`${folder}/xl.meta`);
+  const stored = readXlMeta(bytes, volume.hashes).reverse();
+  const versions: SourceVersion[] = [];
   let shownMs = 0;
-  const versions = readXlMeta(bytes, volume.hashes)
-    .reverse()
-    .map((version, i): SourceVersion => {
-      const { id: foreignId, internal, data } = version;
-      const isVersioned = foreignId !== "null";
-      if (!settings.versioning && (isVersioned || !data))
-        throw new Error("it has versions, but its bucket has no versioning");
-      if (internal.get("transition-status")?.length) throw new Error("its data is in a remote tier");
-      if (internal.get("purgestatus")?.length) throw new Error("its deletion waits for replication");
-      // Versions may share a millisecond, so their position decides.
-      shownMs = Math.max(shownMs, version.modifiedMs);
-      const position = {
-        id: importedId({ bucket, name }, foreignId),
-        foreignId,
-        isVersioned,
-        shownMs,
-        order: [shownMs, "", i] as const,
-      };
-      if (!data) return { position, parts: [] };
-      const key = volume.masterKeys.objectKey(`${bucket}/${name}`.replace(/\/$/, ""), version);
-      const parts = partsOf(volume, folder, version, key?.key);
-      const partBytes = parts.map(({ sizeBytes }) => sizeBytes);
-      const object = fileIn({ bucket, name, partBytes, sha1: "", expiresMs: null, ...attributesOf(version, key) });
-      const isMultipart = parts.length > 1 || /-\d+$/.test(object.etag ?? "");
-      return {
-        position,
-        parts,
-        isEncrypted: key !== undefined,
-        object: isMultipart ? object : { ...object, sha1: undefined },
-      };
-    });
+  for (const [i, version] of stored.entries()) {
+    const foreignId = version.id;
+    const isVersioned = foreignId !== "null";
+    if (!settings.versioning && (isVersioned || !version.data))
+      throw new Error("it has versions, but its bucket has no versioning");
+    // Versions may share a millisecond, so their position decides.
+    shownMs = Math.max(shownMs, version.modifiedMs);
+    const id = importedId({ bucket, name }, foreignId);
+    const position = { id, foreignId, isVersioned, shownMs, order: [shownMs, "", i] as const };
+    try {
+      versions.push(readVersion(location, version, position));
+    } catch (error) {
+      if (version === stored.at(-1)) throw error;
+      problems.add(noncurrent(location, position), error);
+    }
+  }
   const sizeBytes = versions.flatMap(({ parts }) => parts).reduce((sum, part) => sum + part.sizeBytes, 0);
   return { bucket, name, versions, sizeBytes, metadataBytes: bytes.length };
+}
+
+function readVersion(
+  { volume, folder, bucket, name }: ObjectLocation,
+  version: XlVersion,
+  position: RestoredVersion,
+): SourceVersion {
+  const { internal, data } = version;
+  if (internal.get("transition-status")?.length) throw new Error("its data is in a remote tier");
+  if (internal.get("purgestatus")?.length) throw new Error("its deletion waits for replication");
+  if (!data) return { position, parts: [] };
+  const key = volume.masterKeys.objectKey(`${bucket}/${name}`.replace(/\/$/, ""), version);
+  const parts = partsOf(volume, folder, version, key?.key);
+  const partBytes = parts.map(({ sizeBytes }) => sizeBytes);
+  const object = fileIn({ bucket, name, partBytes, sha1: "", expiresMs: null, ...attributesOf(version, key) });
+  const isMultipart = parts.length > 1 || /-\d+$/.test(object.etag ?? "");
+  return {
+    position,
+    parts,
+    isEncrypted: key !== undefined,
+    object: isMultipart ? object : { ...object, sha1: undefined },
+  };
 }
 
 function attributesOf({ headers: stored, internal, modifiedMs }: XlVersion, key: ObjectKey | undefined) {

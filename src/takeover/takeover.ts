@@ -137,10 +137,11 @@ export class Takeover {
         `CASK_TAKEOVER_PARTIAL: left out ${formatCount(problems.count, "item")}, which only MinIO's files have. ${list} lists them`,
       );
     const advice = problems.count > 0 ? "Save what was left out before you" : "Once you don't want to go back,";
-    const folders = [MINIO_FOLDER, ...buckets.map(({ name }) => name)].join(", ");
+    const folders = [MINIO_FOLDER];
+    for (const { name } of buckets) if (!(await volume.hasOnlyOtherFiles(name))) folders.push(name);
     log.info(
       {},
-      `the takeover is done. MinIO's files are unchanged, and keep what you delete in cask. ${advice} delete these folders in ${folder}: ${folders}`,
+      `the takeover is done. MinIO's files are unchanged, and keep what you delete in cask. ${advice} delete these folders in ${folder}: ${folders.join(", ")}`,
     );
   }
 

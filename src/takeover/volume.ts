@@ -27,8 +27,17 @@ const FILE_MAX_BYTES = 192 * MIB;
 /** Metadata is read synchronously, which takes a fraction of the CPU time. Health probes get a turn this often. */
 const STEP_COUNT = 32;
 
-/** The data of versions, and what interrupted writes and file managers leave. */
-const IGNORED = /\/[0-9a-f-]{36}\/part\.\d+(\.meta)?$|\/(xl\.meta\.bkp|\.DS_Store|Thumbs\.db|\.gitkeep)$/;
+/** Plain files that nobody misses. Any other one may be the operator's only copy, and is reported. */
+const IGNORED = [
+  // The data of versions, and what interrupted writes leave.
+  /\/([0-9a-f-]{36}\/part\.\d+(\.meta)?|xl\.meta\.bkp)$/,
+  // Hidden files and folders, such as `._xl.meta`, `.gitignore` and all within `.minio.sys`.
+  /(^|\/)\./,
+  // The indexes and recycle bins of a NAS or Windows.
+  /\/(@eaDir|@tmp|[@#]recycle|\$RECYCLE\.BIN|__MACOSX)\//i,
+  // What file managers note about a folder or a file.
+  /(\/(desktop\.ini|(eh)?thumbs\.db|Icon\r)|Zone\.Identifier)$/i,
+];
 
 export function settingsPathOf(bucket: string): string {
   return `${MINIO_FOLDER}/buckets/${bucket}/.metadata.bin`;
@@ -103,13 +112,20 @@ export class Volume {
       if (entry.isDirectory()) yield* this.objectsIn(name, problems);
       else if (entry.name === "xl.meta") yield folder;
       else if (entry.name === "xl.json") problems.add(folder, unsupportedFormat("it has the format xl.json"));
-      else if (!IGNORED.test(name)) problems.add(name, "it is a plain file or a link, not one of MinIO's objects");
+      else if (!entry.isFile() || !IGNORED.some((pattern) => pattern.test(name)))
+        problems.add(name, "it is a plain file or a link, not one of MinIO's objects");
     }
   }
 
   async hasObjectsIn(folder: string): Promise<boolean> {
     for await (const _first of this.objectsIn(folder, new Problems())) return true;
     return false;
+  }
+
+  /** MinIO takes any folder for a bucket, including one that holds only its certificates. */
+  async hasOnlyOtherFiles(folder: string): Promise<boolean> {
+    const [first] = this.entriesOf(folder, new Problems());
+    return first !== undefined && !(await this.hasObjectsIn(folder));
   }
 
   /** Changes with any object, bucket setting or user. It needs no master key, and no decoder that may change. */

@@ -5,6 +5,7 @@ import { dryRun } from "../../src/takeover/dry-run.ts";
 import { unpackAll } from "../../src/takeover/format/message-pack.ts";
 import { Problems } from "../../src/takeover/problems.ts";
 import { Volume } from "../../src/takeover/volume.ts";
+import { opened } from "../support/machines/opened.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const FORMAT = ".minio.sys/format.json";
@@ -101,4 +102,30 @@ test("reads inline data whose flag an older MinIO has dropped", async () => {
     data,
   });
   expect((await part?.read().next())?.value).toEqual(bytes);
+});
+
+test.each([
+  "docs/@eaDir/a@SynoEAStream",
+  "docs/a/._xl.meta",
+  "docs/desktop.ini",
+  "#recycle/docs/a/xl.meta",
+  ".minio.sys/config/iam/policydb/users/notes.txt",
+])("the stray file %s does not stop a takeover", async (name) => {
+  const print = jest.fn();
+  await dryRun([await volumeWith({ [name]: "x" })], { CASK_KEEP_FREE: "0" }, print);
+  expect(print).toHaveBeenLastCalledWith("cask can take over this volume.");
+});
+
+test("a server refuses MinIO's objects without .minio.sys, and writes nothing", async () => {
+  const folder = await volumeWith({ "docs/a/b/xl.meta": "" });
+  fs.rmSync(join(folder, ".minio.sys"), { recursive: true });
+  await expect(opened([folder])).rejects.toThrow("Copy that hidden folder too");
+  expect(fs.readdirSync(folder)).toEqual(["docs"]);
+});
+
+test("a folder with only certificates is not among those to delete afterwards", async () => {
+  const folder = await volumeWith({ "certs/private.key": "", "docs/a/xl.meta": "" });
+  const volume = await Volume.open(folder, [], new AbortController().signal);
+  expect(await volume.hasOnlyOtherFiles("certs")).toBe(true);
+  expect(await volume.hasOnlyOtherFiles("docs")).toBe(false);
 });

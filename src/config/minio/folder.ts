@@ -9,6 +9,9 @@ export const OWN_FOLDER = ".cask";
 
 const FOLDERS_MAX_COUNT = 64;
 
+/** Limits the search for MinIO's objects in a folder of other files. One object may have 10,000 parts. */
+const SEARCHED_MAX_COUNT = 20_000;
+
 /** Returns the folders of a server. Throws BAD_CONFIG. */
 export function foldersIn(given: readonly string[]): [string, ...string[]] {
   const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map((folder) => path.resolve(folder));
@@ -52,6 +55,40 @@ export function bucketsIn(folder: string, warn: (text: string) => void): string[
     warn(`the files in ${path.join(folder, name)} are not in the bucket ${name}: upload them with an S3 client`);
   }
   return names;
+}
+
+/** Call it for a new drive without `.minio.sys`. Throws BAD_CONFIG if it has MinIO's objects: they would seem lost. */
+export function refuseMinioObjects(folder: string): void {
+  const bucket = namesIn(folder).find((name) => hasMinioObject(path.join(folder, name)));
+  if (bucket === undefined) return;
+  throw cannotStart(
+    `${path.join(folder, bucket)} holds objects of MinIO, but ${folder} has no ${MINIO_FOLDER} with its users and bucket settings. Copy that hidden folder too. If it is lost, start MinIO once on ${folder} to make a new one`,
+  );
+}
+
+function hasMinioObject(bucketFolder: string): boolean {
+  let count = 0;
+  for (const name of namesBelow(bucketFolder)) {
+    if (name === "xl.meta" || name === "xl.json") return true;
+    if (++count === SEARCHED_MAX_COUNT) break;
+  }
+  return false;
+}
+
+/** Searches depth first, which reaches an object within a few steps. Skips folders that can't be read. */
+function* namesBelow(folder: string): Iterable<string> {
+  let directory: fs.Dir | undefined;
+  try {
+    directory = fs.opendirSync(folder);
+    for (let entry = directory.readSync(); entry; entry = directory.readSync()) {
+      yield entry.name;
+      if (entry.isDirectory()) yield* namesBelow(path.join(folder, entry.name));
+    }
+  } catch (_unreadable) {
+    return;
+  } finally {
+    directory?.closeSync();
+  }
 }
 
 function isEmpty(folder: string): boolean {

@@ -2,7 +2,7 @@ import { access, constants, readdir } from "node:fs/promises";
 import path from "node:path";
 import { markerName } from "../../cluster/duplicate-marker.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
-import { dataFolderIn, OWN_FOLDER } from "../../config/minio/folder.ts";
+import { dataFolderIn, OWN_FOLDER, refuseMinioObjects } from "../../config/minio/folder.ts";
 import { activityOf, MINIO_FOLDER, readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { fieldsOf } from "../../peer/protocol.ts";
@@ -76,6 +76,7 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     }
     mayHaveData = false;
     if (!isElsewhere) dataFolderIn(folder);
+    if (!takeover && !outer.includes(MINIO_FOLDER)) refuseMinioObjects(folder);
     await access(outer.includes(OWN_FOLDER) && !isElsewhere ? stateFolder : mount.existing, constants.W_OK);
     return { ...found, state: "empty", isConfirmed: isElsewhere || outer.includes(REBUILD_MARKER) };
   } catch (error) {

@@ -59,8 +59,9 @@ export class MasterKeys {
     if (input.byte() !== 1) return bytes;
     const head = input.take(input.littleEndian(4));
     const { keyid, kmskey, algorithm, nonce } = fileHeadIn(head);
-    if (algorithm !== "AES-256-GCM") throw unknownCipher();
-    return openFragments(bytes.subarray(5 + head.length), { key: this.dataKey(kmskey, keyid, path), nonce });
+    const isChaCha = algorithm === "ChaCha20-Poly1305";
+    if (!isChaCha && algorithm !== "AES-256-GCM") throw unknownCipher();
+    return openFragments(bytes.subarray(5 + head.length), { key: this.dataKey(kmskey, keyid, path), nonce, isChaCha });
   }
 
   private dataKey(sealed: Buffer, keyId: string, path: string, context: Readonly<Record<string, string>> = {}): Buffer {

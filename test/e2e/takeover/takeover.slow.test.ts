@@ -294,19 +294,26 @@ check("all that can't be kept is named at once, and left out only on request", a
   expect(await statusOf(cask, "/site/private/a", "operator")).toBe(200);
 });
 
-check("bit rot in one version stops the start, or leaves out the whole object", async () => {
-  const dry = await Server.launch(CASK, volume, {}, "--dry-run");
-  expect([await dry.exited, dry.output]).toEqual([
-    0,
-    expect.stringMatching(/Would copy 31 objects .* 5 buckets, 8 access keys.*are free/s),
-  ]);
-  for (const name of filesIn(volume)) if (name.endsWith("part.3")) flipLastBit(at(name));
-  for (const output of [await refusal({}, "--dry-run"), await refusal()])
-    expect(output).toMatch(/docs\/parts.txt: .*bit rot.*history\/doc: |history\/doc: .*bit rot.*docs\/parts.txt: /s);
-  const cask = await Server.start(CASK, volume, PARTIAL);
-  expect(new Set((await versionsOf(cask, "history")).map(({ Key }) => Key))).toEqual(new Set(["deleted", "quick"]));
-  expect((await cask.s3.listMultipartUploads({ Bucket: "docs" })).Uploads).toBeUndefined();
-});
+check(
+  "bit rot stops the start, or leaves out a noncurrent version alone and a current one with its object",
+  async () => {
+    const dry = await Server.launch(CASK, volume, {}, "--dry-run");
+    expect([await dry.exited, dry.output]).toEqual([
+      0,
+      expect.stringMatching(/Would copy 31 objects .* 5 buckets, 8 access keys.*are free/s),
+    ]);
+    for (const name of filesIn(volume)) if (name.endsWith("part.3")) flipLastBit(at(name));
+    flipLastBit(at("history/quick/xl.meta")); // the data of the latest version comes last
+    for (const output of [await refusal({}, "--dry-run"), await refusal()])
+      expect(output).toMatch(/docs\/parts.txt: .*bit rot.*history\/doc: |history\/doc: .*bit rot.*docs\/parts.txt: /s);
+    const cask = await Server.start(CASK, volume, PARTIAL);
+    const kept = (await versionsOf(cask, "history")).map(({ Key }) => Key);
+    expect(kept.sort()).toEqual(["deleted", "deleted", "doc", "doc", "doc", "doc"]);
+    expect((await cask.send("GET /history/doc")).bytes).toEqual(sample.uploaded.get("history/doc"));
+    expect(fs.readFileSync(at(".cask/takeover-left-out.txt"), "utf8")).toMatch(/doc: the noncurrent version [\w-]{36}/);
+    expect((await cask.s3.listMultipartUploads({ Bucket: "docs" })).Uploads).toBeUndefined();
+  },
+);
 
 check("mutated files give an error or the right bytes", async () => {
   expect((await fuzzVolume(volume, 1, 450)).errors).toBeGreaterThan(200);
