@@ -31,9 +31,8 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
 }
 
 /** Adds a problem for each folder that a start could not write to. */
-export function checkWritable(folder: string, config: Config, problems: Problems): void {
-  const needed = [path.join(folder, OWN_FOLDER), config.CASK_DISK_BACKEND_ROOT, config.CASK_STATE_DIR];
-  for (const existing of new Set(needed.map(nearestExisting))) {
+export function checkWritable(folders: readonly string[], problems: Problems): void {
+  for (const existing of new Set(folders.map(nearestExisting))) {
     try {
       accessSync(existing, constants.W_OK);
     } catch (error) {

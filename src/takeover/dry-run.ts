@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { type Environment, loadConfig } from "../config/config.ts";
+import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
 import { isSet, readStart, serverSettings } from "../config/minio/translation.ts";
 import { CaskError } from "../core/errors.ts";
@@ -35,7 +36,9 @@ export async function dryRun(words: readonly string[], env: Environment, print: 
   for (const note of found.notes) print(`Note: ${note}`);
   print(`Would copy ${summaryOf(found)}.`);
   print(`In ${config.CASK_DISK_BACKEND_ROOT}, ${checkSpace(found, config, former ? new Problems() : problems)}.`);
-  checkWritable(folder, config, problems);
+  // A generated cluster secret is stored in the volume, wherever the data is.
+  const secretFolders = isSet(env, "CASK_CLUSTER_SECRET") ? [] : [path.join(folder, OWN_FOLDER)];
+  checkWritable([config.CASK_DISK_BACKEND_ROOT, config.CASK_STATE_DIR, ...secretFolders], problems);
   if (former) print("An interrupted copy is there, so the rest needs less.");
   print("Reading all objects to find damaged ones. You can interrupt this.");
   for await (const object of objectsOf(volume, found.buckets, new Problems())) {

@@ -263,7 +263,8 @@ async function putWithCustomerKey(Key: string): Promise<void> {
 
 check("all that can't be kept is named at once, and left out only on request", async () => {
   await putWithCustomerKey("customer");
-  const writer = new Writer(await Server.start(MINIO, volume));
+  // Without AES instructions, MinIO encrypts the policies below with ChaCha20.
+  const writer = new Writer(await Server.start(MINIO, volume, { GODEBUG: "cpu.aes=off" }));
   const byTag = deny("GetObject", "site/*", { StringEquals: { "s3:ExistingObjectTag/secret": "yes" } });
   await writer.admin("add-canned-policy?name=by-tag", policy(allow("*", "*"), byTag));
   await writer.attach("shop", "web,by-tag");
@@ -280,7 +281,7 @@ check("all that can't be kept is named at once, and left out only on request", a
     /docs\/CRC32C/,
     /stray.jpg/,
     /site\/link/,
-    /user shop: .*by-tag/,
+    /user shop: .*by-tag.*ExistingObjectTag/,
     /account OFSHOP/,
     /user member/,
   ];
