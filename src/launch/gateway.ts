@@ -28,6 +28,7 @@ export class Gateway {
   /** Connections that a node has not taken yet. */
   private readonly waiting: ReadonlyMap<Child, Set<Socket>>;
   private handedCount = 0;
+  private opening: Promise<void> | undefined;
 
   constructor(supervisor: Supervisor, services: Services) {
     this.supervisor = supervisor;
@@ -35,8 +36,11 @@ export class Gateway {
     this.waiting = new Map(supervisor.children.map((child) => [child, new Set()]));
   }
 
-  /** The ports close when the supervisor stops. Rejects with BAD_CONFIG. */
-  async open(addresses: Addresses): Promise<void> {
+  /**
+   * The ports close when the supervisor stops. `onListening` is called when both are bound, and new connections wait for it.
+   * Rejects with BAD_CONFIG.
+   */
+  async open(addresses: Addresses, onListening?: () => Promise<void>): Promise<void> {
     const [{ clock, log }, { children, stopping }] = [this.services, this.supervisor];
     while (!stopping.aborted && !this.supervisor.hasServed) await clock.sleep(20);
     if (stopping.aborted) return;
@@ -46,6 +50,8 @@ export class Gateway {
     while (!stopping.aborted && !areReady() && clock.nowMs() < endMs) await clock.sleep(50);
     if (stopping.aborted) return;
     const port = await this.listen("s3", addresses);
+    this.opening = onListening?.();
+    await this.opening;
     log.info({}, `${children.filter(({ report }) => report).length} nodes serve S3 at the port ${port}`);
   }
 
@@ -56,7 +62,11 @@ export class Gateway {
   }
 
   private async listen(api: Api, addresses: Addresses): Promise<number> {
-    const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) => this.hand(api, socket));
+    const server = createServer({ pauseOnConnect: true, noDelay: true }, async (socket) => {
+      socket.on("error", () => undefined);
+      await Promise.allSettled([this.opening]);
+      this.hand(api, socket);
+    });
     await once(server.listen({ ...addresses[api], signal: this.supervisor.stopping }), "listening").catch((error) => {
       throw cannotStart(`${messageOf(error)}. Choose another ${FLAGS[api]}`);
     });
@@ -82,7 +92,6 @@ export class Gateway {
 
   private hand(api: Api, socket: Socket): void {
     const [child, first] = [this.choose(api), this.supervisor.children[0] as Child];
-    socket.on("error", () => undefined);
     if (!child) {
       socket.destroy();
       return;

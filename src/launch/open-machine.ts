@@ -40,7 +40,7 @@ export interface OpenMachine {
   /** Rejects with the reason while the drive can't be used. */
   prepare(index: number): Promise<DriveStart>;
   noteClusterId(id: string): Promise<void>;
-  /** Call it once the server serves. Until then, the secrets on the drives keep the master keys of the last start. */
+  /** Call it once nothing can refuse the start any more. Until then, the secrets on the drives keep the master keys of the last start. */
   confirmStart(): Promise<void>;
   /** Reads the master keys again, and encrypts the secrets on the drives with them. Rejects with BAD_CONFIG. */
   reloadKeys(): Promise<void>;

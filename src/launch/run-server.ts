@@ -61,8 +61,8 @@ export async function runServer(words: readonly string[], env: Environment, log:
   return runNode({
     read: () => serverSettings(only.words, only.env),
     drive,
-    async onStart({ port, s3ApiPort }) {
-      await machine.confirmStart();
+    onListening: machine.confirmStart,
+    onStart({ port, s3ApiPort }) {
       logBanner({ ...machine.config, CASK_PORT: port, CASK_S3_API_PORT: s3ApiPort }, log);
     },
   });
@@ -118,10 +118,8 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   for (const name of STOP_SIGNALS) process.on(name, () => supervisor.stop());
   process.on("SIGHUP", () => supervisor.signal("SIGHUP"));
   const serve = async () => {
-    await gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } });
-    if (supervisor.stopping.aborted) return;
-    await machine.confirmStart();
-    logBanner(machine.config, services.log);
+    await gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } }, machine.confirmStart);
+    if (!supervisor.stopping.aborted) logBanner(machine.config, services.log);
   };
   try {
     [process.exitCode] = await Promise.all([supervisor.run(), serve()]);

@@ -61,7 +61,8 @@ const ALONE_SCRUB_WAIT_MS = 600_000;
 
 export interface CaskNode extends Supervisable {
   readonly uuid: string;
-  start(): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
+  /** `onListening` is called when all ports are bound. No S3 request is answered before it has resolved. */
+  start(onListening?: () => Promise<void>): Promise<{ readonly port: number; readonly s3ApiPort: number | undefined }>;
   /** Has no effect if the bucket exists. Needs no access key. */
   createBucket(name: string): Promise<void>;
   /** Opens the audit log and reads certificates again (SIGHUP) and, with `read`, secrets and rates. */
@@ -149,7 +150,12 @@ function withServers(built: NodeParts): CaskNode {
   const renewSettings = settingsRenewal(parts, onKeysChange);
   return {
     uuid: built.replicas.identity.uuid,
-    start: () => start(parts, servers),
+    async start(onListening) {
+      const ports = await start(parts, servers);
+      await onListening?.();
+      servers.releaseS3();
+      return ports;
+    },
     adopt(socket, { api, firstNode }) {
       if (built.machine.address) built.machine.address.firstNode = firstNode;
       servers[api]?.adopt(socket);
@@ -228,6 +234,17 @@ function builtAtFirstUse(build: () => RequestListener): RequestListener {
   };
 }
 
+function heldUntil(release: Promise<void>, handler: RequestListener): RequestListener {
+  let isReleased = false;
+  void release.then(() => {
+    isReleased = true;
+  });
+  return (req, res) => {
+    if (isReleased) handler(req, res);
+    else void release.then(() => handler(req, res));
+  };
+}
+
 function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
@@ -249,10 +266,12 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const cockatielHandler = builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files));
   const handler = wrapped("main", mainHandler);
   const fastPath = base.access.isPublic && !auditFile ? mainApi().fastPathOf(contexts.blobs) : undefined;
-  const s3 = wrapped("s3", s3Handler(s3Context(parts, base, status)));
+  const s3Release = Promise.withResolvers<void>();
+  const s3 = wrapped("s3", heldUntil(s3Release.promise, s3Handler(s3Context(parts, base, status))));
   const onStop = () => dashboard.stop();
   return {
     dashboard,
+    releaseS3: s3Release.resolve,
     main: new HttpServer({
       ...listening,
       port: config.CASK_PORT,

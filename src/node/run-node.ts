@@ -23,8 +23,10 @@ export interface RunOptions extends Pick<Machine, "drive" | "address"> {
   readonly read?: () => GivenSettings;
   /** Whether a `Supervisor` has started this process. */
   readonly isSupervised?: boolean;
-  /** Called once the ports are open. */
-  readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => Promise<void>;
+  /** See `CaskNode.start`. */
+  readonly onListening?: () => Promise<void>;
+  /** Called once the node serves. */
+  readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => void;
 }
 
 const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
@@ -41,7 +43,14 @@ function loadOrExit(read: () => GivenSettings) {
   }
 }
 
-async function main({ read = fromEnvironment, isSupervised, drive, address, onStart }: RunOptions): Promise<void> {
+async function main({
+  read = fromEnvironment,
+  isSupervised,
+  drive,
+  address,
+  onListening,
+  onStart,
+}: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
   readInThread();
@@ -74,9 +83,9 @@ async function main({ read = fromEnvironment, isSupervised, drive, address, onSt
   }
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
-  const { port, s3ApiPort } = await node.start();
+  const { port, s3ApiPort } = await node.start(onListening);
   letYoungGenerationGrow();
-  await onStart?.({ port, s3ApiPort });
+  onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(
       node,
