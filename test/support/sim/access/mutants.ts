@@ -6,6 +6,8 @@ const NO_GUARD: Edit = [
   "if (saved) return;",
 ];
 
+const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "replicator.isAlone ||", "true ||"];
+
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
   [
     "restore-keeps-deny",
@@ -85,11 +87,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "edit-keeps-removal",
     "an edit revives a service account that is removed at the same moment",
     ["metadata/store/record-updates.ts", "{ order, ...timesFor(db, shownMs) }", "timesFor(db, shownMs)"],
+    NO_CONSENSUS,
   ],
   [
     "edit-is-conditional",
     "an edit brings back the secret or the policy that another node replaces at the same moment",
-    ["metadata/update-record.ts", "replicator.isAlone ||", "true ||"],
+    NO_CONSENSUS,
   ],
 ];
 
