@@ -47,6 +47,17 @@ export async function runAccess(seed: number) {
     await operator.upload(bucket);
     await probeReads(site, operator.uploads.slice(-1), [revoked]);
   };
+  // A restore can't tell two buckets apart if neither has a creation time. Random steps seldom get there.
+  const restoreIntoLookalike = async (bucket: string) => {
+    await operator.deleteBucket(bucket);
+    await operator.setPolicy(bucket);
+    await operator.upload(bucket);
+    await operator.backUp();
+    await operator.deleteBucket(bucket);
+    await operator.setPolicy(bucket);
+    await operator.restore(bucket);
+    await probeReads(site, operator.uploads.slice(-1), users.credentials);
+  };
   const weighted: [weight: number, step: (bucket: string) => Promise<unknown>][] = [
     [10, (bucket) => operator.upload(bucket)],
     [2, (bucket) => operator.setPolicy(bucket)],
@@ -79,6 +90,7 @@ export async function runAccess(seed: number) {
       await probeListing(site, operator, users);
       if (machines.chance(0.4)) await probeDeletion(site, machines.pick(users.credentials));
     }
+    await restoreIntoLookalike(machines.pick(BUCKETS));
     return { problem: null, log: machines.world.log, events };
   } catch (error) {
     if (!(error instanceof Breach)) throw error;
