@@ -151,7 +151,8 @@ export class Access {
 
   /** Outside the S3 API, a write creates its bucket. That needs no Allow of its own, but a Deny prevents it. */
   private admitWithCreation(req: Head, asked: Asked): void {
-    const [caller, { action, bucket }] = [this.callerOf(req), asked];
+    const caller = this.callerOf(req);
+    const { action, bucket } = asked;
     this.admit(req, caller, asked);
     if (!(caller.key?.policies || caller.key?.account) || !bucket || !action.startsWith("s3:Put")) return;
     const creation = { action: "s3:CreateBucket", bucket, unlessDenied: true } as const;
@@ -312,7 +313,8 @@ export class Access {
 
   /** Throws DONT_KNOW if the credentials may belong to a stored access key that this node cannot read yet. */
   private assertUnknown({ headers }: Head): void {
-    const [{ stored }, secret] = [this.options, credentialsIn(headers)?.secret ?? ""];
+    const { stored } = this.options;
+    const secret = credentialsIn(headers)?.secret ?? "";
     if (!stored.isCertain && (STORED_SECRET.test(secret) || stored.hadSecret(secret))) throw uncertainKeys();
   }
 

@@ -46,7 +46,8 @@ export class ListFilter {
     const isVisible = (name: string) => isBelow("", name) || this.publicPrefixes.some((each) => name.startsWith(each));
     for (let rest = query; ; ) {
       const page = await this.listBelowPrefixes(all, rest);
-      const [files, folders] = [page.files.filter(({ name }) => isVisible(name)), page.folders.filter(isVisible)];
+      const files = page.files.filter(({ name }) => isVisible(name));
+      const folders = page.folders.filter(isVisible);
       const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
       const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
       if (page.next === null || page.next === last) return { ...page, files, folders, last };

@@ -61,7 +61,9 @@ export function questionOf(
   }
   const [, encoded = "", name = ""] = (route?.name === "files" && FILES_PATH.exec(pathOf(req))) || [];
   if (encoded === "") return { action: OF_NEED[need], bucket: null };
-  const [bucket, scope, query] = [decodePath(encoded), decodePath(name), queryIn(req)];
+  const bucket = decodePath(encoded);
+  const scope = decodePath(name);
+  const query = queryIn(req);
   if (scope === "")
     return need === "read" ? aboutBucket(req, bucket, query) : { action: "s3:PutLifecycleConfiguration", bucket };
   if (need === "read") {

@@ -17,7 +17,8 @@ const CONTEXT = "session token 1";
 const SOURCE = "the session policy";
 
 /** As in S3. The token must also fit into the headers of a request. */
-const [POLICY_MAX_CHARS, TOKEN_MAX_CHARS] = [2_048, 6_000];
+const POLICY_MAX_CHARS = 2_048;
+const TOKEN_MAX_CHARS = 6_000;
 const OPENED_MAX_COUNT = 1_000;
 
 /** The first line of a decrypted token. The session policy follows. */
@@ -138,7 +139,8 @@ export class TemporaryCredentials {
     const plain = seals.all.map((seal) => seal.decrypt(token, CONTEXT)).find((each) => each !== null);
     if (plain === undefined) return null;
     const at = plain.indexOf("\n");
-    const [claims, policy] = [v.parse(CLAIMS, JSON.parse(plain.slice(0, at))), plain.slice(at + 1)];
+    const claims = v.parse(CLAIMS, JSON.parse(plain.slice(0, at)));
+    const policy = plain.slice(at + 1);
     const { id, name, policies } = claims;
     const session = { id, token, statements: policy === "" ? undefined : readPolicy(policy, SOURCE) };
     // The colon prevents a collision: no real access key has one in its name.

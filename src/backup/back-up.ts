@@ -29,7 +29,8 @@ const FILES_CONCURRENCY = 32;
 /** Their sizes are not known in advance. */
 const BLOBS_CONCURRENCY = 8;
 /** Of one file, and of all files together: each may need three parts of S3 in memory. */
-const [PARTS_CONCURRENCY, LARGE_CONCURRENCY] = [4, 8];
+const PARTS_CONCURRENCY = 4;
+const LARGE_CONCURRENCY = 8;
 const LOCK_RETRY_MS = 2_000;
 
 export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" | "onNote"> {
@@ -108,7 +109,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     }
     const isPartial = !isAccepted && (unverified !== undefined || backup.result().problems > 0);
     const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted, isPartial };
-    const [snapshot, header] = [snapshotName(timeMs), await nextHeader(target, catalog, next)];
+    const snapshot = snapshotName(timeMs);
+    const header = await nextHeader(target, catalog, next);
     async function* whileLocked() {
       yield* lines;
       await lock.confirm();
@@ -194,7 +196,8 @@ class Backup {
   }
 
   private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
-    const [{ id, bucket, name }, version] = [listed, savedVersionOf(listed)];
+    const { id, bucket, name } = listed;
+    const version = savedVersionOf(listed);
     if (isDeleteMarker(listed)) return { old: { bucket, name }, id, contents: [], version };
     const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
     return saved && { old: saved.file, id, contents: saved.contents, version };

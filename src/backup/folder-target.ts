@@ -17,7 +17,8 @@ const PRIVATE = 0o700;
 const ID_BYTES = 16;
 
 /** Each read and write is handed to another thread. Up to 32 large files are read at a time. */
-const [READ_BYTES, WRITE_BYTES] = [MIB / 2, MIB];
+const READ_BYTES = MIB / 2;
+const WRITE_BYTES = MIB;
 
 /** The disk writes this much while the next bytes arrive. */
 const SYNC_BYTES = 32 * MIB;
@@ -44,7 +45,8 @@ export class FolderTarget implements Target {
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const [part, file] = [join(this.name, UNFINISHED, this.random.hex(ID_BYTES)), join(this.name, path)];
+    const part = join(this.name, UNFINISHED, this.random.hex(ID_BYTES));
+    const file = join(this.name, path);
     await this.attempt(async () => {
       await this.makeFolder(dirname(part));
       await this.makeFolder(dirname(file));
@@ -76,13 +78,16 @@ export class FolderTarget implements Target {
       running.catch(() => undefined); // it is awaited later
       return running;
     };
-    let [writing, syncing, unsyncedBytes] = [Promise.resolve(), Promise.resolve(), 0];
+    let writing = Promise.resolve();
+    let syncing = Promise.resolve();
+    let unsyncedBytes = 0;
     try {
       for await (const batch of batchesOf(chunks)) {
         await writing;
         if (unsyncedBytes >= SYNC_BYTES) {
           await syncing;
-          [syncing, unsyncedBytes] = [begin(() => handle.datasync()), 0];
+          syncing = begin(() => handle.datasync());
+          unsyncedBytes = 0;
         }
         writing = begin(() => append(handle, batch));
         unsyncedBytes += sizeOf(batch);
@@ -197,13 +202,15 @@ async function append(handle: FileHandle, batch: readonly Uint8Array[]): Promise
 }
 
 async function* batchesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
-  let [batch, bytes] = [[] as Uint8Array[], 0];
+  let batch: Uint8Array[] = [];
+  let bytes = 0;
   for await (const chunk of chunks) {
     batch.push(chunk);
     bytes += chunk.length;
     if (bytes < WRITE_BYTES) continue;
     yield batch;
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   }
   if (bytes > 0) yield batch;
 }

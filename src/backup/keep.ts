@@ -177,7 +177,8 @@ async function muchLarger(target: Target, entries: readonly Entry[], last: Entry
   const units = ["files", "bytes", "blobs"] as const;
   const doubles = entries.filter((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));
   if (doubles.length === 0) return [];
-  const [totals, larger] = [new Totals(), [] as string[]];
+  const totals = new Totals();
+  const larger: string[] = [];
   for await (const saved of readSnapshot(target, last.name)) totals.add(saved);
   for (const { name } of doubles) {
     const lines = readSnapshot(target, last.name);

@@ -105,7 +105,9 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const read = (name: string) => lists.copy(readSnapshot(target, name));
     const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
     const names = await lists.names();
-    const [settings, blobs, lost] = [await CurrentSettings.read(names), await lists.blobs(), await lists.lost()];
+    const settings = await CurrentSettings.read(names);
+    const blobs = await lists.blobs();
+    const lost = await lists.lost();
     const cluster = {
       files: new CurrentFiles(names),
       names: new CurrentFiles(listedNames(names)),
@@ -216,7 +218,8 @@ export class Restore {
   }
 
   private async stepOf(saved: SavedName): Promise<Step> {
-    const [current, listed] = [await this.shown(saved), await this.names.find(saved)];
+    const current = await this.shown(saved);
+    const listed = await this.names.find(saved);
     const restoring = {
       present: new PresentVersions(listed?.versions),
       settings: this.settings.get(saved.bucket),
@@ -243,7 +246,8 @@ export class Restore {
   }
 
   private async restorePolicy(saved: SavedPolicy): Promise<Outcome | null> {
-    const [{ name }, { keys, onNote, onPlanned }] = [saved.accessPolicy, this.options];
+    const { name } = saved.accessPolicy;
+    const { keys, onNote, onPlanned } = this.options;
     const exists = this.settings.policies.has(name);
     if (!keys && !exists) onNote?.(`left out the policy ${name}; --keys restores it`);
     if (!keys || (exists && onPlanned)) return null;
@@ -299,7 +303,8 @@ export class Restore {
   }
 
   private async restoreSettings(saved: SavedBucket, isPartial = false): Promise<void> {
-    const [{ bucket }, { replace = false, onPlanned, onNote = () => undefined }] = [saved, this.options];
+    const { bucket } = saved;
+    const { replace = false, onPlanned, onNote = () => undefined } = this.options;
     if (saved.isFromMinio && !this.settings.isFromMinio) await this.restoreOrigin();
     try {
       const settings = this.settings.choose(saved, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
@@ -328,7 +333,8 @@ export class Restore {
       const file = restoredFormOf({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) });
       return this.attempt(placeOf(saved), () => this.send({ file, expected: etagOf(current) }, hashesIn(saved)));
     }
-    const [isThere, isExpired] = [current !== null && !isLost && isSame(saved, current), this.isDue(saved)];
+    const isThere = current !== null && !isLost && isSame(saved, current);
+    const isExpired = this.isDue(saved);
     if (isThere && !(isExpired && expired)) return "unchanged";
     if (current && !isThere && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
       if (!isLost) return "newer";
@@ -366,7 +372,8 @@ export class Restore {
   }
 
   private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
-    const [line, hashes] = [{ file: restoredFormOf(saved), expected }, hashesIn(saved)];
+    const line = { file: restoredFormOf(saved), expected };
+    const hashes = hashesIn(saved);
     return this.sendProtected(placeOf(saved), line, hashes, exists ? ", in place of the current object" : "");
   }
 

@@ -200,7 +200,8 @@ class Copying {
 
   /** Records the progress of a transfer. This node's own peer commits the stage itself. */
   private sourceFor(node: ViewNode): BlobSource {
-    const [{ upload, view, clock }, { progressMs }] = [this.options, this];
+    const { upload, view, clock } = this.options;
+    const { progressMs } = this;
     if (node.uuid === view.self || isSmall(upload.stage.sizeBytes)) return upload.stage;
     return {
       sizeBytes: upload.stage.sizeBytes,

@@ -46,7 +46,8 @@ export class BucketStatements {
   }
 
   statements(bucket: string): readonly Statement[] {
-    const [own, ofPeer] = [this.options.buckets.statements(bucket), this.asked.get(bucket)?.ofPeer];
+    const own = this.options.buckets.statements(bucket);
+    const ofPeer = this.asked.get(bucket)?.ofPeer;
     if (!ofPeer) return own;
     return [...ofPeer.denials, ...own.filter(({ objectAcl }) => !(objectAcl && ofPeer.ignoresAcls))];
   }

@@ -258,7 +258,8 @@ export class Buckets {
     const { records } = this.metastore;
     const common = records.get(COMMON, bucket);
     const isMirrored = hasMirrors(common);
-    const [settings, corrupt] = [{ ...DEFAULTS }, [] as StoredSettings["corrupt"]];
+    const settings = { ...DEFAULTS };
+    const corrupt = [] as StoredSettings["corrupt"];
     for (const kind of [COMMON, ...SEPARATE, ...(isMirrored ? MIRRORED : [])]) {
       const record = records.get(kind, bucket);
       if (record.state === "present") Object.assign(settings, record.value.settings);

@@ -34,7 +34,8 @@ export class Expiry {
 
   /** Like `of`, but includes lifecycle rules. Under those, an object stays readable until the worker deletes it. */
   announced(object: ObjectVersion): number | null {
-    const [exactMs, { lifecycle }] = [this.of(object), this.buckets.history(object.bucket)];
+    const exactMs = this.of(object);
+    const { lifecycle } = this.buckets.history(object.bucket);
     const due = lifecycle && expiryByRules(lifecycle.rules, object);
     return due ? Math.min(due.atMs, exactMs ?? due.atMs) : exactMs;
   }
@@ -78,7 +79,8 @@ export function conditionOf(
   { metastore, buckets }: Pick<EndingParts, "metastore" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
-  const [rule, expiredMs] = [{ ttlSeconds, isForAll }, metastore.clock.certainMs() ?? 0];
+  const rule = { ttlSeconds, isForAll };
+  const expiredMs = metastore.clock.certainMs() ?? 0;
   const change = { bucket, name, expected, id: id ?? markerId ?? metastore.newId(), isDeletion: id === null };
   return {
     ...change,

@@ -40,7 +40,8 @@ export function hasRestrictions({ policy, publicAccessBlock, ownership }: Access
 }
 
 function strictestPolicy(bucket: string, ownText: string | null, otherText: string | null): Partial<AccessSettings> {
-  const [own, other] = [statementsIn(ownText), statementsIn(otherText)];
+  const own = statementsIn(ownText);
+  const other = statementsIn(otherText);
   const kept = own.filter((each) => each.Effect === "Deny" || isCovered(each, other));
   const added = other.filter((each) => (each.Effect === "Deny" || isCovered(each, own)) && !isCovered(each, kept));
   const denying = [ownText, otherText].filter((text) => denialsIn(text).length > 0);

@@ -24,7 +24,9 @@ function record(
   return { ...collection(prefix, { settings, ttlFor: v.optional(text) }), names, ifCorrupt };
 }
 
-const [number, object, texts] = [v.nullable(v.number()), v.object({}), v.array(text)];
+const number = v.nullable(v.number());
+const object = v.object({});
+const texts = v.array(text);
 
 const NO_DELETION = { ttlSeconds: null, maxBytes: null };
 const ALL_BLOCKED = Object.fromEntries(BLOCKS.map((name) => [name, true])) as PublicAccessBlock;

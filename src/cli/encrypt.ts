@@ -9,7 +9,8 @@ const NOTE_EVERY_MS = 5_000;
 
 /** Lets a node give files the newest master key. The exit code is 1 if that fails for any. */
 export async function encrypt(cask: Cask, terminal: Terminal, place = ""): Promise<void> {
-  const [path, { clock }] = [`${pathTo("encryption")}?${new URLSearchParams({ place })}`, cask.requests];
+  const path = `${pathTo("encryption")}?${new URLSearchParams({ place })}`;
+  const { clock } = cask.requests;
   let last!: EncryptionProgress;
   let notedMs = clock.nowMs();
   for await (const line of requestList<EncryptionLine>(cask, path, "POST")) {

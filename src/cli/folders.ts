@@ -167,7 +167,9 @@ export async function forAll<Each extends Item>(
   work: (item: Each, advance: (bytes: number) => void) => Promise<object | null>,
 ): Promise<number> {
   const all = await allOf(items);
-  const [waiting, done, errors] = [all.values(), [] as Item[], [] as unknown[]];
+  const waiting = all.values();
+  const done: Item[] = [];
+  const errors: unknown[] = [];
   let doneBytes = 0;
   await terminal.progress(place, sizeOf(all), (advanceAll) => {
     const one = async (item: Each) => {

@@ -73,7 +73,8 @@ function nodeOf({ planned }: Child): LocalNode {
 }
 
 function didNotStart(child: Child): CaskError {
-  const [node, how] = [nodeOf(child), child.process?.signalCode ?? `exit code ${child.process?.exitCode}`];
+  const node = nodeOf(child);
+  const how = child.process?.signalCode ?? `exit code ${child.process?.exitCode}`;
   return new CaskError("INTERNAL", `the node at ${node.url} did not start (${how}):\n${lastLines(node)}`);
 }
 

@@ -57,7 +57,7 @@ function describeSpace(space: ClusterSpace): string[] {
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
   const clock = new SystemClock();
   const endMs = clock.nowMs() + timeoutMsOf(timeout);
-  for (let [noted, allRunSinceMs] = ["", clock.nowMs()]; ; await clock.sleep(POLL_MS)) {
+  for (let noted = "", allRunSinceMs = clock.nowMs(); ; await clock.sleep(POLL_MS)) {
     const { recovering, members, machines, space } = await askAboutRecovery(cask);
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
@@ -66,7 +66,8 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     if (hasOlder && clock.nowMs() < allRunSinceMs + OLDER_NODES_WAIT_MS) {
       recovering.push(`nodes before version 0.4 get ${OLDER_NODES_WAIT_MS / 1_000} seconds to notice missing replicas`);
     }
-    const [isDone, text] = [recovering.length === 0, recovering.join("; ")];
+    const isDone = recovering.length === 0;
+    const text = recovering.join("; ");
     if (isDone || clock.nowMs() >= endMs) {
       await terminal.result(
         { recovering, machines },

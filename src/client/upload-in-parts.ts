@@ -23,7 +23,8 @@ export interface PartsOptions extends UploadOptions {
 /** Cuts content into parts. Each part is valid until the next one is asked for, because they share one buffer. */
 async function* partsOf(source: Source): AsyncGenerator<Uint8Array> {
   let buffer = new Uint8Array(PART_BYTES);
-  let [filled, total] = [0, 0];
+  let filled = 0;
+  let total = 0;
   for await (const chunk of chunksOf(source)) {
     for (let rest = chunk; rest.length > 0; ) {
       if (filled === buffer.length) {
@@ -53,7 +54,9 @@ export async function uploadInParts<T>(
   const { first, signal, onProgress } = options;
   const parts = new PartsUpload(options.path, first);
   // `maxBytes` is halved until the nodes accept it: clients don't know `CASK_MAX_UPLOAD_SIZE`.
-  let [count, storedBytes, maxBytes] = [0, 0, Number.POSITIVE_INFINITY];
+  let count = 0;
+  let storedBytes = 0;
+  let maxBytes = Number.POSITIVE_INFINITY;
   const sending = {
     request: { method: "PUT", first },
     hashIn: ({ sha1 }: { sha1: string }) => sha1,

@@ -43,8 +43,10 @@ export function loadEnvFile(path: string): EnvFile {
 /** Like `loadEnvFile`. No message quotes a line, because it may have a secret. */
 export function readEnvFile(content: string | Buffer, path = "the file"): EnvFile {
   const bytes = Buffer.from(content);
-  const [env, verbatim]: [Variables, Variables] = [{}, {}];
-  const [warnings, problems]: [string[], string[]] = [[], []];
+  const env: Variables = {};
+  const verbatim: Variables = {};
+  const warnings: string[] = [];
+  const problems: string[] = [];
   const foreignLines: number[] = [];
   const quotedLines: number[] = [];
   const numbers = new Map<string, number>();
@@ -107,7 +109,8 @@ interface Entry {
 function* entriesIn(given: readonly string[]): Iterable<Entry> {
   const lines = given.map((line) => line.replace(BLANKS_AROUND, ""));
   for (let i = 0; i < lines.length; i++) {
-    const [line, number] = [lines[i] as string, i + 1];
+    const line = lines[i] as string;
+    const number = i + 1;
     if (COMMENT.test(line)) continue;
     const [, typed, first = ""] = ASSIGNMENT.exec(line) ?? [];
     if (typed === undefined) {

@@ -13,7 +13,8 @@ const FILE_OPTIONS = { "env-file": { type: "string" }, "env-file-if-exists": { t
  * BAD_CONFIG if that is unclear, because a node without its line of access keys is open to everybody.
  */
 export function readEnvironment(variables: Environment, options: readonly string[]): Environment {
-  const [meant, byNode] = [{}, {}] as [Record<string, string>, Record<string, string | undefined>];
+  const meant = {} as Record<string, string>;
+  const byNode = {} as Record<string, string | undefined>;
   for (const path of filesIn(options)) {
     const bytes = readFileSync(path);
     Object.assign(meant, readEnvFile(bytes, path).env);

@@ -84,7 +84,8 @@ function startPage(context: PageContext): string {
 async function logIn(context: ConsoleContext, req: Request, res: Response): Promise<void> {
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["name", "secret", "next"]);
-  const [name, next] = [fields.get("name") ?? "", ownPath(fields.get("next"))];
+  const name = fields.get("name") ?? "";
+  const next = ownPath(fields.get("next"));
   const cookie = context.logins.begin(req, name, fields.get("secret") ?? "");
   if (cookie) noteForAudit(req, { key: name });
   if (cookie)

@@ -34,7 +34,8 @@ export function keyAfter(key: Key): Key | undefined {
 
 /** Splits a range into `parts` of equal width, or fewer if it has fewer keys. */
 export function splitRange({ from, to }: KeyRange, parts: number): KeyRange[] {
-  const [start, end] = [positionOf(from), to === undefined ? KEY_SPACE : positionOf(to)];
+  const start = positionOf(from);
+  const end = to === undefined ? KEY_SPACE : positionOf(to);
   const width = end - start;
   if (width <= 0n) return [];
   const count = BigInt(Math.max(1, Math.floor(parts)));
@@ -48,7 +49,8 @@ export function splitRange({ from, to }: KeyRange, parts: number): KeyRange[] {
 
 /** Converts a token range to one or two that do not wrap. Equal ends mean the whole ring. */
 export function rangesOf(fromHex: string, toHex: string): KeyRange[] {
-  const [from, to] = [`sha1:${fromHex}` as Key, `sha1:${toHex}` as Key];
+  const from = `sha1:${fromHex}` as Key;
+  const to = `sha1:${toHex}` as Key;
   if (fromHex === toHex) return [WHOLE_RANGE];
   if (fromHex < toHex) return [{ from, to }];
   const upper = { from, to: undefined };

@@ -6,12 +6,10 @@ function classOf<Name extends keyof typeof client>(name: Name): (typeof client)[
   return createRequire(import.meta.url)(`@prometheus-io/client/lib/${name.toLowerCase()}.js`);
 }
 
-const [Counter, Gauge, Histogram, Registry] = [
-  classOf("Counter"),
-  classOf("Gauge"),
-  classOf("Histogram"),
-  classOf("Registry"),
-];
+const Counter = classOf("Counter");
+const Gauge = classOf("Gauge");
+const Histogram = classOf("Histogram");
+const Registry = classOf("Registry");
 
 const SECONDS_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 

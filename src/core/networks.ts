@@ -5,7 +5,8 @@ export function inNetworks(networks: readonly string[]): (address: string) => bo
   const lists = { ipv4: new BlockList(), ipv6: new BlockList() };
   for (const network of networks) {
     const [, base = "", bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(network) ?? [];
-    const [family, maxBits] = [familyOf(base), isIP(base) === 4 ? 32 : 128] as const;
+    const family = familyOf(base);
+    const maxBits = isIP(base) === 4 ? 32 : 128;
     if (!isIP(base) || Number(bits) > maxBits)
       throw new Error(`expected an IP address or a network such as 10.0.0.0/8, not ${network.slice(0, 100)}`);
     lists[family].addSubnet(base, Number(bits ?? maxBits), family);

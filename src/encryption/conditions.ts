@@ -15,7 +15,8 @@ interface Parts extends Pick<MetadataServices, "replicator" | "metastore"> {
  * have examined it before that change, so this waits for it. Proposing a version in place of itself changes nothing.
  */
 export async function wasRewritten({ replicator, metastore, keyring }: Parts, object: ObjectVersion): Promise<boolean> {
-  const [{ id, bucket, name, details }, [newest]] = [object, keyring.ids];
+  const { id, bucket, name, details } = object;
+  const [newest] = keyring.ids;
   if (!newest || !needsKey(object, newest)) return false;
   try {
     await replicator.propose({ bucket, name, id, expected: exactly(object) });

@@ -171,7 +171,8 @@ export class KeySelector {
 
   /** Returns the records to add and delete, given these reports from peers. */
   private changes(reports: ReadonlyArray<EncryptionReport | null>) {
-    const [{ keyring, encryptsAll, metastore }, rows] = [this.options, this.flags()];
+    const { keyring, encryptsAll, metastore } = this.options;
+    const rows = this.flags();
     const own = [...keyring.ids, ...(this.wantsCustomerKeys ? [CUSTOMER_KEY] : [])];
     const shared = own.filter((id) => reports.every((report) => hasKey(report, id))).map((id) => KEY_ROWS + id);
     const isForAll = encryptsAll || reports.some((report) => report?.isForAll);

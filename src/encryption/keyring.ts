@@ -63,7 +63,9 @@ export class Keyring {
         `objects are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these objects, add ${LOST}${missing} instead`,
       );
     }
-    [this.keys, this.lost, this.names] = [keys, lost, names];
+    this.keys = keys;
+    this.lost = lost;
+    this.names = names;
   }
 
   /** The newest first. */
@@ -113,7 +115,8 @@ export class Keyring {
       );
     }
     const { check = "" } = encryption;
-    const [stored, made] = [Buffer.from(check), Buffer.from(checkOf(customerKey, check.slice(0, 2 * SALT_BYTES)))];
+    const stored = Buffer.from(check);
+    const made = Buffer.from(checkOf(customerKey, check.slice(0, 2 * SALT_BYTES)));
     if (stored.length === made.length && timingSafeEqual(stored, made))
       return { cipher: customerKey, label: { key: CUSTOMER_KEY, check } };
     throw new CaskError("BAD_REQUEST", "the object is encrypted with another key than the one in the request");

@@ -89,7 +89,8 @@ export class IamRecords {
     if (record.state !== "present")
       return { name, id: "", right: "read", buckets: [], createdMs: 0, sealed: {}, isCorrupt: true };
     const key = record.value.value;
-    const [attached, secrets] = [new Map(records.list(ATTACHED, `${key.id}/`)), this.texts(SECRETS, `${key.id}/`)];
+    const attached = new Map(records.list(ATTACHED, `${key.id}/`));
+    const secrets = this.texts(SECRETS, `${key.id}/`);
     const disabled = records.get(DISABLED, key.id);
     const revocation = records.get(KEY_REVOCATIONS, name);
     const revoked = revocation.state === "present" ? revocation.value : undefined;

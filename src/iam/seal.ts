@@ -2,7 +2,10 @@ import { createCipheriv, createDecipheriv, scryptSync } from "node:crypto";
 import type { Random } from "../core/random.ts";
 
 const CIPHER = "aes-256-gcm";
-const [KEY_BYTES, ID_BYTES, NONCE_BYTES, TAG_BYTES] = [32, 8, 12, 16];
+const KEY_BYTES = 32;
+const ID_BYTES = 8;
+const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
 
 /** One of OWASP's settings for scrypt: 32 MiB of memory. All machines of a cluster must use the same. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 2 ** 26 };
@@ -42,7 +45,8 @@ export class Seal {
   /** Returns null if it was encrypted with another secret or context, or was changed. */
   decrypt(sealed: string, context: string): string | null {
     const bytes = Buffer.from(sealed, "base64");
-    const [key, nonce] = [this.bytes.subarray(0, KEY_BYTES), bytes.subarray(0, NONCE_BYTES)];
+    const key = this.bytes.subarray(0, KEY_BYTES);
+    const nonce = bytes.subarray(0, NONCE_BYTES);
     try {
       const cipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
       cipher.setAAD(Buffer.from(context)).setAuthTag(bytes.subarray(-TAG_BYTES));

@@ -9,7 +9,8 @@ import { IamRecords, type SealedKey, type StoredKey, validSinceMs } from "./iam-
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { Seals } from "./seal.ts";
 
-const [SECRET_BYTES, ID_BYTES] = [20, 8];
+const SECRET_BYTES = 20;
+const ID_BYTES = 8;
 export const KEYS_MAX_COUNT = 1_000;
 const RENEW_RETRY_MS = 250;
 
@@ -444,7 +445,8 @@ export class StoredKeys {
   /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */
   private refresh(): boolean {
     const { metastore, log } = this.options;
-    const [before, asOf] = [this.known, metastore.recordChanges];
+    const before = this.known;
+    const asOf = metastore.recordChanges;
     if (before.asOf === asOf && !this.isOver(before.untilMs)) return true;
     try {
       const rows = this.rows.all();
@@ -456,7 +458,8 @@ export class StoredKeys {
       );
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
-      const [policies, policyIds] = [this.rows.policies(), this.rows.policyIds()];
+      const policies = this.rows.policies();
+      const policyIds = this.rows.policyIds();
       const byName = new Map(keys.map((key) => [key.name, key]));
       this.known = {
         asOf,

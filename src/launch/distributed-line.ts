@@ -12,7 +12,8 @@ import { addrOf, hostOf } from "../gossip/wire/endpoint.ts";
 import { parsePort, withDefaults } from "./planner.ts";
 
 /** The name of a new container or pod may take a while to resolve. */
-const [RESOLVE_WITHIN_MS, RESOLVE_EVERY_MS] = [120_000, 1_000];
+const RESOLVE_WITHIN_MS = 120_000;
+const RESOLVE_EVERY_MS = 1_000;
 
 const ALL_INTERFACES = ["::", "0.0.0.0"];
 

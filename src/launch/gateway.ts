@@ -41,7 +41,8 @@ export class Gateway {
    * Rejects with BAD_CONFIG.
    */
   async open(addresses: Addresses, onListening?: () => Promise<void>): Promise<void> {
-    const [{ clock, log }, { children, stopping }] = [this.services, this.supervisor];
+    const { clock, log } = this.services;
+    const { children, stopping } = this.supervisor;
     while (!stopping.aborted && !this.supervisor.hasServed) await clock.sleep(20);
     if (stopping.aborted) return;
     await this.listen("main", addresses);
@@ -91,7 +92,8 @@ export class Gateway {
   }
 
   private hand(api: Api, socket: Socket): void {
-    const [child, first] = [this.choose(api), this.supervisor.children[0] as Child];
+    const child = this.choose(api);
+    const first = this.supervisor.children[0] as Child;
     if (!child) {
       socket.destroy();
       return;

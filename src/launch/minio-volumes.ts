@@ -49,7 +49,8 @@ export class MinioVolumes {
   async close(): Promise<void> {
     this.takeover?.close();
     await this.stopReporting?.();
-    [this.takeover, this.stopReporting] = [undefined, undefined];
+    this.takeover = undefined;
+    this.stopReporting = undefined;
   }
 
   private report(takeover: Takeover, config: Config): void {

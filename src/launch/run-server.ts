@@ -38,8 +38,10 @@ const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
 /** Runs `cask server` until a signal ends it. `words`: those after `server`. Rejects with BAD_CONFIG. */
 export async function runServer(words: readonly string[], env: Environment, log: Logger): Promise<void> {
   setDiskThreads({ CASK_MAX_PROCS: Number(env["CASK_MAX_PROCS"]) || undefined });
-  const [services, stopper] = [{ clock: new SystemClock(), log }, new AbortController()];
-  const [{ signal }, stop] = [stopper, () => stopper.abort()];
+  const services = { clock: new SystemClock(), log };
+  const stopper = new AbortController();
+  const { signal } = stopper;
+  const stop = () => stopper.abort();
   for (const name of STOP_SIGNALS) process.on(name, stop);
   process.on("SIGHUP", () => undefined); // a reload must not end a machine that waits for its cluster
   const machine = await openMachine(words, env, { ...services, random: new SystemRandom(), signal }).catch(

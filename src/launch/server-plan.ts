@@ -23,7 +23,8 @@ export async function planAddresses(start: Start): Promise<Environment[]> {
   if (folders.length === 1) return [env];
   const refused = OF_ONE_NODE.find(({ name }) => isSet(env, name));
   if (refused) throw cannotStart(`${refused.name} can't apply to several folders: ${refused.advice}`);
-  const [base, hasPeers] = [baseOf(start), isSet(env, "CASK_BASE_URL")];
+  const base = baseOf(start);
+  const hasPeers = isSet(env, "CASK_BASE_URL");
   const firstPort = parsePort("CASK_PORT", settingOf(start, "CASK_PORT")) || Number(base.port);
   const firstGossip = parsePort(
     "CASK_GOSSIP_PORT",

@@ -7,7 +7,8 @@ import { EXIT } from "../node/exit-codes.ts";
 import { type FromNode, REPORT_EVERY_MS, type Report } from "../node/supervised.ts";
 
 /** The pause before a node is started again. It doubles while the node keeps failing. */
-const [RESTART_MS, RESTART_MAX_MS] = [1_000, 60_000];
+const RESTART_MS = 1_000;
+const RESTART_MAX_MS = 60_000;
 
 /** How often a drive that can't be used is looked at again. */
 const RECHECK_MS = 2_000;

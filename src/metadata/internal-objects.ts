@@ -25,4 +25,5 @@ export const uploadOf = (place: Place) => ALL_PARTS.keyOf(place)?.split("/")[0] 
 export const ALL_SIDECARS = below("sidecars/");
 
 /** The blobs that re-encryption is about to give a version, and those that it has replaced. A key is the version's id. */
-export const [NEW_CONTENTS, FORMER_CONTENTS] = [below("new-contents/"), below("former-contents/")];
+export const NEW_CONTENTS = below("new-contents/");
+export const FORMER_CONTENTS = below("former-contents/");

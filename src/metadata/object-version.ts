@@ -111,7 +111,9 @@ export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" 
 }
 
 /** Rows have no column for their kind, so those without data encode it as a negative size. Use `kindOf` to decode it. */
-export const [MARKER_SIZE, UNFINISHED, ABORTED] = [-1, -2, -3];
+export const MARKER_SIZE = -1;
+export const UNFINISHED = -2;
+export const ABORTED = -3;
 
 type RowKind = "object" | "marker" | "unfinished" | "aborted";
 

@@ -7,7 +7,8 @@ import { type NodeParts, startParts, stopParts } from "./parts.ts";
 export type OfflineNode = ReturnType<typeof offlineNodeOf>;
 
 function offlineNodeOf(parts: NodeParts) {
-  const [{ objects, multipart, sidecars }, { storedKeys, policies }] = [parts.objectLayer, buildAccess(parts)];
+  const { objects, multipart, sidecars } = parts.objectLayer;
+  const { storedKeys, policies } = buildAccess(parts);
   return { metastore: parts.metastore, objects, multipart, sidecars, storedKeys, policies };
 }
 

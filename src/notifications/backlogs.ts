@@ -5,7 +5,8 @@ import { joinVectors } from "../peer/replication-protocol.ts";
 import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
 
 /** Only the first changes are matched against the filters. All later ones count as backlog, up to the maximum. */
-const [EXACT_COUNT, BACKLOG_MAX_COUNT] = [500, 100_000];
+const EXACT_COUNT = 500;
+const BACKLOG_MAX_COUNT = 100_000;
 
 /** Counting blocks requests, so its result is used this many times longer than it took. */
 const REUSE_FACTOR = 100;
@@ -44,7 +45,9 @@ export class Backlogs {
   /** Returns null if the queue has ended. */
   of(delivery: Delivery): QueueStatus | null {
     const { metastore, clock, view } = this.options;
-    const [queue, begunMs, nowMs] = [delivery.queue(), clock.nowMs(), metastore.clock.wallMs()];
+    const queue = delivery.queue();
+    const begunMs = clock.nowMs();
+    const nowMs = metastore.clock.wallMs();
     if (!queue || metastore.table.isFinished(queue)) return null;
     let counted = this.counted.get(delivery);
     if (!counted || counted.untilMs <= begunMs || counted.count < EXACT_COUNT) {
@@ -67,8 +70,10 @@ export class Backlogs {
   }
 
   private count(queue: Queue): Counted {
-    const [{ metastore }, { bucket, spans }] = [this.options, queue];
-    const [{ table }, versionVector] = [metastore, metastore.table.versionVector()];
+    const { metastore } = this.options;
+    const { bucket, spans } = queue;
+    const { table } = metastore;
+    const versionVector = metastore.table.versionVector();
     const end = spans.map(({ until }) => until ?? versionVector).reduce(joinVectors);
     const { events, cursor, hasMore } = table.eventPage(bucket, queue.cursor, end, EXACT_COUNT);
     const wanted = events.filter(spanFinder(metastore, queue));

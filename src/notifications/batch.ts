@@ -5,7 +5,8 @@ import type { Failure } from "../metadata/store/events/queues.ts";
 /** Concurrent requests per queue. Events for the same object key are sent in sequence. */
 const LANES_COUNT = 8;
 
-const [RETRY_MIN_MS, RETRY_MAX_MS] = [250, 10_000];
+const RETRY_MIN_MS = 250;
+const RETRY_MAX_MS = 10_000;
 
 /** A pause between two attempts ends within this time if the event is skipped. */
 const LOOK_EVERY_MS = 1_000;
@@ -73,7 +74,8 @@ export class Batch {
   /** Resolves with false if the batch stops first. */
   private async deliver(at: number): Promise<boolean> {
     const { events, send, givesUp, clock } = this.options;
-    const [event, { signal }] = [events[at] as ObjectEvent, this.stopping];
+    const event = events[at] as ObjectEvent;
+    const { signal } = this.stopping;
     // With a connection timeout for each expired event, a backlog could grow faster than it is given up.
     if (this.isUnreachable && givesUp(event)) return true;
     for (let pauseMs = RETRY_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)) {

@@ -133,7 +133,8 @@ export class ChangeFeed {
   }
 
   private async page(from: FeedCursor, limit: number) {
-    const [{ metastore, reader }, { bucket, completeMs, fromMs }] = [this.options, from];
+    const { metastore, reader } = this.options;
+    const { bucket, completeMs, fromMs } = from;
     const nowMs = Math.floor(metastore.clock.wallMs());
     const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passedBy(metastore.table, from), limit);
     this.options.replicator.assertAllHave("notifications", "make no events");

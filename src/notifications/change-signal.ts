@@ -55,7 +55,8 @@ export class ChangeSignal {
   };
 
   private look(): void {
-    const [{ table }, before] = [this.metastore, this.versionVector];
+    const { table } = this.metastore;
+    const before = this.versionVector;
     this.isDue = false;
     this.lookedMs = this.clock.nowMs();
     try {

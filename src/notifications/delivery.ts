@@ -104,7 +104,8 @@ export class Delivery {
   private async step(): Promise<void> {
     const { metastore, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
     await this.save();
-    const [before, begunMs] = [this.queue(), clock.nowMs()];
+    const before = this.queue();
+    const begunMs = clock.nowMs();
     if (!before) return this.pause(TICK_MS);
     if (!this.hasWork(before)) return this.rest(before);
     if (!this.election.isMine(before)) return this.pause(TICK_MS);
@@ -122,7 +123,8 @@ export class Delivery {
   }
 
   private hasWork(queue: Queue): boolean {
-    const [{ metastore, reader }, { bucket, spans, cursor }] = [this.options, queue];
+    const { metastore, reader } = this.options;
+    const { bucket, spans, cursor } = queue;
     if (spans.some((span) => span.until && !metastore.table.isSpent(span, cursor))) return true;
     return spans.some(({ until }) => !until) && reader.hasEventsAfter(bucket, cursor);
   }
@@ -189,7 +191,9 @@ export class Delivery {
   }
 
   private note(cursor: Vector, failure: (Failure & Refusal) | undefined): void {
-    const [{ log }, { source, target }, former] = [this.options, this.name, this.failure];
+    const { log } = this.options;
+    const { source, target } = this.name;
+    const former = this.failure;
     const isSame = failure?.message === former?.message && failure?.stamp === former?.stamp;
     if (failure && failure.message !== former?.message) {
       log.warn({ target }, `events of ${source} wait for the webhook ${target}, and are repeated: ${failure.message}`);
@@ -222,7 +226,8 @@ export class Delivery {
   }
 
   private report(error: unknown): void {
-    const [{ source, target }, isNew] = [this.name, this.problem === null];
+    const { source, target } = this.name;
+    const isNew = this.problem === null;
     this.problem = messageOf(error);
     if (isNew) this.options.log.warn({ err: error }, `events of ${source} for ${target} wait: ${this.problem}`);
   }

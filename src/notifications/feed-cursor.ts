@@ -29,7 +29,9 @@ type Position = Pick<FeedCursor, "bucket" | "passed" | "last" | "retired">;
 
 /** Moves a cursor on to the end of a page. */
 export function advanced(table: Table, former: Position, end: Vector): Position {
-  const [{ bucket }, packed, required] = [former, pack(table, end), requiredBy(former)];
+  const { bucket } = former;
+  const packed = pack(table, end);
+  const required = requiredBy(former);
   const last = sorted(packed.passed).map(([series, number]) => {
     const known = former.last && required[series];
     if (known !== undefined && number === former.passed[series]) return known;
@@ -52,7 +54,8 @@ function pack(table: Table, all: Vector): Pick<Position, "passed" | "retired"> {
   const mark = isLong && marksIn(table.versionVector()).find((each) => !all[each]);
   if (!mark) return { passed: all };
   const series = sorted(table.expanded({ [mark]: 1 }));
-  const [passed, bits] = [{ ...all }, Buffer.alloc(Math.ceil(series.length / 8))];
+  const passed = { ...all };
+  const bits = Buffer.alloc(Math.ceil(series.length / 8));
   for (const [i, [name, number]] of series.entries()) {
     if (all[name] !== number || name.startsWith(MARK)) continue;
     bits[i >> 3] = (bits[i >> 3] as number) | (1 << (i & 7));
@@ -65,7 +68,8 @@ function pack(table: Table, all: Vector): Pick<Position, "passed" | "retired"> {
 /** All changes that a cursor has passed. */
 export function passedBy(table: Table, { passed, retired }: Position): Vector {
   if (!retired) return passed;
-  const [series, bits] = [sorted(table.expanded({ [retired.mark]: 1 })), Buffer.from(retired.bits, "base64url")];
+  const series = sorted(table.expanded({ [retired.mark]: 1 }));
+  const bits = Buffer.from(retired.bits, "base64url");
   if (series.length !== retired.count) throw cursorExpired("it does not match the metadata database");
   return joinVectors(passed, Object.fromEntries(series.filter((_, i) => (bits[i >> 3] ?? 0) & (1 << (i & 7)))));
 }

@@ -47,7 +47,8 @@ export class EventReader {
 
   private async settledEnd(bucket: string): Promise<{ end: Vector; isHeldBack: boolean }> {
     const { replicator, metastore } = this.options;
-    const [what, scope] = ["the events", { bucket, prefix: "", hasHistory: () => true }];
+    const what = "the events";
+    const scope = { bucket, prefix: "", hasHistory: () => true };
     try {
       return { end: await replicator.read(() => this.decided(), { what, scope }), isHeldBack: false };
     } catch (error) {
@@ -55,7 +56,8 @@ export class EventReader {
       const settled = hasCode(error, "DONT_KNOW") && metastore.table.recall<Vector>("settled");
       if (!settled) throw error;
       const versionVector = await replicator.read(() => this.decided(), { what });
-      const [own, known] = [metastore.table.expanded(versionVector), metastore.table.expanded(settled)];
+      const own = metastore.table.expanded(versionVector);
+      const known = metastore.table.expanded(settled);
       return { end: { ...own, ...below(own, known) }, isHeldBack: true };
     }
   }
@@ -66,7 +68,8 @@ export class EventReader {
    */
   async decided(): Promise<Vector> {
     const { metastore, replicator, clock } = this.options;
-    const [versionVector, slot] = [metastore.table.versionVector(), metastore.table.openSlot()];
+    const versionVector = metastore.table.versionVector();
+    const slot = metastore.table.openSlot();
     const isOpen = () => slot !== null && metastore.table.openSlot() === slot;
     const endMs = clock.nowMs() + DECISION_WAIT_MS;
     while (isOpen() && clock.nowMs() < endMs) await this.changeSignal.next(INTERNAL_RECORDS, endMs - clock.nowMs() + 1);

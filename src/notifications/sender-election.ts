@@ -30,7 +30,8 @@ export class SenderElection {
     const { replicator, view, clock } = this.options;
     if (replicator.isLearner) return false; // it receives changes seconds after the voters
     const { self } = view();
-    const [text, nowMs] = [JSON.stringify([sender, cursor, failure, heartbeat]), clock.nowMs()];
+    const text = JSON.stringify([sender, cursor, failure, heartbeat]);
+    const nowMs = clock.nowMs();
     if (this.last?.text !== text) this.last = { text, sinceMs: nowMs };
     if (sender === self) return true;
     const peers = replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : []));

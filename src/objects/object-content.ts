@@ -69,7 +69,8 @@ export class ObjectContent {
   }
 
   private contentOf(blob: Opened, part: ObjectPart): Opened {
-    const [{ cipher }, { sizeBytes }] = [this, part];
+    const { cipher } = this;
+    const { sizeBytes } = part;
     if (!cipher) return withoutFooter(blob, part);
     const opened = withoutFooter(blob, { ...part, sizeBytes: encryptedSize(sizeBytes) });
     if (opened.kind !== "whole" || opened.sizeBytes > SEGMENT_BYTES)

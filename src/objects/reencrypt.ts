@@ -71,7 +71,7 @@ export class Reencryption {
       const version = metastore.table.version(listed.id);
       return version?.state === "live" && needsKey(version, keyId) ? version : null;
     };
-    for (let [version, attempt] = [needsKey(listed, keyId) && due(), 1]; version; attempt++) {
+    for (let version = needsKey(listed, keyId) && due(), attempt = 1; version; attempt++) {
       const source = version;
       try {
         await this.rewrite(source, { keyId, signal, read: (part) => this.plaintextOf(source, part, signal) });
@@ -147,7 +147,8 @@ export class Reencryption {
     pendingIds: string[],
   ): Promise<Content> {
     const { metastore, replicator, keyring, put, random } = this.options;
-    const [{ sizeBytes }, { sha1: plainSha1, checksums }] = [former, plain.details];
+    const { sizeBytes } = former;
+    const { sha1: plainSha1, checksums } = plain.details;
     const complete = async () =>
       plainSha1 === "" ? undefined : { etag: etagOf(plain), ...(checksums && { checksums }) };
     const body = { chunks: how.read(former), sizeBytes, expected: undefined, complete, isOfAnySize: true };

@@ -115,7 +115,8 @@ export class Batches<Item, Result> {
       this.waiting = this.waiting.filter((each) => !each.isGivenUp);
       this.waitingBytes = this.waiting.reduce((sum, { item }) => sum + bytesOf(item), 0);
     }
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const { item } of this.waiting) {
       const more = bytesOf(item);
       if (count === BATCH_MAX_COUNT || (count > 0 && bytes + more > BATCH_MAX_BYTES)) break;

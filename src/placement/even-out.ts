@@ -97,7 +97,10 @@ class Balance {
       const count = this.inZone(owners, this.zones[node] as number);
       if (owners.includes(node) || count >= (mustComplete ? least : most)) continue;
       const ratio = (this.counts[node] as number) / (this.shares[node] as number);
-      if (ratio < bestRatio) [best, bestRatio] = [node, ratio];
+      if (ratio < bestRatio) {
+        best = node;
+        bestRatio = ratio;
+      }
     }
     return best;
   }
@@ -174,7 +177,8 @@ class Balance {
 
   private canReplace(owners: readonly number[], from: number, to: number): boolean {
     if (owners.includes(to)) return false;
-    const [zone, toZone] = [this.zones[from] as number, this.zones[to] as number];
+    const zone = this.zones[from] as number;
+    const toZone = this.zones[to] as number;
     if (zone === toZone) return true;
     const { least } = this.rules[zone] as ZoneRule;
     const { most } = this.rules[toZone] as ZoneRule;

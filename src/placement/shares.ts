@@ -74,7 +74,8 @@ function divide(total: number, weights: readonly number[], { least, most }: Limi
   const at = (level: number) =>
     weights.map((weight, i) => Math.min(Math.max(level * weight, least[i] as number), most[i] as number));
   const sum = (level: number) => at(level).reduce((all, share) => all + share, 0);
-  let [low, high] = [0, total]; // weights are at least 1
+  let low = 0;
+  let high = total; // weights are at least 1
   for (let i = 0; i < 100; i++) {
     const middle = (low + high) / 2;
     if (sum(middle) < total) low = middle;

@@ -8,9 +8,14 @@ import { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import { programBeside, Thread } from "../core/threads/thread.ts";
 
-const [SALT_BYTES, NONCE_BYTES, TAG_BYTES, FRAGMENT_BYTES] = [32, 8, 16, 16_384];
+const SALT_BYTES = 32;
+const NONCE_BYTES = 8;
+const TAG_BYTES = 16;
+const FRAGMENT_BYTES = 16_384;
 const HEAD_BYTES = SALT_BYTES + 1 + NONCE_BYTES;
-const [ARGON_AES, ARGON_CHACHA, PBKDF_AES] = [0, 1, 2];
+const ARGON_AES = 0;
+const ARGON_CHACHA = 1;
+const PBKDF_AES = 2;
 
 /** Each Argon2 key derivation takes 64 MiB, which is freed only when its thread exits. */
 const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
@@ -71,7 +76,8 @@ function fragmentsOf(all: Buffer, sizeBytes: number, { key, nonce: prefix, isCha
   };
   const empty = createCipheriv(...parametersOf(0));
   empty.final();
-  const [tag, length] = [empty.getAuthTag(), Math.max(1, Math.ceil(all.length / sizeBytes))];
+  const tag = empty.getAuthTag();
+  const length = Math.max(1, Math.ceil(all.length / sizeBytes));
   return Array.from({ length }, (_, i) => ({
     bytes: all.subarray(i * sizeBytes, (i + 1) * sizeBytes),
     parameters: parametersOf(i + 1),

@@ -13,8 +13,12 @@ import type { EventRule } from "../metadata/store/events/event.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 
 const { optional, nullable, array, picklist } = v;
-const [number, flag, acl] = [count(), v.boolean(), picklist(["private", "public-read"])];
-const [maybeNumber, time, mode] = [optional(number), count(0, EXPIRY_MAX_MS), picklist(RETENTION_MODES)];
+const number = count();
+const flag = v.boolean();
+const acl = picklist(["private", "public-read"]);
+const maybeNumber = optional(number);
+const time = count(0, EXPIRY_MAX_MS);
+const mode = picklist(RETENTION_MODES);
 const id = v.pipe(text, v.regex(/^[0-9a-f]{32}$/));
 
 /** They are sent with each download. */

@@ -59,7 +59,8 @@ async function compare(at: Compared, nodes: Nodes, found: Difference, signal: Ab
 }
 
 async function compareLists(range: KeyRange, nodes: Nodes, found: Difference, signal: AbortSignal): Promise<void> {
-  const [own, theirs] = [new Set<Key>(), new Set<Key>()];
+  const own = new Set<Key>();
+  const theirs = new Set<Key>();
   const into = (set: Set<Key>) => (keys: readonly Key[]) => {
     for (const key of keys) set.add(key);
     return true;

@@ -15,7 +15,9 @@ const PAUSE_MAX_MS = 86_400_000;
 const FILE_MAX_MS = 10;
 
 /** A search in the background works for a slice, and then rests so many times as long. A list outside the cache is slow. */
-const [SLICE_MS, REST_FACTOR, REST_MAX_MS] = [5, 4, 500];
+const SLICE_MS = 5;
+const REST_FACTOR = 4;
+const REST_MAX_MS = 500;
 
 export interface NamedFile {
   readonly id: string;
@@ -83,7 +85,8 @@ export class LostFiles {
   /** Asks the members for the blobs of all files. It reads none of them. */
   async *search(signal: AbortSignal): AsyncGenerator<SearchedPage> {
     const { pages, isCurrent, foreground, clock, log } = this.options;
-    const [state, counts] = [this.state(), { lost: 0, unavailable: 0 }];
+    const state = this.state();
+    const counts = { lost: 0, unavailable: 0 };
     let begunMs: number | undefined;
     let checked = 0;
     for await (const page of pages()) {

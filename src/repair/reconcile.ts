@@ -216,8 +216,10 @@ export class Reconcile {
     );
     for (const [i, part] of parts.entries()) {
       if (!worth[i]) continue;
-      if (this.options.queue.isFull) [pass.complete, pass.lacking] = [false, null];
-      else await this.comparePart(pass, { part, own: own[i] as KeyDigest, digests }, signal);
+      if (this.options.queue.isFull) {
+        pass.complete = false;
+        pass.lacking = null;
+      } else await this.comparePart(pass, { part, own: own[i] as KeyDigest, digests }, signal);
     }
   }
 

@@ -182,7 +182,8 @@ class Cutter {
     while (left.length > this.roomBytes) {
       full.push(this.roomBytes === 0 ? this.rest : [...this.rest, left.subarray(0, this.roomBytes)]);
       left = left.subarray(this.roomBytes);
-      [this.rest, this.roomBytes] = [[], this.segmentBytes];
+      this.rest = [];
+      this.roomBytes = this.segmentBytes;
     }
     if (left.length > 0) this.rest.push(left);
     this.roomBytes -= left.length;

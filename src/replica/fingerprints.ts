@@ -50,7 +50,8 @@ export interface Block {
 }
 
 /** Smaller blocks make a range cheaper, and a whole file dearer. Stored fingerprints may have the former size. */
-export const [BLOCK_BYTES, FORMER_BLOCK_BYTES] = [256 * KIB, MIB];
+export const BLOCK_BYTES = 256 * KIB;
+export const FORMER_BLOCK_BYTES = MIB;
 
 /** Blocks end where the reads of a large file end, so that each is complete in one buffer. */
 export function blockAt(at: number, sizeBytes: number, blockBytes: number): Block {

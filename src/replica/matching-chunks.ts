@@ -43,7 +43,8 @@ export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<
   const held: Held[] = [];
   try {
     for await (const chunk of read(at, blockAt(range.end, sizeBytes, blockBytes).end - 1)) {
-      const [blockStart, isMatch] = [blocks.matchedBytes, blocks.add(chunk)];
+      const blockStart = blocks.matchedBytes;
+      const isMatch = blocks.add(chunk);
       if (blocks.matchedBytes > blockStart) pieces = undefined;
       const start = Math.max(range.start, at);
       const part = chunk.subarray(start - at, Math.max(range.end + 1 - at, 0));
@@ -72,7 +73,8 @@ async function readAhead(block: Block, held: readonly Held[], options: MatchingO
   const { known, range, read, onCorrupt } = options;
   const from = Math.max(block.start, range.start);
   const newPieces = () => new BlockFingerprints(Number.POSITIVE_INFINITY, from, READ_CHUNK_BYTES);
-  const [whole, pieces] = [new Fingerprinter(), newPieces()];
+  const whole = new Fingerprinter();
+  const pieces = newPieces();
   let at = block.start;
   for await (const chunk of read(at, block.end - 1)) {
     whole.update(chunk);

@@ -48,7 +48,8 @@ export const deleteObject: Answer = async (exchange) => {
 /** Returns the id of the delete marker that was added or deleted, if that is a version. */
 async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string | undefined> {
   const { key: name, versionId, conditions, size, time } = deletion;
-  const [{ objects }, { bucket }] = [exchange.context, exchange.request];
+  const { objects } = exchange.context;
+  const { bucket } = exchange.request;
   checkLength(name);
   const seconds = (ms: number) => Math.floor(ms / 1_000);
   const isDescribed = ({ sizeBytes, details }: ObjectVersion) =>

@@ -88,7 +88,8 @@ function sendHead({ response }: S3Exchange, headers: Headers, range: ByteRange |
 const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-policy": "sandbox" };
 
 function headersOf(exchange: S3Exchange, version: ObjectVersion) {
-  const [{ context, request, publicObject }, { name, expiresMs, details }] = [exchange, version];
+  const { context, request, publicObject } = exchange;
+  const { name, expiresMs, details } = version;
   const headers: Record<string, string | number> = {
     "content-type": details.type ?? defaultContentType(name),
     "accept-ranges": "bytes",

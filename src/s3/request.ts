@@ -84,7 +84,8 @@ export function locationOf(request: S3Request, { hosts }: Pick<S3Context, "hosts
 
 /** Returns `Host` without the default port of its protocol, or with it. Clients may sign one and send the other. */
 export function hostSpellings({ http }: S3Request): string[] {
-  const [host, port] = [http.headers.host ?? "", protocolOf(http) === "https" ? ":443" : ":80"];
+  const host = http.headers.host ?? "";
+  const port = protocolOf(http) === "https" ? ":443" : ":80";
   if (host.endsWith(port)) return [host.slice(0, -port.length)];
   return /:\d+$/.test(host) ? [] : [host + port];
 }

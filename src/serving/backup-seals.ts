@@ -42,11 +42,13 @@ export class BackupSeals {
 
   /** Must also be called when the master keys have changed. */
   renew(configured: readonly AccessKey[]): void {
-    [this.configured, this.made] = [configured, {}];
+    this.configured = configured;
+    this.made = {};
   }
 
   toBackup<T extends Entry>(entry: T): T {
-    const [{ stored, isSecretGenerated }, context] = [this.options, contextOf(entry)];
+    const { stored, isSecretGenerated } = this.options;
+    const context = contextOf(entry);
     const text = isSecretGenerated ? stored.seals.decrypt(entry.sealed, context) : null;
     if (text === null) return entry;
     this.made.writing ??= this.writingSeals();
@@ -55,7 +57,8 @@ export class BackupSeals {
 
   /** Returns the entry encrypted with a cluster secret of this node, or unchanged if no setting decrypts it. */
   fromBackup<T extends Entry>(entry: T): T {
-    const [{ stored, random }, context] = [this.options, contextOf(entry)];
+    const { stored, random } = this.options;
+    const context = contextOf(entry);
     if (stored.seals.decrypt(entry.sealed, context) !== null) return entry;
     this.made.reading ??= new Seals([...this.masterSecrets(), ...this.adminKeys().map(deriveSecret)], random);
     const text = this.made.reading.decrypt(entry.sealed, context);

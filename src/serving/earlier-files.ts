@@ -34,8 +34,11 @@ export async function admitRestoring(
   exchange: Omit<FileExchange, "res">,
   version: ObjectVersion,
 ): Promise<ObjectVersion> {
-  const [{ req }, { access, objects }, { bucket }] = [exchange, exchange.context, version];
-  const [caller, deleted] = [access.callerOf(req), objects.buckets.deleted.ownerOf(version)];
+  const { req } = exchange;
+  const { access, objects } = exchange.context;
+  const { bucket } = version;
+  const caller = access.callerOf(req);
+  const deleted = objects.buckets.deleted.ownerOf(version);
   if (!access.history.mayRestore(caller, version)) throw ofDeletedBucket();
   if (deleted) {
     await objects.bucketRequests.inherit(bucket, deleted, () =>
@@ -102,7 +105,8 @@ export async function restoreInParts(
   try {
     for (let start = 0; start < sizeBytes; ) {
       const partBytes = (isEncrypted && details.parts[parts.length]?.sizeBytes) || maxUploadBytes;
-      const [number, range] = [parts.length + 1, { start, end: Math.min(sizeBytes, start + partBytes) - 1 }];
+      const number = parts.length + 1;
+      const range = { start, end: Math.min(sizeBytes, start + partBytes) - 1 };
       parts.push({
         number,
         etag: etagOf(await multipart.copyPart({ id, number, source, range, isEncrypted }, signal)),

@@ -101,7 +101,8 @@ export class KeyTable implements KeySet {
   digest({ from, to }: KeyRange = WHOLE_RANGE): KeyDigest {
     const lanes = new Uint32Array(SUM_LANES);
     if (to !== undefined && to < from) return digestOf(0, lanes);
-    const [low, high] = [this.placeOf(from), this.placeOf(to)];
+    const low = this.placeOf(from);
+    const high = this.placeOf(to);
     let count = high.entry - low.entry;
     for (let at = low.leaf; at < high.leaf; at++) {
       const leaf = this.leaves[at]!;
@@ -124,7 +125,8 @@ export class KeyTable implements KeySet {
 
   /** Shows the positions of up to `limit` entries. Returns where to continue. */
   walk({ from, to }: KeyRange, limit: number, each: (bytes: Buffer, at: number) => void): Key | undefined {
-    const [low, high] = [this.placeOf(from), this.placeOf(to)];
+    const low = this.placeOf(from);
+    const high = this.placeOf(to);
     let left = limit;
     for (let at = low.leaf; at <= high.leaf && at < this.leaves.length; at++) {
       const { bytes, count } = this.leaves[at]!;
@@ -166,14 +168,16 @@ export class KeyTable implements KeySet {
 
   /** Returns where `this.key` is or belongs, which may be behind the last entry of a leaf. */
   private find(): Place {
-    let [leaf, last] = [0, this.leaves.length - 1];
+    let leaf = 0;
+    let last = this.leaves.length - 1;
     while (leaf < last) {
       const middle = (leaf + last + 1) >>> 1;
       if (compare(this.leaves[middle]!.bytes, 0, this.key) <= 0) leaf = middle;
       else last = middle - 1;
     }
     const { bytes, count } = this.leaves[leaf]!;
-    let [entry, end] = [0, count];
+    let entry = 0;
+    let end = count;
     while (entry < end) {
       const middle = (entry + end) >>> 1;
       if (compare(bytes, middle * this.entryBytes, this.key) < 0) entry = middle + 1;
@@ -189,7 +193,8 @@ export class KeyTable implements KeySet {
 
   /** Makes room in a full leaf. Returns the new place. Keys that arrive in order fill each leaf. */
   private split({ leaf: at, entry }: Place): Place {
-    const [leaf, next] = [this.leaves[at]!, new Leaf()];
+    const leaf = this.leaves[at]!;
+    const next = new Leaf();
     const middle = entry === leaf.count ? entry : leaf.count >>> 1;
     leaf.bytes.copy(next.bytes, 0, middle * this.entryBytes, leaf.count * this.entryBytes);
     this.addHashes(leaf, middle, leaf.count, next.sum, 1);

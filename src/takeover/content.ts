@@ -28,7 +28,8 @@ export function partsOf(volume: Volume, folder: string, { data, internal }: XlVe
     return Number((parts.length === 1 && internal.get("actual-size")) || actualBytes);
   };
   return parts.map((part) => {
-    const [{ number, storedBytes }, sizeBytes] = [part, sizeOf(part)];
+    const { number, storedBytes } = part;
+    const sizeBytes = sizeOf(part);
     if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw new Error(`the size of its part ${number} is invalid`);
     const file = `${folder}/${data.folder}/part.${number}`;
     // Releases before 2025 drop the flag when an object is copied onto itself.
@@ -72,7 +73,8 @@ async function* verified(
   const reader = new ByteReader(chunks);
   try {
     for (let rest = sizeBytes; rest > 0; rest -= blockBytes) {
-      const [expected, block] = [await reader.take(HASH_BYTES), await reader.take(Math.min(rest, blockBytes))];
+      const expected = await reader.take(HASH_BYTES);
+      const block = await reader.take(Math.min(rest, blockBytes));
       if (!expected.equals(hashes.ofBlock(block)))
         throw new Error("its data is damaged: a block fails its checksum (bit rot)");
       yield block;

@@ -12,7 +12,8 @@ import { Blocker, type Problems } from "./problems.ts";
 import type { Volume } from "./volume.ts";
 
 /** Small objects share their syncs. A large one counts as `LARGE_WEIGHT` of them, because it needs buffers. */
-const [CONCURRENCY, LARGE_WEIGHT] = [64, 16];
+const CONCURRENCY = 64;
+const LARGE_WEIGHT = 16;
 
 /** Tells a damaged source, which may be left out, from a failure to store, which ends the copy. */
 class Unreadable extends Error {}
@@ -24,7 +25,8 @@ export class Copy {
   private readonly node: OfflineNode;
 
   constructor(volume: Volume, node: OfflineNode) {
-    [this.volume, this.node] = [volume, node];
+    this.volume = volume;
+    this.node = node;
   }
 
   async objects(buckets: readonly SourceBucket[], problems: Problems): Promise<void> {
@@ -92,7 +94,8 @@ export class Copy {
   }
 
   private async version({ bucket, name }: SourceObject, version: SourceVersion, hasVersioning: boolean): Promise<void> {
-    const [{ objects, multipart }, { object, position }] = [this.node, version];
+    const { objects, multipart } = this.node;
+    const { object, position } = version;
     if (!object) {
       await restoreMarker({ bucket, name }, position, objects);
       return this.node.sidecars.add(objects.history.restored.finished(position.id));

@@ -21,7 +21,8 @@ export async function dryRun(words: readonly string[], env: Environment, print: 
     isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },
   );
   const { config } = loadConfig(given.env, given.origins);
-  const [isAlone, { signal }] = [!second && config.CASK_NEIGHBORS.length === 0, new AbortController()];
+  const isAlone = !second && config.CASK_NEIGHBORS.length === 0;
+  const { signal } = new AbortController();
   const { volume, former } = await inspectVolume({
     folder,
     stateFolder: config.CASK_STATE_DIR,

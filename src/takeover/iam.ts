@@ -73,7 +73,9 @@ export async function readIam(
 async function readFiles(volume: Volume, problems: Problems) {
   let hasGaps = false;
   const read = async <T>(kind: (typeof IAM_KINDS)[number], parse: (bytes: Buffer) => T) => {
-    const [top, files, before] = [`${IAM_FOLDER}/${kind}`, new Map<string, T | undefined>(), problems.count];
+    const top = `${IAM_FOLDER}/${kind}`;
+    const files = new Map<string, T | undefined>();
+    const before = problems.count;
     for await (const folder of volume.objectsIn(top, problems)) {
       const name = folder.slice(top.length + 1).replace(kind.startsWith("policydb") ? /\.json$/ : /\/\w+\.json$/, "");
       files.set(
@@ -106,7 +108,8 @@ class Translation implements SourceIam {
   private readonly configured: readonly AccessKey[];
 
   constructor(files: Files, configured: readonly AccessKey[]) {
-    [this.files, this.configured] = [files, configured];
+    this.files = files;
+    this.configured = configured;
   }
 
   addPolicy(name: string): void {

@@ -29,7 +29,8 @@ const CHECKSUM_FLAGS = [
   [16, "crc32c", 4],
   [256, "crc64nvme", 8],
 ] as const;
-const [OF_PARTS, OF_FULL_OBJECT] = [64, 512];
+const OF_PARTS = 64;
+const OF_FULL_OBJECT = 512;
 
 export interface SourceVersion {
   readonly position: RestoredVersion;

@@ -67,7 +67,8 @@ export class Problems {
 
   /** Throws BAD_CONFIG with all problems, unless cask can start. */
   assertAcceptable(folder: string, isPartial: boolean): void {
-    const [advice, hidden] = [this.advice(isPartial), this.count - this.lines.length];
+    const advice = this.advice(isPartial);
+    const hidden = this.count - this.lines.length;
     if (advice.length === 0) return;
     const more = hidden > 0 ? [`and ${formatNumber(hidden)} more, which "cask server --dry-run" lists`] : [];
     const list = [...this.lines, ...more].map((line) => `  ${line}`);
@@ -102,6 +103,7 @@ export function parser<Schema extends v.GenericSchema>(schema: Schema) {
 }
 
 export function jsonParser<Schema extends v.GenericSchema>(schema: Schema): (bytes: Buffer) => v.InferOutput<Schema> {
-  const [jsonIn, parse] = [parser(v.pipe(v.string(), v.parseJson())), parser(schema)];
+  const jsonIn = parser(v.pipe(v.string(), v.parseJson()));
+  const parse = parser(schema);
   return (bytes) => parse(jsonIn(bytes.toString()));
 }

@@ -151,7 +151,8 @@ export class Takeover {
 
   /** Only the node knows how much an interrupted run has copied. */
   private assertRoom({ sizeBytes, versionCount }: Survey, { objects }: OfflineNode): void {
-    const [rest, problems] = [{ sizeBytes, versionCount }, new Problems()];
+    const rest = { sizeBytes, versionCount };
+    const problems = new Problems();
     for (const { bytes, files, old } of objects.buckets.totals()) {
       rest.sizeBytes -= bytes + (old?.bytes ?? 0);
       rest.versionCount -= files + (old?.files ?? 0);

@@ -57,7 +57,10 @@ export class Volume {
   }
 
   private constructor(folder: string, hashes: Hashes, masterKeys: MasterKeys, signal: AbortSignal) {
-    [this.folder, this.hashes, this.masterKeys, this.signal] = [folder, hashes, masterKeys, signal];
+    this.folder = folder;
+    this.hashes = hashes;
+    this.masterKeys = masterKeys;
+    this.signal = signal;
     this.root = fs.realpathSync.native(folder);
   }
 
@@ -130,7 +133,8 @@ export class Volume {
 
   /** Changes with any object, bucket setting or user. It needs no master key, and no decoder that may change. */
   async digest(): Promise<string> {
-    const [buckets, ignored] = [this.buckets(), new Problems()];
+    const buckets = this.buckets();
+    const ignored = new Problems();
     const digestOf = (text: string) => BigInt(`0x${hash("sha256", text)}`);
     // Unlike a hash of the list, XOR needs no sorting.
     let digest = 0n;

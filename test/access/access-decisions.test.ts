@@ -69,7 +69,8 @@ test.each([
 });
 
 test("a node that may have missed a stored key does not call it wrong", () => {
-  const [certain, uncertain] = [accessWith(KEYS), accessWith(KEYS, { isCertain: false })];
+  const certain = accessWith(KEYS);
+  const uncertain = accessWith(KEYS, { isCertain: false });
   const stored = bearer("a".repeat(40));
   expect(answer(certain, "GET /status/", stored)).toBe("UNAUTHORIZED");
   expect(answer(uncertain, "GET /status/", stored)).toBe("DONT_KNOW");

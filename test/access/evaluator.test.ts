@@ -89,10 +89,12 @@ const CLUSTER = fc.record({
 test("100,000 requests get the answer of version 0.3, except for one correction", () => {
   const request = fc.tuple(oneOf(...KINDS), BUCKET, NAME, fc.nat(5), oneOf(undefined, "private", "public-read"));
   const requests = fc.sample(request, { seed: 1, numRuns: 5_000, unbiased: true });
-  const [differing, counts] = [[] as unknown[], { true: 0, false: 0 }];
+  const differing: unknown[] = [];
+  const counts = { true: 0, false: 0 };
   for (const [i, cluster] of fc.sample(CLUSTER, { seed: 2, numRuns: 500, unbiased: true }).entries()) {
     const { own, open, folder, bucketAcl } = cluster;
-    const [app, anonymous] = [{ ...own, name: "app", secret: "s" }, open && { ...open, name: "anonymous", secret: "" }];
+    const app = { ...own, name: "app", secret: "s" };
+    const anonymous = open && { ...open, name: "anonymous", secret: "" };
     const stored = settingsOfPolicy(forEverybody(allow("GetObject", `docs/${folder}*`)), "docs");
     const ofBucket = [...statementsOfPolicy(stored, "docs"), ...statementsOfAcl(bucketAcl)];
     const access = new Access(
@@ -103,7 +105,8 @@ test("100,000 requests get the answer of version 0.3, except for one correction"
       }),
     );
     for (const [[needs, where, asked], named, name, who, acl] of requests.slice((i % 25) * 200).slice(0, 200)) {
-      const [key, bucket] = [who === 0 ? null : who === 1 ? anonymous : app, where === "none" ? null : named];
+      const key = who === 0 ? null : who === 1 ? anonymous : app;
+      const bucket = where === "none" ? null : named;
       const scope = where === "name" ? name : undefined;
       const had = (each: AccessKey | null, need: Need) =>
         each !== null && formerlyAllows(each, need, bucket, where === "any" ? ANY_PREFIX : scope);
@@ -137,7 +140,9 @@ test("no session exceeds its parent or its policy, and a Deny also covers versio
     const decide = (action: Action, more: object) =>
       evaluate({ key, anonymous: [], bucket: [], ...more }, { action, bucket, scope }, {});
     return ACTIONS.every((action) => {
-      const [both, parent, alone] = [decide(action, { session }), decide(action, {}), decide(action, { key: session })];
+      const both = decide(action, { session });
+      const parent = decide(action, {});
+      const alone = decide(action, { key: session });
       const isPassed =
         both.statement?.denies && decide(withVersion(action, "1"), { session, anonymous: key }).isAllowed;
       return (

@@ -20,11 +20,9 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const BLOCK =
   "<PublicAccessBlockConfiguration><IgnorePublicAcls>true</IgnorePublicAcls></PublicAccessBlockConfiguration>";
-const [PUBLIC, NO_PAY, ALL] = [
-  allow("GetObject", "docs/*"),
-  deny("GetObject", "docs/pay/*"),
-  allow("*", "docs docs/*"),
-];
+const PUBLIC = allow("GetObject", "docs/*");
+const NO_PAY = deny("GetObject", "docs/pay/*");
+const ALL = allow("*", "docs docs/*");
 
 const folders = new TemporaryFolders();
 let node: PolicyNode;
@@ -93,7 +91,8 @@ describe("the history of a deleted bucket", () => {
 });
 
 test("the feed answers 410 to a reader who has lost the history of a deleted bucket", async () => {
-  const [kept, changed] = [await node.keyWith("kept", ALL), await node.keyWith("changed", ALL)];
+  const kept = await node.keyWith("kept", ALL);
+  const changed = await node.keyWith("changed", ALL);
   const feed = (who: Who, cursor: string) => node.http(who, `GET /files/docs/?events&cursor=${cursor}`);
   await must("PUT /docs/logo");
   const { cursor } = JSON.parse((await feed(changed, "now")).body);
@@ -178,7 +177,8 @@ describe("a restore", () => {
 
   const from = (network: string) => allow("GetObject", "docs/*", { IpAddress: { "aws:SourceIp": network } });
   const onlyFrom = (network: string) => deny("GetObject", "docs/*", { NotIpAddress: { "aws:SourceIp": network } });
-  const [HERE, ELSEWHERE] = ["127.0.0.0/8", "10.0.0.0/8"];
+  const HERE = "127.0.0.0/8";
+  const ELSEWHERE = "10.0.0.0/8";
   test.each([
     ["an Allow for another network", [from(ELSEWHERE)], [from(HERE)], [200, 403]],
     ["a Deny for another network", [onlyFrom(ELSEWHERE)], [onlyFrom(HERE)], [404, 403]],
@@ -196,7 +196,8 @@ describe("a restore", () => {
 
   test("gives no access key another policy of the same name, and keeps the links of other keys", async () => {
     await fill();
-    const [narrow, other] = [await node.keyWith("narrow", ALL, NO_PAY), await node.keyWith("other", ALL)];
+    const narrow = await node.keyWith("narrow", ALL, NO_PAY);
+    const other = await node.keyWith("other", ALL);
     const { path } = JSON.parse((await node.http(other, "GET /files/docs/?share=logo")).body);
     const run = await backup();
     await loseDisk();
@@ -220,7 +221,8 @@ describe("a restore", () => {
       JSON.parse((await node.http(await node.keyWith("app", ALL), "GET /files/docs/?share=logo")).body).path;
     const revoked = await share();
     await node.operate("/keys/remove/", { name: "app" });
-    const [valid, run] = [await share(), await backup()];
+    const valid = await share();
+    const run = await backup();
     await loseDisk();
     await run({ keys: true });
     expect([await status(null, `GET ${revoked}`), await status(null, `GET ${valid}`)]).toEqual([403, 200]);

@@ -6,7 +6,8 @@ import { sendSigned } from "../support/s3/signed-request.ts";
 
 const keys = ["anonymous::write:dropbox", "forks:secret-of-forks:write:cache-forks"];
 const { boss, clientOf, newBucket, newKey, set, setVersioning, started } = nodeWithKeys({}, keys);
-const [{ s3, http }, anybody] = [boss, clientOf(null)];
+const { s3, http } = boss;
+const anybody = clientOf(null);
 const LOCK = { "x-amz-bucket-object-lock-enabled": "true" };
 
 test("a SigV2 presigned URL allows no other operation", async () => {
@@ -58,7 +59,8 @@ test("a prefix-scoped access key lists no object keys with dots", async () => {
 test("the parts of all uploads count for the quota, each once", async () => {
   const bucket = await newBucket();
   await set(bucket, { quota_bytes: 10 });
-  const [a, b] = [await beginUpload(boss, `/${bucket}/a`), await beginUpload(boss, `/${bucket}/b`)];
+  const a = await beginUpload(boss, `/${bucket}/a`);
+  const b = await beginUpload(boss, `/${bucket}/b`);
   const part = await a.putPart("123456");
   const answers = [await a.putPart("123456"), await a.putPart("123456", 2), await b.putPart("123456")];
   expect([...answers, await a.complete(part)].map(({ status }) => status)).toEqual([200, 403, 403, 200]);

@@ -145,7 +145,9 @@ test("point-in-time reads need the same permissions as current reads", async () 
   }
   const ids = new Map((await listed("boss", now)).map(({ name, version_id }) => [name, version_id]));
   for (const name of OUTSIDE) {
-    const [own, other, id] = ["/files/docs/uploads/a", `/files/docs/${encoded(name)}`, ids.get(name)];
+    const own = "/files/docs/uploads/a";
+    const other = `/files/docs/${encoded(name)}`;
+    const id = ids.get(name);
     const lines = [`GET ${other}?${now}`, `GET ${other}?version_id=${id}`, `POST ${other}?restore=${id}`];
     const underOwnName = [`GET ${own}?version_id=${id}`, `POST ${own}?restore=${id}`];
     const statuses = await Promise.all([...lines, ...underOwnName].map((line) => statusOf(http("part", line))));
@@ -194,7 +196,8 @@ describe("a key for prefixes", () => {
     for (const name of OUTSIDE.slice(2, 4)) await s3("boss", `DELETE /docs/${encoded(name)}`);
     const query = `prefix=${encodeURIComponent(prefix)}&delimiter=${encodeURIComponent(delimiter)}`;
     for (const limit of [1, 2, 3, 9]) {
-      const [ofHttp, ofS3] = [[] as string[], [] as string[]];
+      const ofHttp: string[] = [];
+      const ofS3: string[] = [];
       for (let after: string | null = ""; after !== null; ) {
         const line = `GET /files/docs/?${query}&limit=${limit}&after=${encodeURIComponent(after)}`;
         const { files, folders, next } = JSON.parse((await http("part", line)).body);

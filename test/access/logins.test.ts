@@ -102,7 +102,8 @@ test("a login ends with its logout, or with its key", async () => {
   const { secret } = JSON.parse(
     (await send("POST /keys/", BOSS, '{"name":"guest","right":"read","buckets":"docs"}')).body,
   );
-  const [first, second] = [await logIn("guest", secret), await logIn("guest", secret)];
+  const first = await logIn("guest", secret);
+  const second = await logIn("guest", secret);
   await send("POST /logout/", first);
   expect([await statusOf("GET /files/docs/a", first), await statusOf("GET /files/docs/a", second)]).toEqual([401, 200]);
   await send("POST /keys/remove/", BOSS, '{"name":"guest"}');

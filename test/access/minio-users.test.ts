@@ -270,7 +270,8 @@ describe("a service account", () => {
   test("is restored only together with its parent", async () => {
     await giveAnn(allow("*", "*"));
     await add({ targetUser: "ann", policy: limit("docs/ann/*") });
-    const [target, onProblem] = [openTarget(await folders.make()), jest.fn()];
+    const target = openTarget(await folders.make());
+    const onProblem = jest.fn();
     const options = () => ({
       cask: new Cask({ nodes: node.url, token: BOSS.secret }),
       target,

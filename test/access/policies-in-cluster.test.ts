@@ -20,7 +20,8 @@ async function openCluster() {
   const network = await LinkedNodes.open(["a", "b", "c"] as const, 2);
   const { clock, parts } = network;
   const open = (self: "a" | "b" | "c") => {
-    const [metastore, replicator] = [network.metastores[self], network.replicators[self]];
+    const metastore = network.metastores[self];
+    const replicator = network.replicators[self];
     const own = { ...parts, metastore, replicator, buckets: new Buckets(metastore), view: () => network.viewOf(self) };
     const stored = new StoredKeys({ ...own, configured, secrets: ["old"] });
     replicator.exchange.onSettings = () => stored.renewIfEnded();
@@ -36,7 +37,9 @@ async function openCluster() {
       temporary: new TemporaryCredentials({ ...parts, access, stored, webDigest: undefined }),
     };
   };
-  const [a, b, c] = [open("a"), open("b"), open("c")];
+  const a = open("a");
+  const b = open("b");
+  const c = open("c");
   await clock.advance(20_000);
   jest.spyOn(clock, "sleep").mockImplementation((ms) => clock.advance(ms));
   await a.policies.put("reader", policy(allow("GetObject", "docs/*")));

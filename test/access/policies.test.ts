@@ -13,7 +13,9 @@ import {
 import { freePorts } from "../support/processes/free-ports.ts";
 import { printedBy } from "../support/processes/printed.ts";
 
-const [ALL, SECRET, PAGE] = [allow("*", "*"), "HIDDEN-CONTENT", { accept: "text/html" }];
+const ALL = allow("*", "*");
+const SECRET = "HIDDEN-CONTENT";
+const PAGE = { accept: "text/html" };
 const BUCKETS = ["docs", "cache", "cockatiel"];
 const statuses = async (...answers: Promise<{ status: number }>[]) =>
   (await Promise.all(answers)).map(({ status }) => status);
@@ -44,7 +46,8 @@ const putPolicy = async (...all: object[]) =>
 
 /** Returns the requests that are not refused. */
 async function waysToHidden(who: Who): Promise<string[]> {
-  const [{ s3, http }, now] = [node, new Date().toISOString()];
+  const { s3, http } = node;
+  const now = new Date().toISOString();
   const file = "/files/docs/no/hidden";
   const ofS3 = ["GET", "HEAD", "DELETE"].flatMap((method) => [
     `${method} /docs/no/hidden`,

@@ -19,7 +19,8 @@ import {
 
 const ALL = allow("*", "*");
 const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-const [keyIds, asked] = [["first"], [] as unknown[]];
+const keyIds = ["first"];
+const asked: unknown[] = [];
 const issuer = createServer(({ url, headers }, res) => {
   asked.push(url);
   const keys = keyIds.map((kid) => ({ ...publicKey.export({ format: "jwk" }), kid }));
@@ -57,10 +58,8 @@ describe("AssumeRole", () => {
   });
 
   test("makes credentials that need their own token, and expire", async () => {
-    const [session, other] = [
-      credentialsIn(await node.assume(BOSS, { DurationSeconds: "300" })),
-      await node.session(BOSS),
-    ];
+    const session = credentialsIn(await node.assume(BOSS, { DurationSeconds: "300" }));
+    const other = await node.session(BOSS);
     const wrong = [
       { ...session, token: other.token },
       { ...session, token: `${session.token}=` },
@@ -119,10 +118,8 @@ describe("AssumeRoleWithWebIdentity", () => {
 
   test("gives the policies of rules and claims, while they exist", async () => {
     await node.operate("/policies/", { name: "web", policy: policy(ALL) });
-    const [byRule, byClaim] = [
-      credentialsIn(await exchange({})),
-      credentialsIn(await exchange({ policy: ["other", "web"] })),
-    ];
+    const byRule = credentialsIn(await exchange({}));
+    const byClaim = credentialsIn(await exchange({ policy: ["other", "web"] }));
     expect([
       await outcome(byRule),
       await outcome(byRule, "PUT /docs/c"),

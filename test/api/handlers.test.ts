@@ -56,7 +56,9 @@ describe.each([
   ["GET", { range: "bytes=0-0" }, 206],
 ])("%s %j of a large blob", (method, headers, status) => {
   function ask(isOfFile: boolean, assertAllowed = async () => undefined) {
-    const [close, sizeBytes, { res, sent }] = [jest.fn(), 2 ** 30, response()];
+    const close = jest.fn();
+    const sizeBytes = 2 ** 30;
+    const { res, sent } = response();
     const open = jest.fn(async () => ({
       kind: "stream",
       sizeBytes,
@@ -118,7 +120,9 @@ test.each([
     remove: async (name: string) => name === "full" && Promise.reject(new CaskError("NO_SPACE", "")),
     put: async (name: string) => ({ version: { name }, isNew: true, copies: 2, replicas: 1, wanted: 3 }),
   };
-  const [check, begin, inc] = [jest.fn(), jest.fn(), jest.fn()];
+  const check = jest.fn();
+  const begin = jest.fn();
+  const inc = jest.fn();
   cockatielHandler(
     stub({
       uniqueObjects,
@@ -197,12 +201,10 @@ test.each([
   ["2h", 7_200_000],
   ["2d", 172_800_000],
 ])("a link for %s is valid for exactly that time", async (time, ms) => {
-  const [clock, key, file, { res, sent }] = [
-    new ManualClock(0),
-    { name: "app", secret: "s" },
-    { bucket: "docs", name: "a/../b", details: {} },
-    response(),
-  ];
+  const clock = new ManualClock(0);
+  const key = { name: "app", secret: "s" };
+  const file = { bucket: "docs", name: "a/../b", details: {} };
+  const { res, sent } = response();
   const access = {
     keyFor: ({ method }: IncomingMessage) => method && key,
     keyOf: () => key,
@@ -252,11 +254,9 @@ describe("a signature", () => {
     expect(verify("/", headers, nowMs)).toBe(expected);
   });
 
-  const [COMPARED, EXPIRED, MALFORMED] = [
-    "403 SignatureDoesNotMatch",
-    "403 AccessDenied",
-    "400 AuthorizationQueryParametersError",
-  ];
+  const COMPARED = "403 SignatureDoesNotMatch";
+  const EXPIRED = "403 AccessDenied";
+  const MALFORMED = "400 AuthorizationQueryParametersError";
   test.each([
     [1, 1_000, COMPARED],
     [1, 1_001, EXPIRED],
@@ -362,7 +362,8 @@ test("the examples for a new key name its first bucket, and the S3 API if there 
 });
 
 test("a search for lost names reports its progress once a second", async () => {
-  const [clock, { res, sent }] = [new ManualClock(), response()];
+  const clock = new ManualClock();
+  const { res, sent } = response();
   async function* scan() {
     for (const ms of [999, 1, 999]) {
       await clock.advance(ms);

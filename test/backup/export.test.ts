@@ -18,7 +18,8 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
 let target: MemoryTarget;
-let [parent, to] = ["", ""];
+let parent = "";
+let to = "";
 
 beforeEach(async () => {
   [target, parent] = [new MemoryTarget(), await folders.make()];
@@ -34,13 +35,15 @@ function save(places: readonly string[], more: readonly object[] = [], ms = 0): 
 }
 
 function lineOf(place: string, fields = {}) {
-  const [[bucket, name], sha1] = [place.split(/\/(.*)/), hash("sha1", place)];
+  const [bucket, name] = place.split(/\/(.*)/);
+  const sha1 = hash("sha1", place);
   target.files.set(contentPath(sha1), Buffer.from(place));
   return { file: { bucket, name, sha1, modifiedMs: 1e12, ...fields }, contents: [[sha1, place.length]] };
 }
 
 async function run(more: Partial<ExportOptions> = {}) {
-  const [said, paths] = [[] as string[], new Map<string, string>()];
+  const said: string[] = [];
+  const paths = new Map<string, string>();
   const reports = {
     onProblem: (text: string) => void said.push(text),
     onEscaped: async (object: string, path: string) => void paths.set(object, path),
@@ -82,7 +85,9 @@ test("writes the objects and blobs of a backup of version 0.2, with their dates"
 test.each([undefined, "AES256"] as const)(
   "writes the current versions of a node with encryption %s",
   async (ServerSideEncryption) => {
-    const [master, large, Bucket] = [randomBytes(32).toString("base64"), randomBytes(5_400_000), "docs"];
+    const master = randomBytes(32).toString("base64");
+    const large = randomBytes(5_400_000);
+    const Bucket = "docs";
     const node = await startNode({
       CASK_ADMIN_KEY: "boss:secret-of-boss",
       CASK_ENCRYPTION_KEYS: master,

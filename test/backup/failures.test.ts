@@ -23,7 +23,9 @@ afterAll(() => folders.removeAll());
 
 describe("the announcement of a backup", () => {
   function begin(answer: () => Promise<unknown>) {
-    const [clock, states, onNote] = [new ManualClock(), [] as string[], jest.fn()];
+    const clock = new ManualClock();
+    const states: string[] = [];
+    const onNote = jest.fn();
     const json = async (_path: string, { body }: { body: () => Blob }) => {
       states.push(JSON.parse(await body().text()).state);
       return answer();
@@ -93,7 +95,8 @@ test.each([
 });
 
 describe("with a file and a blob", () => {
-  const [FILE, BLOB] = [keyOfBytes(Buffer.from("file")), keyOfBytes(Buffer.from("a blob"))];
+  const FILE = keyOfBytes(Buffer.from("file"));
+  const BLOB = keyOfBytes(Buffer.from("a blob"));
   const details = { sha1: hexOf(FILE), modifiedMs: 5, parts: [{ key: FILE, sizeBytes: 4 }] };
   const file = { id: "1", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 4, details };
   type Transfer = (content: string, request?: { body?: () => AsyncIterable<Uint8Array> }) => Promise<Response | null>;
@@ -181,10 +184,8 @@ describe("with a file and a blob", () => {
     [1_004, []],
     [1_005, ["would expire at once: docs/a"]],
   ])("a restore at %i ms notes %j", async (nowMs, notes) => {
-    const [cask, onNote] = [
-      cluster([{ bucket: "docs", settings: { ttlSeconds: 1 } }], [], async () => new Response()),
-      jest.fn(),
-    ];
+    const cask = cluster([{ bucket: "docs", settings: { ttlSeconds: 1 } }], [], async () => new Response());
+    const onNote = jest.fn();
     const result = await restore({ ...(await saved()), cask, onNote, place: "docs", clock: new ManualClock(nowMs) });
     expect([result.expired, result.restored, onNote.mock.calls.flat()]).toEqual([
       notes.length,
@@ -203,7 +204,8 @@ describe("with a file and a blob", () => {
   });
 
   test("a backup waits a quarter of an hour for a removal, and says so once", async () => {
-    const [clock, onNote] = [new JumpingClock(), jest.fn()];
+    const clock = new JumpingClock();
+    const onNote = jest.fn();
     const lock = Buffer.from(JSON.stringify({ purpose: "removal", renewedMs: clock.wallMs() }));
     const target = {
       put: jest.fn(),
@@ -238,7 +240,8 @@ test.each([
   const line = (modifiedMs: number, expiresMs: number | null) =>
     stub<BackupLine>({ file: { bucket: "docs", name: "a", sizeBytes: 10, expiresMs, details: { modifiedMs } } });
   const current = await CurrentSettings.read(streamOf(line(2_000, null), line(5_000, null), line(0, 99_000)));
-  const [settings, onNote] = [{ ...DEFAULTS, ...rule }, jest.fn()];
+  const settings = { ...DEFAULTS, ...rule };
+  const onNote = jest.fn();
   expect(current.choose({ bucket: "docs", settings }, { replace: false, nowMs: 10_000, onNote })).toEqual(
     isRestored ? settings : DEFAULTS,
   );

@@ -31,7 +31,8 @@ test("syncs the folders of contents once, before another file is visible, also t
   const target = new FolderTarget(root);
   await listOf(target.list("contents/"));
   for (const path of ["contents/bb/1", "contents/bb/2"]) await target.put(path, streamOf());
-  const [opened, renamed] = [jest.spyOn(promises, "open"), jest.spyOn(promises, "rename")];
+  const opened = jest.spyOn(promises, "open");
+  const renamed = jest.spyOn(promises, "rename");
   await target.put("a", streamOf());
   const before = opened.mock.calls.filter(
     (_call, i) => opened.mock.invocationCallOrder[i]! < renamed.mock.invocationCallOrder[0]!,
@@ -60,7 +61,8 @@ test("removes unfinished files of other backups after two days", async () => {
   const root = await folders.make();
   await new FolderTarget(root).put("a", streamOf());
   for (const hours of [47, 49]) {
-    const [path, time] = [join(root, `unfinished/${hours}`), new Date(Date.now() - hours * 3_600_000)];
+    const path = join(root, `unfinished/${hours}`);
+    const time = new Date(Date.now() - hours * 3_600_000);
     writeFileSync(path, "");
     utimesSync(path, time, time);
   }

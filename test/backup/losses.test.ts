@@ -11,7 +11,8 @@ let target: MemoryTarget;
 let calendar: Calendar;
 const sites: Site[] = [];
 beforeEach(() => {
-  [target, calendar] = [new MemoryTarget(), new Calendar()];
+  target = new MemoryTarget();
+  calendar = new Calendar();
 });
 afterEach(() => Promise.all(sites.splice(0).map((site) => site.stop())));
 
@@ -103,7 +104,8 @@ test.each(["files", "disks"])("a backup during a restore after lost %s does not 
 });
 
 test("a cluster with the same names and other contents does not continue the first one", async () => {
-  const [a, b] = [await siteWith("docs/a"), await siteWith()];
+  const a = await siteWith("docs/a");
+  const b = await siteWith();
   await b.put("docs/a", "a test");
   const [ofA] = await nights(a, 1);
   await nights(b, 1);
@@ -112,7 +114,8 @@ test("a cluster with the same names and other contents does not continue the fir
 });
 
 test("new nodes with a backup of their own can choose among all clusters", async () => {
-  const [a, b] = [await siteWith("docs/a"), await siteWith("tests/b")];
+  const a = await siteWith("docs/a");
+  const b = await siteWith("tests/b");
   const [ofA] = await nights(a, 1);
   await b.backUp("1d", { acceptsLoss: true });
   await (await a.renew()).put("docs/new");
@@ -137,7 +140,8 @@ test("a cluster that shrinks in small steps keeps its larger snapshots, and a re
 });
 
 test("a restore names an earlier snapshot that has more blobs", async () => {
-  const [before, last] = [snapshotName(1), snapshotName(2)];
+  const before = snapshotName(1);
+  const last = snapshotName(2);
   const header = { cluster: "a", volumes: [], files: 0, bytes: 0 };
   await writeSnapshot(target, before, streamOf(), { ...header, number: 1, blobs: 3 });
   await writeSnapshot(target, last, streamOf(), { ...header, number: 2, blobs: 2 });
@@ -155,7 +159,8 @@ test("files that have expired keep no snapshot", async () => {
 });
 
 test("two clusters in one target remove and restore only their own snapshots", async () => {
-  const [a, b] = [await siteWith("docs/a", "docs/b"), await siteWith("tests/c")];
+  const a = await siteWith("docs/a", "docs/b");
+  const b = await siteWith("tests/c");
   const ofA = await nights(a, 1);
   await b.backUp("1d", { acceptsLoss: true });
   const ofB = await nights(b, 4);
@@ -172,7 +177,8 @@ test("two clusters in one target remove and restore only their own snapshots", a
 });
 
 test("a copy of a cluster removes no snapshot of the original", async () => {
-  const [original, copy] = [await siteWith("docs/a"), await siteWith()];
+  const original = await siteWith("docs/a");
+  const copy = await siteWith();
   const names = await nights(original, 2);
   await copy.restore();
   const later = await nights(copy, 4);
@@ -218,7 +224,8 @@ test("an old snapshot that can't be read stops only removals, and the last one a
 });
 
 test("snapshots of version 0.2 belong to the cluster that still has their files", async () => {
-  const [site, other] = [await siteWith("docs/a"), await siteWith("docs/a")];
+  const site = await siteWith("docs/a");
+  const other = await siteWith("docs/a");
   const old = await nights(site, 2);
   for (const path of old.map(snapshotPath)) {
     const text = String(gunzipSync(target.files.get(path) as Buffer));

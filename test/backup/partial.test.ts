@@ -33,7 +33,8 @@ describe("a partial snapshot", () => {
   let calendar: Calendar;
   let site: Site;
   beforeEach(async () => {
-    [target, calendar] = [new MemoryTarget(), new Calendar()];
+    target = new MemoryTarget();
+    calendar = new Calendar();
     site = await new Site(target, calendar).renew();
     await put("abcde");
   });
@@ -59,7 +60,8 @@ describe("a partial snapshot", () => {
   };
 
   test("is restored with a note", async () => {
-    const [name, objects] = [await backUpPartly(0), await site.files()];
+    const name = await backUpPartly(0);
+    const objects = await site.files();
     await (await site.renew()).restore();
     expect(await site.files()).toEqual(objects);
     expect(site.notes.join()).toContain(`${name} is partial`);

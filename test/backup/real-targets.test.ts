@@ -74,7 +74,8 @@ describe("a bucket", () => {
       res.writeHead(headers.range ? 206 : 200, { "content-length": rest.length, etag: '"a"' }).write(rest[0]);
       close = () => res.destroy();
     };
-    let [close, read] = [() => undefined as unknown, ""];
+    let close = () => undefined as unknown;
+    let read = "";
     for await (const chunk of (await open().get("a")) ?? []) {
       read += Buffer.from(chunk);
       if (read !== text) close();
@@ -104,7 +105,8 @@ describe("a folder", () => {
   });
 
   test("keeps no interrupted file, and leaves old folders of other programs alone", async () => {
-    const [root, interrupted] = [await folders.make(), new AbortController()];
+    const root = await folders.make();
+    const interrupted = new AbortController();
     mkdirSync(join(root, "unfinished/@eaDir"), { recursive: true });
     utimesSync(join(root, "unfinished/@eaDir"), 0, 0);
     async function* silent() {
@@ -141,11 +143,9 @@ test("a content that can't be read costs its file, and a target that has failed 
     for (const name of ["a", "b"]) await site.put(`docs/${name}`, name);
     await site.backUp();
     await site.renew();
-    const [get, bad, failure] = [
-      target.get.bind(target),
-      contentPath(hash("sha1", "a")),
-      new CaskError("STORAGE_FAILED", "EIO"),
-    ];
+    const get = target.get.bind(target);
+    const bad = contentPath(hash("sha1", "a"));
+    const failure = new CaskError("STORAGE_FAILED", "EIO");
     const spy = jest
       .spyOn(target, "get")
       .mockImplementation((path) => (path === bad ? Promise.reject(failure) : get(path)));

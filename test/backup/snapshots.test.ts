@@ -111,7 +111,9 @@ async function store(text: string): Promise<string> {
 }
 
 test("removes old snapshots, and contents that no other snapshot names", async () => {
-  const [old, both, lost] = [await store("old"), await store("both"), await store("from an interrupted backup")];
+  const old = await store("old");
+  const both = await store("both");
+  const lost = await store("from an interrupted backup");
   await writeSnapshot(target, "2026-12-21T03-00-00.000Z", each([{ blob: old }, { blob: both }]));
   await writeSnapshot(target, NAME, each([{ blob: both }]));
   const exist = () => Promise.all([old, both, lost].map((sha1) => target.exists(contentPath(sha1))));
@@ -225,7 +227,8 @@ test("saves a file although another one with the same content is damaged", async
 });
 
 test("a lock is renewed each minute, and is lost after seven and a half without that", async () => {
-  const [manual, put] = [new ManualClock(), jest.fn().mockResolvedValue(undefined)];
+  const manual = new ManualClock();
+  const put = jest.fn().mockResolvedValue(undefined);
   const failing = stub<Target>({
     put,
     exists: async () => true,
@@ -286,7 +289,8 @@ test("contents are sent only as fast as the rate allows", async () => {
 test.each([true, false])(
   "a check names damaged content once, and deletes it on request: %s",
   async (deletesDamaged) => {
-    const [path, onProblem] = [contentPath("a".repeat(40)), jest.fn()];
+    const path = contentPath("a".repeat(40));
+    const onProblem = jest.fn();
     await target.put(path, each([Buffer.from("damaged")]));
     for (const name of ["2026-12-21T03-00-00.000Z", NAME]) await writeSnapshot(target, name, each(BLOBS.slice(0, 1)));
     await checkBackup({ target, bytesPerSecond: 1e9, deletesDamaged, onProblem });

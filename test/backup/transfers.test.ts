@@ -55,7 +55,8 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
   const target: Target & MemoryTarget = new MemoryTarget();
   const { files } = target;
   files.set(snapshotPath(NAME), gzipSync(textOf([{ format: 2 }, ...saved, { end: saved.length }])));
-  const [transfer, clock] = [jest.fn(), new ManualClock(10_000)];
+  const transfer = jest.fn();
+  const clock = new ManualClock(10_000);
   const send = async (path: string, request?: { signal?: AbortSignal }) => {
     if (!request?.signal) return transfer(path, request);
     return new Response(textOf([...(path.endsWith("?blobs") ? [{ keys: blobs.map(keyOf) }] : names), { done: true }]));
@@ -67,7 +68,8 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
 
 /** Returns how many calls begin while none of them ends. */
 async function concurrencyOf(call: jest.Mock, work: () => Promise<unknown>): Promise<number> {
-  const [first, end] = [Promise.withResolvers<void>(), Promise.withResolvers<null>()];
+  const first = Promise.withResolvers<void>();
+  const end = Promise.withResolvers<null>();
   call.mockImplementation(() => {
     first.resolve();
     return end.promise;
@@ -176,7 +178,8 @@ describe("a restore", () => {
 
   /** Returns the first line of each request, the notes, and the counts that are not 0. */
   async function restored(content: Parameters<typeof setUp>[0], more = {}) {
-    const [options, lines] = [setUp(content), [] as unknown[]];
+    const options = setUp(content);
+    const lines: unknown[] = [];
     options.transfer.mockImplementation(async (_path, { body }) => {
       const line = JSON.parse((await body().next()).value);
       await settle();
@@ -201,10 +204,8 @@ describe("a restore", () => {
   test.each([{ right: "admin" }, { buckets: ["docs"] }, { createdMs: 1 }])(
     "names a key that differs by %j, and one that the snapshot lacks",
     async (other) => {
-      const [saved, names] = [
-        [{ accessKey: { name: "a" } }],
-        [{ accessKey: { name: "a", ...other } }, { accessKey: { name: "b" } }],
-      ];
+      const saved = [{ accessKey: { name: "a" } }];
+      const names = [{ accessKey: { name: "a", ...other } }, { accessKey: { name: "b" } }];
       expect(await restored({ saved, names }, { keys: true })).toEqual({
         lines: [],
         notes: [expect.stringContaining("key a differs"), expect.stringContaining("key b is not in the snapshot")],
@@ -235,7 +236,8 @@ describe("a restore", () => {
     const bucket = (settings: object, more = {}) => [
       { bucket: "docs", settings: { ...DEFAULTS, ...settings }, ...more },
     ];
-    const [saved, names] = [bucket({ maxBytes: 4 }), [...bucket({ quotaBytes: 9 }), listed("a")]];
+    const saved = bucket({ maxBytes: 4 });
+    const names = [...bucket({ quotaBytes: 9 }), listed("a")];
     expect(await restored({ saved, names })).toEqual({
       lines: [],
       notes: [expect.stringMatching(/^docs keeps its settings/)],
@@ -279,7 +281,8 @@ describe("a restore", () => {
 
   test("waits for its rate, knows why each attempt could not read, and reads the response", async () => {
     const options = setUp({ saved: [{ blob: sha1Of("a") }] });
-    const [response, errors] = [new Response("stored"), [] as unknown[]];
+    const response = new Response("stored");
+    const errors: unknown[] = [];
     options.files.set(contentPath(sha1Of("a")), Buffer.from("a"));
     jest.spyOn(RateLimit.prototype, "take").mockRejectedValueOnce("stopped");
     options.transfer.mockImplementation(async (_path, { body, readError }) => {

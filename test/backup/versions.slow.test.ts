@@ -29,7 +29,8 @@ afterEach(async () => {
 async function site() {
   const node = await startNode({ CASK_ACCESS_KEYS: "writer:secret-of-writer:admin", CASK_S3_API_PORT: "0" });
   nodes.push(node);
-  const [s3, cask] = [s3ClientFor(node.s3Url as string), new Cask({ nodes: node.url, token: "secret-of-writer" })];
+  const s3 = s3ClientFor(node.s3Url as string);
+  const cask = new Cask({ nodes: node.url, token: "secret-of-writer" });
   const notes: string[] = [];
   const onNote = (text: string) => void notes.push(text);
   const options = { cask, target, bytesPerSecond: 1e12, onNote, onProblem: onNote };
@@ -77,7 +78,8 @@ async function versioned() {
 }
 
 test("a restore into an empty cluster gives the same versions and markers, and a second one changes nothing", async () => {
-  const [from, to] = [await site(), await site()];
+  const from = await site();
+  const to = await site();
   await from.create();
   for (const name of ["a", "plain"]) await from.put(name, "before versioning");
   await from.versioning("Enabled");
@@ -112,7 +114,8 @@ test("a restore into an empty cluster gives the same versions and markers, and a
 });
 
 test("restores locks, and gives no restored version the default retention", async () => {
-  const [from, to] = [await site(), await site()];
+  const from = await site();
+  const to = await site();
   await from.create(true);
   const locked = await from.put("a", "locked", LOCK);
   await from.putParts("a", "held", { ObjectLockLegalHoldStatus: "ON" });
@@ -159,7 +162,8 @@ test("puts a destroyed version back in its place, and no marker above a file", a
 });
 
 test("keeps a file current that new nodes got with a condition before the restore", async () => {
-  const [from, to] = [await versioned(), await versioned()];
+  const from = await versioned();
+  const to = await versioned();
   for (const text of ["first", "second"]) await from.put("a", text);
   await from.backUp();
   await to.put("a", "newer", { IfNoneMatch: "*" });
@@ -168,7 +172,8 @@ test("keeps a file current that new nodes got with a condition before the restor
 });
 
 test("a restore that failed after it stored the bytes keeps the ids when it is repeated", async () => {
-  const [from, to] = [await versioned(), await site()];
+  const from = await versioned();
+  const to = await site();
   await from.put("a", "whole");
   await from.putParts("b", "in parts");
   await from.backUp();
@@ -183,7 +188,8 @@ test("a restore that failed after it stored the bytes keeps the ids when it is r
 });
 
 test("gives a bucket that was only created again its versions", async () => {
-  const [from, to] = [await versioned(), await site()];
+  const from = await versioned();
+  const to = await site();
   const first = await from.put("a", "first");
   await from.put("a", "second");
   await from.backUp();
@@ -193,7 +199,8 @@ test("gives a bucket that was only created again its versions", async () => {
 });
 
 test("does not publish the files of a bucket that was created again", async () => {
-  const [from, to] = [await versioned(), await site()];
+  const from = await versioned();
+  const to = await site();
   const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::docs/*" }];
   await from.s3.send(new S3.PutBucketPolicyCommand({ Bucket, Policy: JSON.stringify({ Statement }) }));
   await from.backUp();
@@ -208,7 +215,8 @@ test("does not publish the files of a bucket that was created again", async () =
 });
 
 test("names a bucket whose own settings have no versioning, and restores its current files", async () => {
-  const [from, to] = [await versioned(), await site()];
+  const from = await versioned();
+  const to = await site();
   for (const text of ["first", "second"]) await from.put("a", text);
   await from.backUp();
   await to.create();
@@ -219,7 +227,8 @@ test("names a bucket whose own settings have no versioning, and restores its cur
 });
 
 test("a snapshot without versions has the former format, and leaves object lock on", async () => {
-  const [from, to] = [await site(), await site()];
+  const from = await site();
+  const to = await site();
   await from.create();
   await from.put("a", "saved");
   expect(await readBeginning(target, (await from.backUp()).snapshot)).toMatchObject({ format: 2 });
@@ -235,7 +244,8 @@ function setRule({ s3 }: { s3: S3.S3Client }, Expiration: S3.LifecycleExpiration
 }
 
 test.each(["put", "putParts"] as const)("an old version never appears without its delete marker: %s", async (put) => {
-  const [from, to] = [await versioned(), await site()];
+  const from = await versioned();
+  const to = await site();
   await from[put]("a", "deleted");
   const marker = await from.remove("a");
   await setRule(from, { ExpiredObjectDeleteMarker: true });

@@ -98,7 +98,8 @@ async function send({ url, name }: Api, { method, path, headers }: Head, body: B
 async function store(api: Api, { name: row, kind, bytes, count }: Work): Promise<Head[]> {
   const heads: Head[] = [];
   await times(count, async (i) => {
-    const [name, body] = [`${row}/${i}`, randomBytes(bytes)];
+    const name = `${row}/${i}`;
+    const body = randomBytes(bytes);
     const stored = await send(api, await headOf(api, "PUT", name), body);
     const head = await headOf(api, "GET", api.kind === "blobs" ? JSON.parse(String(stored.bytes)).key : name);
     if (!(await send(api, head)).bytes.equals(body)) throw new Error(`${api.name}: ${name} has wrong bytes`);
@@ -138,7 +139,8 @@ async function duringUploads(api: Api, newName: () => string, measure: () => Pro
 }
 
 async function putInParts(api: Api, name: string, bytes: Buffer): Promise<Round> {
-  const [before, begun] = [cpuSeconds(api.pids), performance.now()];
+  const before = cpuSeconds(api.pids);
+  const begun = performance.now();
   const created = await send(api, await headOf(api, "POST", name, { uploads: "" }));
   const uploadId = /<UploadId>(.*?)</.exec(String(created.bytes))?.[1] as string;
   const parts = Array.from({ length: bytes.length / PART_BYTES }, async (_, i) => {

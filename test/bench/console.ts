@@ -21,7 +21,8 @@ const print = (line: string) => process.stdout.write(`${line}\n`);
 
 const folders = new TemporaryFolders();
 const root = await folders.make();
-const [many, large] = [join(root, "many"), join(root, "large")];
+const many = join(root, "many");
+const large = join(root, "large");
 mkdirSync(many);
 for (let i = 0; i < Number(values.files); i++) writeFileSync(join(many, `${i}.bin`), randomBytes(10_000));
 for (let i = 0; i < 70; i++) appendFileSync(large, randomBytes(10_000_000));

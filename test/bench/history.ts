@@ -12,7 +12,8 @@ import { openTable } from "../../src/metadata/store/table.ts";
 const { values } = parseArgs({
   options: { versions: { type: "string", default: "100000" }, markers: { type: "string", default: "1000000" } },
 });
-const [FILES_COUNT, ROUNDS_COUNT] = [1_000, 9];
+const FILES_COUNT = 1_000;
+const ROUNDS_COUNT = 9;
 
 const folder = mkdtempSync(join(tmpdir(), "cask-history-"));
 const table = openTable(join(folder, "files.sqlite"), "bench");
@@ -21,7 +22,8 @@ const newId = () => (++table.nowMs + ++lastId).toString(16).padStart(32, "0");
 const nameOf = (i: number) => String(i % FILES_COUNT).padStart(4, "0");
 
 function put(bucket: string, name: string, metadata = {}): void {
-  const [id, details] = [newId(), JSON.stringify({ parts: [], sha1: "", modifiedMs: table.nowMs, metadata })];
+  const id = newId();
+  const details = JSON.stringify({ parts: [], sha1: "", modifiedMs: table.nowMs, metadata });
   table.begin({ id, bucket, name, expiresMs: null, sizeBytes: 1, details });
   table.publish(id);
 }

@@ -95,7 +95,8 @@ async function measureListing(): Promise<void> {
     for (const pass of ["first", "second"]) {
       const inner = await openTiers(root, "files", { random: new SystemRandom(), onNotice: () => undefined });
       const inventory = new Inventory({ inner });
-      let [longestMs, lastMs] = [0, performance.now()];
+      let longestMs = 0;
+      let lastMs = performance.now();
       const watch = setInterval(() => {
         longestMs = Math.max(longestMs, performance.now() - lastMs);
         lastMs = performance.now();

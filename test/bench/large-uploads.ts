@@ -19,7 +19,8 @@ const { values: options } = parseArgs({
     main: { type: "string", default: "dist/main.js" },
   },
 });
-const [connections, mib] = [Number(options.connections), Number(options.mib)];
+const connections = Number(options.connections);
+const mib = Number(options.mib);
 const PIECE_BYTES = 2 ** 20;
 
 const folder = mkdtempSync(join(tmpdir(), "cask-uploads-"));

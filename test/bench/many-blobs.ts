@@ -19,7 +19,8 @@ import { runWrk } from "./wrk.ts";
 const { values: options } = parseArgs({
   options: { count: { type: "string", default: "1000000" }, bytes: { type: "string", default: "4096" } },
 });
-const [count, bytes] = [Number(options.count), Number(options.bytes)];
+const count = Number(options.count);
+const bytes = Number(options.bytes);
 const ROUNDS = 5;
 const PATHS = 4_096;
 

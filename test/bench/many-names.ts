@@ -74,7 +74,8 @@ function multiply(first: NodeProcess, others: readonly NodeProcess[]): void {
 /** Returns the status, or "wrong". */
 async function ask(node: NodeProcess, kind: string): Promise<string> {
   const i = 1 + Math.floor(random.next() * count * 0.9);
-  const [bucket, name] = ["/files/docs/", `d${String(i % 100).padStart(2, "0")}/file${String(i).padStart(7, "0")}`];
+  const bucket = "/files/docs/";
+  const name = `d${String(i % 100).padStart(2, "0")}/file${String(i).padStart(7, "0")}`;
   const path = {
     PUT: `${bucket}${name}-new`,
     GET: bucket + name,
@@ -91,7 +92,8 @@ async function ask(node: NodeProcess, kind: string): Promise<string> {
 }
 
 async function client(node: NodeProcess, kind: string, isDone: () => boolean): Promise<string> {
-  const [times, answers] = [[] as number[], new Map<string, number>()];
+  const times: number[] = [];
+  const answers = new Map<string, number>();
   do {
     const begun = performance.now();
     const answer = await ask(node, kind);
@@ -107,7 +109,8 @@ async function client(node: NodeProcess, kind: string, isDone: () => boolean): P
 }
 
 async function measure(what: string, kinds: readonly string[], work: () => Promise<unknown>): Promise<void> {
-  const [begun, before] = [performance.now(), nodes.map(processorSeconds)];
+  const begun = performance.now();
+  const before = nodes.map(processorSeconds);
   let isDone = false;
   const clients = [...new Set([first, last])].flatMap((node) => kinds.map((kind) => client(node, kind, () => isDone)));
   await work();
@@ -175,7 +178,8 @@ async function replaceDisk(): Promise<void> {
 async function listForBackup(): Promise<void> {
   const response = await fetch(`${first.url}/backup/`, { headers: { "x-cask-cluster-secret": SECRET } });
   const endMs = performance.now() + limitMs;
-  let [end, lines] = ["", 0];
+  let end = "";
+  let lines = 0;
   for await (const bytes of response.body ?? []) {
     end = end.slice(-100) + Buffer.from(bytes.subarray(-100));
     for (let at = bytes.indexOf(10); at >= 0; at = bytes.indexOf(10, at + 1)) lines++;
@@ -189,7 +193,8 @@ async function fill(): Promise<void> {
   await fetch(`${first.url}/files/docs/first`, { method: "PUT", body: "first" });
   await setBucket({ max_bytes: 2 ** 40 });
   await Promise.all(nodes.map((node) => node.stop()));
-  const [folder, kept] = [dirname(first.root), values.keep && join(values.keep, `${size}-${count}`)];
+  const folder = dirname(first.root);
+  const kept = values.keep && join(values.keep, `${size}-${count}`);
   if (kept && existsSync(kept)) {
     rmSync(folder, { recursive: true });
     return cpSync(kept, folder, { recursive: true });
@@ -266,7 +271,8 @@ const cluster = await ProcessCluster.start(size, {
   CASK_GOSSIP_PROFILE: "lan",
 });
 const { nodes } = cluster;
-const [first, last] = [cluster.node(0), cluster.node(size - 1)];
+const first = cluster.node(0);
+const last = cluster.node(size - 1);
 const newDisk = mkdtempSync(join(values["new-disk"] ?? tmpdir(), "cask-new-disk-"));
 const [s3Port] = await freePorts(1);
 const isComplete = (status: string) => status.includes('"complete":true');

@@ -16,7 +16,8 @@ import { type Head, runWrk } from "./wrk.ts";
 
 const KEY = { name: "bench", secret: "a-secret-of-the-bench" };
 const signer = librarySigner(KEY);
-const [FILES_COUNT, FILE_BYTES] = [300, 4_096];
+const FILES_COUNT = 300;
+const FILE_BYTES = 4_096;
 
 /** More than any turn uses. */
 const NEW_NAMES_PER_SECOND = 8_000;

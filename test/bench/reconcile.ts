@@ -21,7 +21,8 @@ import { KeyTable } from "../../src/storage/key-table.ts";
 /** The approximate size of the headers of a request and its response. */
 const HEADER_BYTES = 600;
 const KEYS = Number(process.argv[2] ?? 1_000_000);
-const [one, other] = [new KeyTable(), new KeyTable()];
+const one = new KeyTable();
+const other = new KeyTable();
 for (let i = 0; i < KEYS; i++) {
   const key = keyOfHex(randomBytes(20).toString("hex"));
   one.insert(key);

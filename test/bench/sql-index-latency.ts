@@ -21,7 +21,9 @@ const { values } = parseArgs({
     rate: { type: "string", default: "200" },
   },
 });
-const [rounds, seconds, rate] = [Number(values.rounds), Number(values.seconds), Number(values.rate)];
+const rounds = Number(values.rounds);
+const seconds = Number(values.seconds);
+const rate = Number(values.rate);
 const BLOB_BYTES = 4_096;
 
 type Kind = "GET" | "POST";

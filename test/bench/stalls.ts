@@ -46,7 +46,8 @@ async function measure(what: string, path: string, body?: string): Promise<strin
   writeFileSync(join(folder, "body"), body ?? "");
   const posted = body === undefined ? [] : ["-X", "POST", "-T", join(folder, "body")];
   const sent = promisify(execFile)("curl", ["-sS", "--fail-with-body", ...posted, `${node.s3Url}/docs${path}`]);
-  let [last, longestMs] = [process.threadCpuUsage(), 0];
+  let last = process.threadCpuUsage();
+  let longestMs = 0;
   const timer = setInterval(() => {
     const { user, system } = process.threadCpuUsage(last);
     [last, longestMs] = [process.threadCpuUsage(), Math.max(longestMs, (user + system) / 1_000)];

@@ -19,10 +19,12 @@ const { values } = parseArgs({
 });
 const folders = new TemporaryFolders(tmpdir());
 const top = await folders.make();
-const [volume, other] = [join(top, "volume"), join(top, "other")];
+const volume = join(top, "volume");
+const other = join(top, "other");
 
 async function timed<T>(work: () => Promise<T>): Promise<[seconds: number, result: T]> {
-  const [beginMs, result] = [performance.now(), await work()];
+  const beginMs = performance.now();
+  const result = await work();
   return [Math.round(performance.now() - beginMs) / 1_000, result];
 }
 
@@ -40,7 +42,8 @@ async function medianStart(folder: string): Promise<number | undefined> {
 
 try {
   const minio = await Server.start(MINIO, volume);
-  const [writer, body] = [new Writer(minio), noise(1_024 * Number(values.kib))];
+  const writer = new Writer(minio);
+  const body = noise(1_024 * Number(values.kib));
   await writer.send("PUT /bench");
   const put = (i: number) => writer.send(`PUT /bench/${i % 100}/${i}`, body);
   for await (const _ of inOrder(Array(Number(values.count)).keys(), 8, put));

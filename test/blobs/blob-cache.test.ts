@@ -34,7 +34,8 @@ test("keeps its blobs while many others are requested once", () => {
 
 describe("a cache that is full of large blobs", () => {
   const blobs = Array.from({ length: 16 }, (_, i) => blob(i, 257 * KIB));
-  const [cached, others] = [blobs.slice(0, 8), blobs.slice(8)];
+  const cached = blobs.slice(0, 8);
+  const others = blobs.slice(8);
 
   test.each([
     ["admits one of eight others that are read twice", 2, 1],

@@ -23,7 +23,8 @@ describe.each([0, 800])("a client that leaves after %i ms", (ms) => {
     ["a range of a large blob", (get, signal) => get.openRange(KEY, 1e9, { start: 0, end: 1 }, signal)],
     ["a size", (get, signal) => get.size(KEY, signal)],
   ])("ends all requests for %s", async (_name, read) => {
-    const [clock, client] = [new ManualClock(), new AbortController()];
+    const clock = new ManualClock();
+    const client = new AbortController();
     const hang = (...args: unknown[]) => clock.sleep(1e6, args.at(-1) as AbortSignal);
     const absent = (_keys: unknown, signal: AbortSignal) => clock.sleep(1, signal).then(() => [{ state: "absent" }]);
     const view = viewOf({
@@ -85,7 +86,9 @@ test("a node with other members is asked once for all searches, and again if it 
 
 function getFrom(count: number, options: Partial<ViewOptions> = {}) {
   const peers = Array.from({ length: count }, (_, i) => new FakePeer(`n${i}`));
-  const [clock, log, onFetched] = [new ManualClock(), spyLog(), jest.fn()];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const onFetched = jest.fn();
   const view = viewOf({ peers, ...options });
   const get = new Get(
     stub({ view: () => view, cache: new BlobCache(0), mayBeHere: () => false, clock, log, onFetched }),

@@ -23,7 +23,8 @@ describe("repair in a cluster with Go nodes", () => {
   let goPeer: GoPeer;
   beforeEach(async () => {
     go = await FakeGoNode.start(SECRET);
-    const [clock, random] = [new SystemClock(), new SeededRandom(1)];
+    const clock = new SystemClock();
+    const random = new SeededRandom(1);
     goPeer = new GoPeer({ uuid: "go", baseUrl: go.url, secret: SECRET, authorities: undefined, clock, random });
   });
   afterEach(async () => {
@@ -81,7 +82,9 @@ describe("repair in a cluster with Go nodes", () => {
 
 test("trimming neither asks a Go node to vouch nor counts its replica", async () => {
   const clock = new ManualClock();
-  const [own, go, b] = [new FakePeer("self"), new FakePeer("go"), new FakePeer("b")];
+  const own = new FakePeer("self");
+  const go = new FakePeer("go");
+  const b = new FakePeer("b");
   for (const peer of [own, go, b]) peer.blobs.set(KEY, BLOB);
   go.isGo = true;
   const view = viewOf({ peers: [own, go, b], replication: 2, maxReplication: 2 });

@@ -161,8 +161,10 @@ describe("the cache", () => {
 });
 
 function withSpies(reason: string | null = null) {
-  const [peers, admit] = [[new FakePeer("a"), new FakePeer("b")], jest.fn()];
-  const [cache, backend] = [new BlobCache(2 ** 20), new MemoryBackend(new SeededRandom(1))];
+  const peers = [new FakePeer("a"), new FakePeer("b")];
+  const admit = jest.fn();
+  const cache = new BlobCache(2 ** 20);
+  const backend = new MemoryBackend(new SeededRandom(1));
   const view = () => viewOf({ peers, readOnly: reason ? ["a", "b"] : [] });
   const put = new Put(
     stub({

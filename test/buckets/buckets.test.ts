@@ -38,7 +38,8 @@ async function setAsOlderVersion(metastore: MetadataStore, ttlSeconds: number): 
 }
 
 test.each([0, 1])("a rule stays removed if another node changes CORS at the same moment (order %i)", async (first) => {
-  const [a, b] = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")];
+  const a = await openMetadataStore(":memory:");
+  const b = await openMetadataStore(":memory:");
   await setAsOlderVersion(a, 60);
   await b.apply(later(a.changes({})));
   const changes = [{ ttlSeconds: null }, { cors: CORS, maxBytes: 5 }];
@@ -91,7 +92,9 @@ test("a quota alone makes no bucket, and outlasts its removal", async () => {
 
 test("an object in a bucket above its quota may be replaced by one that is not larger", async () => {
   const metastore = await openMetadataStore(":memory:");
-  const [buckets, id, object] = [new Buckets(metastore), metastore.newId(), { bucket: "photos", name: "a" }];
+  const buckets = new Buckets(metastore);
+  const id = metastore.newId();
+  const object = { bucket: "photos", name: "a" };
   await metastore.write("publish", id, { ...object, id, expiresMs: null, sizeBytes: 9, details: '{"parts":[]}' });
   await buckets.set("photos", { quotaBytes: 5 });
   expect([9, 10].map((size) => outcomeOf(() => buckets.checkQuota(object, size)))).toEqual([

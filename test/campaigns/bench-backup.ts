@@ -24,7 +24,8 @@ const { values } = parseArgs({
     rclone: { type: "string", default: "rclone" },
   },
 });
-const [files, mebibytes] = [Number(values.files), Number(values.mebibytes)];
+const files = Number(values.files);
+const mebibytes = Number(values.mebibytes);
 const run = promisify(execFile);
 
 interface Node {
@@ -59,7 +60,8 @@ async function compare(what: string, store: (node: Node) => Promise<void>): Prom
     await store(source);
     for (let round = 0; round < Number(values.rounds); round++) {
       const folder = await mkdtemp(join(tmpdir(), "cask-target-"));
-      const [ours, theirs] = [join(folder, "cask"), join(folder, "rclone")];
+      const ours = join(folder, "cask");
+      const theirs = join(folder, "rclone");
       try {
         const backup = [await cask(source, "backup", ours), await rclone(source, ":s3:docs", theirs)];
         show(`backup of ${what}`, backup);

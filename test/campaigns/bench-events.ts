@@ -51,10 +51,8 @@ async function measureRates(): Promise<void> {
     const first = round % 2 === 0 && (await upload("plain", 1_000));
     rounds.push({ ...(await upload(WATCHED, 1_000)), plain: (first || (await upload("plain", 1_000))).rate });
   }
-  const [ratio, plain] = [
-    median(rounds.map((each) => each.rate / each.plain)),
-    median(rounds.map((each) => each.plain)),
-  ];
+  const ratio = median(rounds.map((each) => each.rate / each.plain));
+  const plain = median(rounds.map((each) => each.plain));
   console.log(`${plain.toFixed(0)} uploads/s without a rule, and ${ratio.toFixed(3)} of that with one`);
   const delays = rounds.flatMap((each) => each.delays);
   console.log(
@@ -79,7 +77,8 @@ async function upload(bucket: string, ms: number) {
   answeredMs.clear();
   const write = async () => {
     while (performance.now() < begunMs + ms) {
-      const [{ url }, path] = [cluster.node(count % cluster.nodes.length), `${bucket}/${count++}`];
+      const { url } = cluster.node(count % cluster.nodes.length);
+      const path = `${bucket}/${count++}`;
       const { statusCode, body } = await request(`${url}/files/${path}`, { method: "PUT", body: BODY });
       answeredMs.set(path, performance.now());
       assert.equal(statusCode, 201, await body.text());

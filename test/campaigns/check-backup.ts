@@ -52,10 +52,12 @@ function show(what: string, { cost, result }: CommandEnd): void {
 
 /** One client for each node stores, reads, replaces and deletes files meanwhile. */
 async function underLoad(work: Promise<CommandEnd>): Promise<CommandEnd> {
-  let [isRunning, requests] = [true, 0];
+  let isRunning = true;
+  let requests = 0;
   const clients = cluster.processes.nodes.map(async ({ url, name }) => {
     for (let i = 0; isRunning; i++) {
-      const [file, bytes] = [`${url}/files/load/${name}-${i % 20}`, bytesOf(`${name} ${i}`, 4_000)];
+      const file = `${url}/files/load/${name}-${i % 20}`;
+      const bytes = bytesOf(`${name} ${i}`, 4_000);
       await send("PUT", file, bytes);
       assert.deepEqual(await send("GET", file), bytes);
       if (i % 3 === 0) await send("DELETE", file);

@@ -18,7 +18,8 @@ import { OTHER_SDKS } from "../support/clients/sdk-families.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, type Status, until } from "../support/processes/processes.ts";
 
-const [KEY, SECRET] = ["clients", "secret-of-clients"];
+const KEY = "clients";
+const SECRET = "secret-of-clients";
 const CLIENTS = [...S3_TOOLS, AWS_SDK, ...OTHER_SDKS, ...APPLICATIONS, MOVE, ...BUILD_CACHES];
 const SDKS = [
   "pyarrow",

@@ -26,7 +26,8 @@ const counts = { requests: 0, successful: 0, unlisted: 0 };
 const listed = new Map(Object.keys(DIFFERENCES).map((name) => [name, 0]));
 
 async function compare(urls: readonly string[], seed: number): Promise<void> {
-  const [[first, second], steps] = [urls.map((url) => new Side(url)) as [Side, Side], new Steps(seed)];
+  const [first, second] = urls.map((url) => new Side(url)) as [Side, Side];
+  const steps = new Steps(seed);
   const { done } = steps;
   let number = 0;
   for (const step of steps.all(STEPS_COUNT)) {

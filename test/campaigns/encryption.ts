@@ -11,8 +11,10 @@ import { settingsOf } from "../support/sim/run-seed.ts";
 const { values } = parseArgs({
   options: { seeds: { type: "string", default: "100" }, from: { type: "string", default: "1" } },
 });
-const [first, count] = [Number(values.from), Number(values.seeds)];
-let [failed, simulatedMs] = [0, 0];
+const first = Number(values.from);
+const count = Number(values.seeds);
+let failed = 0;
+let simulatedMs = 0;
 for (let seed = first; seed < first + count; seed++) {
   const { oracle, history, time } = await runNames({
     seed,

@@ -26,7 +26,8 @@ const cluster = await ProcessCluster.prepare(5, {
   CASK_RECONCILE_INTERVAL: "5",
   CASK_GOSSIP_PROFILE: "lan",
 });
-const [wiped, fifth] = [cluster.node(1), cluster.node(4)];
+const wiped = cluster.node(1);
+const fifth = cluster.node(4);
 const four = cluster.nodes.slice(0, 4);
 let faults = 0;
 try {
@@ -99,7 +100,8 @@ async function copies(nodes: readonly NodeProcess[]): Promise<{ fewest: number; 
   const counts = new Map<Key, number>();
   for (const node of nodes) for (const key of await node.copies.keys()) counts.set(key, (counts.get(key) ?? 0) + 1);
   let fewest = Number.POSITIVE_INFINITY;
-  let [surplus, total] = [0, 0];
+  let surplus = 0;
+  let total = 0;
   for (const key of sizes.keys()) {
     const count = counts.get(key) ?? 0;
     fewest = Math.min(fewest, count);
@@ -196,7 +198,8 @@ async function timeUntil(condition: () => Promise<boolean>, maxMs: number): Prom
  * right.
  */
 async function verifyAll(nodes: readonly NodeProcess[]): Promise<number> {
-  let [read, wrong] = [0, 0];
+  let read = 0;
+  let wrong = 0;
   for (const node of nodes) {
     const verified = await node.copies.verify();
     read += verified.copies;

@@ -13,10 +13,8 @@ for (const nodes of [6, 24, 100]) {
   await stage.wait(20_000);
   const idle = (world.requestsCount - before) / 20;
   const learner = world.hosts.find((host) => !world.voters.includes(host));
-  const [atVoter, atLearner] = [
-    await requestsPerUpload(stage, 1),
-    await requestsPerUpload(stage, Number(learner?.uuid)),
-  ];
+  const atVoter = await requestsPerUpload(stage, 1);
+  const atLearner = await requestsPerUpload(stage, Number(learner?.uuid));
   console.log(
     `${nodes} nodes, ${world.voters.length} voters: ${atVoter} requests for an upload at a voter, ${atLearner} at a learner, ${idle} in an idle second`,
   );

@@ -39,7 +39,8 @@ const variables = {
 };
 
 async function outcomeOf(MC: string, ...server: [string, ...string[]]) {
-  const [outcome, root] = [{} as Record<string, unknown>, await folders.make()];
+  const outcome = {} as Record<string, unknown>;
+  const root = await folders.make();
   for (const name of names) {
     await mkdir(join(root, name, "seed/css"), { recursive: true });
     for (const file of SEED) await writeFile(join(root, name, "seed", file), `${file}\n`);

@@ -151,7 +151,8 @@ function lineOf(file: string, at: number): number {
 /** Returns the tests that most likely notice a mistake soon: quick ones that run much of its file. */
 function likelyTests(tests: readonly ReachedLines[], { file, statement, start }: Mistake): ReachedLines[] {
   const name = path.relative(folder, file);
-  const [first, last] = [lineOf(file, statement), lineOf(file, start)];
+  const first = lineOf(file, statement);
+  const last = lineOf(file, start);
   const isOfLayer = ({ test }: ReachedLines) => test.startsWith(`test/${name.split(path.sep)[1]}/`);
   const reaching = tests.filter(({ lines }) => lines[name]?.some((line) => line >= first && line <= last));
   const worth = (each: ReachedLines) => {

@@ -44,12 +44,17 @@ function report(where: string, problem: string | null): void {
 if (values.seed === undefined) {
   const staged = values.history || run !== runSchedule ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
   for (const name of staged) report(`"${name}"`, await runStaged(name));
-  let [sent, answered, locked, refused] = [0, 0, 0, 0];
+  let sent = 0;
+  let answered = 0;
+  let locked = 0;
+  let refused = 0;
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
     const { problem, sentCount, answeredCount, locks } = await run(seed, Kind);
     report(`seed ${seed}`, problem);
-    [sent, answered] = [sent + sentCount, answered + answeredCount];
-    [locked, refused] = [locked + locks.lockedCount, refused + locks.refusedCount];
+    sent = sent + sentCount;
+    answered = answered + answeredCount;
+    locked = locked + locks.lockedCount;
+    refused = refused + locks.refusedCount;
   }
   console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
   if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);

@@ -96,7 +96,8 @@ function deathTimes(simulator: GossipSimulator, count: number): number[][] {
   return Array.from({ length: count }, () => {
     const [victim, ...others] = simulator.nodes.filter(({ state }) => state === "up");
     if (!victim) return [];
-    const [from, beganMs] = [simulator.seen.length, simulator.nowMs];
+    const from = simulator.seen.length;
+    const beganMs = simulator.nowMs;
     simulator.kill(victim);
     const isGone = (name: string | undefined) => name === "dead" || name === undefined;
     simulator.runUntil(() => others.every(({ swim }) => isGone(swim.member(victim.name)?.state)), DEATH_MAX_MS);

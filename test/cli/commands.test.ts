@@ -165,7 +165,10 @@ describe("in a folder", () => {
   afterAll(() => folders.removeAll());
 
   test("a download reports its progress, and leaves nothing behind if it breaks", async () => {
-    const [root, hex, advance, result] = [await folders.make(), "a".repeat(40), jest.fn(), jest.fn()];
+    const root = await folders.make();
+    const hex = "a".repeat(40);
+    const advance = jest.fn();
+    const result = jest.fn();
     const terminal = stub<Terminal>({
       result,
       progress: (_name: string, _size: number, work: (advance: unknown) => unknown) => work(advance),
@@ -250,7 +253,8 @@ describe("a command", () => {
   });
 
   test.each(["put FILE sized/", "put --by-hash FILE"])("shows the size and progress of a file: %s", async (line) => {
-    const [folders, advance] = [new TemporaryFolders(), jest.fn()];
+    const folders = new TemporaryFolders();
+    const advance = jest.fn();
     const file = `${await folders.make()}/a`;
     writeFileSync(file, "a");
     const progress = jest

@@ -40,7 +40,8 @@ async function damaged(name: string) {
 }
 
 test("lists and fetches files as they were", async () => {
-  const [{ at }, root] = [await damaged("seen"), await folders.make()];
+  const { at } = await damaged("seen");
+  const root = await folders.make();
   expect((await cask(`ls seen/a/ --at ${at}`)).slice(1).map((line) => line.split(" ").at(-1))).toEqual([
     "a/deleted",
     "a/replaced",

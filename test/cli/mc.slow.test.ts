@@ -19,13 +19,16 @@ const SETTINGS = {
 };
 const folders = new TemporaryFolders();
 let node: StartedNode;
-let [home, bucket, count] = ["", "", 0];
+let home = "";
+let bucket = "";
+let count = 0;
 
 beforeAll(async () => {
   node = await startNode(SETTINGS);
 });
 beforeEach(async () => {
-  [home, bucket] = [await folders.make(), `bucket-${++count}`];
+  home = await folders.make();
+  bucket = `bucket-${++count}`;
   await writeFile(join(home, "a.txt"), "a");
   await ok("mb B");
 });

@@ -154,10 +154,8 @@ test("a command fails if its result can't be written", async () => {
     not_told: [],
     text: "draining",
   });
-  const [cask, terminal] = [
-    stub<Cask>({ requests: { json } }),
-    stub<Terminal>({ result: (_json: object, text: string) => Promise.reject(new Error(text)) }),
-  ];
+  const cask = stub<Cask>({ requests: { json } });
+  const terminal = stub<Terminal>({ result: (_json: object, text: string) => Promise.reject(new Error(text)) });
   await expect(showStatus(cask, terminal)).rejects.toThrow("note: a: slow");
   await expect(drain(cask, terminal, {})).rejects.toThrow("draining");
   await expect(purge(cask, terminal)).rejects.toThrow("on 1 node");

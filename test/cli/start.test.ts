@@ -68,7 +68,8 @@ async function clusterOf(...names: string[]) {
 
 test("a node has its own settings, a log, and a file with its process id until it has stopped", async () => {
   const cluster = await clusterOf("a");
-  const [child, pid] = [children[0]!, `${root}/new/data/a.pid`];
+  const child = children[0]!;
+  const pid = `${root}/new/data/a.pid`;
   expect(Object.keys(jest.mocked(spawn).mock.lastCall![2].env!)).toEqual([
     "HOME",
     "CASK_DISK_BACKEND_ROOT",
@@ -112,7 +113,8 @@ test("any node that ends while the nodes start is an error with the end of its l
 
 test("the wait for nodes ends when they are stopped", async () => {
   const cluster = await clusterOf("a", "b", "c");
-  const [ready, stopped] = [cluster.ready(), cluster.stop()];
+  const ready = cluster.ready();
+  const stopped = cluster.stop();
   for (const child of children) child.exit();
   await expect(Promise.all([ready, stopped])).resolves.toHaveLength(2);
 });
@@ -121,7 +123,8 @@ test.each([
   [["a"], { CASK_ACCESS_KEYS: "app:secret-of-app:write" }],
   [["a", "b"], {}],
 ])("cask start %j says what to try, and reports a node that ends before Ctrl-C", async (names, env) => {
-  const [lines, printed] = [[] as string[], Promise.withResolvers<string>()];
+  const lines: string[] = [];
+  const printed = Promise.withResolvers<string>();
   const terminal = stub<Terminal>({
     note: (text: string) => lines.push(text),
     result: (_json: object, text: string) => printed.resolve(text),

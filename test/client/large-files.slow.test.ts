@@ -85,7 +85,8 @@ test("a stream that fails after its first part changes nothing", async () => {
 });
 
 test("each request of an upload in parts is repeated if its response is lost", async () => {
-  const [send, seen] = [fetch, new Set<string>()];
+  const send = fetch;
+  const seen = new Set<string>();
   jest.spyOn(globalThis, "fetch").mockImplementation(async (url, request) => {
     const response = await send(url, request);
     if (!String(url).includes("?upload=") || !response.ok || seen.has(String(url))) return response;
@@ -144,7 +145,8 @@ describe("content of another length than its size", () => {
 });
 
 test("a file that needs more than 10,000 parts is refused", async () => {
-  const [a, sent] = [Buffer.of(0), jest.spyOn(NodeRequests.prototype, "send").mockResolvedValue(null)];
+  const a = Buffer.of(0);
+  const sent = jest.spyOn(NodeRequests.prototype, "send").mockResolvedValue(null);
   const json = jest.spyOn(NodeRequests.prototype, "json").mockImplementation(async (_path, request) => {
     if (Number(request?.headers?.["content-length"]) > 1) throw new CaskError("TOO_LARGE", "too large");
     for await (const _chunk of (request?.body?.() ?? []) as AsyncIterable<Uint8Array>);

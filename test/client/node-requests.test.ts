@@ -213,7 +213,8 @@ test.each([
 });
 
 test("a list and a question about a blob can be aborted, also in a pause", async () => {
-  const [controller, sleep] = [new AbortController(), jest.spyOn(clock, "sleep")];
+  const controller = new AbortController();
+  const sleep = jest.spyOn(clock, "sleep");
   const { signal } = controller;
   answers["a"] = failed(503);
   sleep.mockImplementation(async () => controller.abort(new Error("enough")));

@@ -41,7 +41,8 @@ test("blobs are asked of their live owners, which are learnt again after 30 seco
     .mockImplementation(async (url) =>
       String(url).endsWith("/status/") ? Response.json({ node: all[0], members: all.slice(1) }) : new Response(),
     );
-  const [cask, ring] = [new Cask({ nodes: all.map(({ base_url }) => base_url), clock }), new Ring(all.slice(0, 3))];
+  const cask = new Cask({ nodes: all.map(({ base_url }) => base_url), clock });
+  const ring = new Ring(all.slice(0, 3));
   for (let i = 0; i < 12; i++) {
     const key = keyOfBytes(Buffer.of(i));
     await cask.fetch(key);

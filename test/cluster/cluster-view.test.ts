@@ -63,10 +63,14 @@ test("the digest of the members is the same in all versions, whatever their orde
 });
 
 describe("the view of a cluster", () => {
-  const [B, C] = [nodeInfoOf("b"), nodeInfoOf("c")];
+  const B = nodeInfoOf("b");
+  const C = nodeInfoOf("c");
 
   function setUp(more: object = {}) {
-    const [clock, log, save, close] = [new ManualClock(), spyLog(), jest.fn().mockResolvedValue(undefined), jest.fn()];
+    const clock = new ManualClock();
+    const log = spyLog();
+    const save = jest.fn().mockResolvedValue(undefined);
+    const close = jest.fn();
     const cluster = new Cluster(
       stub({
         self: nodeInfoOf("a"),

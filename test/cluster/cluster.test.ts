@@ -553,7 +553,8 @@ describe("a removal", () => {
   const tell = (from: Cluster, to: Cluster) => to.learnRemovals(from.nodeInfo().removals!, from.nodeInfo().neighbors);
 
   async function removedOnOne() {
-    const [{ cluster: remover, clock }, { cluster: other }] = [setUp(), setUp()];
+    const { cluster: remover, clock } = setUp();
+    const { cluster: other } = setUp();
     for (const cluster of [remover, other]) await cluster.observed(x, "dead");
     await clock.advance(3_600_000); // clock skew
     await remover.forget("x");
@@ -561,7 +562,8 @@ describe("a removal", () => {
   }
 
   test("reaches a node that missed it, and one that never knew the member", async () => {
-    const [{ remover, other }, { cluster: empty }] = [await removedOnOne(), setUp()];
+    const { remover, other } = await removedOnOne();
+    const { cluster: empty } = setUp();
     await tell(other, remover);
     await tell(remover, other);
     await tell(other, empty);

@@ -273,7 +273,8 @@ describe("a coordinator", () => {
   });
 
   test("asks only live members for their table, and logs what it uses", async () => {
-    const [{ coordinator, fetchTable, log }, { signal }] = [setUp(), new AbortController()];
+    const { coordinator, fetchTable, log } = setUp();
+    const { signal } = new AbortController();
     fetchTable.mockRejectedValueOnce(new Error("silent")).mockResolvedValueOnce(TABLES.next);
     await coordinator.step(signal);
     expect(fetchTable.mock.calls).toEqual([[signal]]);

@@ -59,7 +59,8 @@ test("a member without the secret is ignored when gossip is unencrypted, as by G
 });
 
 describe("a change of the secret as described in the README", () => {
-  const [former, next] = ["the former secret", "the next secret"];
+  const former = "the former secret";
+  const next = "the next secret";
   const steps: Array<[string, { secret: string; oldSecret?: string }, { secret: string; oldSecret?: string }]> = [
     ["first", { secret: former }, { secret: former, oldSecret: next }],
     ["second", { secret: former, oldSecret: next }, { secret: next, oldSecret: former }],

@@ -119,7 +119,9 @@ test("refuses to remove a live member at the request of another node", async () 
 });
 
 test("a removal is logged and forwarded only after it is saved", async () => {
-  const [log, client, { signal }] = [spyLog(), { forget: jest.fn() }, new AbortController()];
+  const log = spyLog();
+  const client = { forget: jest.fn() };
+  const { signal } = new AbortController();
   const cluster = {
     member: () => ({ state: "dead" }),
     members: () => [{ state: "alive", nodeInfo: nodeInfoOf("b") }],

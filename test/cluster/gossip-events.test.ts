@@ -7,8 +7,11 @@ const INTRODUCTION_RETRY_MS = 5_000;
 jest.mock("../../src/cluster/metadata.ts", () => ({ parseMetadata: (meta: Buffer) => JSON.parse(meta.toString()) }));
 
 function setUp() {
-  const [clock, log, updateMeta] = [new ManualClock(), spyLog(), jest.fn()];
-  const [meet, observed] = [jest.fn().mockResolvedValue(null), jest.fn().mockResolvedValue(null)];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const updateMeta = jest.fn();
+  const meet = jest.fn().mockResolvedValue(null);
+  const observed = jest.fn().mockResolvedValue(null);
   const cluster = {
     uuid: "self",
     observed,

@@ -60,7 +60,8 @@ test("a node that shuts down leaves the cluster within a second, and is not cont
 });
 
 test("a newly joined member is asked before a 404, even before gossip reports it", async () => {
-  const [a, b] = [await network.node({ uuid: "a" }), await network.node({ uuid: "b" })];
+  const a = await network.node({ uuid: "a" });
+  const b = await network.node({ uuid: "b" });
   await a.heartbeat.meet("http://b");
   expect(a.cluster.view().nodes.map(({ uuid }) => uuid)).toEqual(["a", "b"]);
   expect(a.saved).toMatchObject([{ uuid: "b", baseUrl: "http://b" }]);

@@ -289,7 +289,8 @@ test("a name stands for 1 to 64 addresses", async () => {
 });
 
 test("four dead members are tried every 5 s, in turns", async () => {
-  const [clock, meet] = [new ManualClock(), jest.fn().mockRejectedValue(down)];
+  const clock = new ManualClock();
+  const meet = jest.fn().mockRejectedValue(down);
   const members = () => [..."abcde"].map((base_url) => ({ state: "dead", nodeInfo: { base_url } }));
   const join = new Join(stub({ seeds: [], cluster: { members }, heartbeat: { meet }, clock, log: spyLog() }));
   for (const [ms, urls] of [
@@ -308,7 +309,8 @@ test.each(["seed", "dead member", "operator"])(
   "joining (%s) passes its abort signal to gossip, and ends after the introductions",
   async (way) => {
     const introduced = Promise.withResolvers<void>();
-    const [gossip, announce] = [{ join: jest.fn(), own: () => memberAt(OWN) }, jest.fn()];
+    const gossip = { join: jest.fn(), own: () => memberAt(OWN) };
+    const announce = jest.fn();
     const address = { kind: "url", url: "http://b" } as const;
     const { endpoint } = memberAt(good.gossip_address);
     const join = new Join(

@@ -58,9 +58,7 @@ it.each([
   ["t:1", false],
   ["x:1", true],
 ])("a neighbor may be named by its gossip address: %s", (seed, isRefused) => {
-  const [other, own] = [
-    nodeInfoOf("t", { ...test, gossip_address: "t:1", seeds: ["p:1"] }),
-    nodeInfoOf("p", { ...production, gossip_address: "p:1", seeds: [seed] }),
-  ];
+  const other = nodeInfoOf("t", { ...test, gossip_address: "t:1", seeds: ["p:1"] });
+  const own = nodeInfoOf("p", { ...production, gossip_address: "p:1", seeds: [seed] });
   expect(new OtherClusters(new ManualClock()).refusalOf(other, own) !== null).toBe(isRefused);
 });

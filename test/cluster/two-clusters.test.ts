@@ -11,8 +11,10 @@ afterEach(() => network?.stop());
 async function twoClusters() {
   network = new ClusterNetwork();
   const start = (uuid: string, seed: string) => network.node({ uuid, seeds: [`http://${seed}`], hasData: true });
-  const [p0, p1] = [await start("p0", "p1"), await start("p1", "p0")];
-  const [t0, t1] = [await start("t0", "t1"), await start("t1", "t0")];
+  const p0 = await start("p0", "p1");
+  const p1 = await start("p1", "p0");
+  const t0 = await start("t0", "t1");
+  const t1 = await start("t1", "t0");
   await network.pass(2_000);
   return { p0, p1, t0, t1 };
 }

@@ -294,7 +294,8 @@ const hasOpenssl = spawnSync("openssl", ["version"]).status === 0; // creates th
   const files = async () => {
     const folder = await folders.make();
     const make = (name: string) => {
-      const [cert, key] = [path.join(folder, `${name}.pem`), path.join(folder, `${name}.key`)];
+      const cert = path.join(folder, `${name}.pem`);
+      const key = path.join(folder, `${name}.key`);
       const args = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=localhost"];
       execFileSync("openssl", [...args, "-out", cert, "-keyout", key], { stdio: "ignore" });
       return { cert, key };

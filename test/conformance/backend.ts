@@ -414,7 +414,8 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         stored.sort();
         expect(await listKeys(backend)).toEqual(stored);
         expect(await resumed(backend)).toEqual(stored);
-        const [from, to] = [stored[100] as Key, stored[900] as Key];
+        const from = stored[100] as Key;
+        const to = stored[900] as Key;
         expect(await listKeys(backend, from, to)).toEqual(stored.slice(100, 900));
         expect(await listKeys(backend, from)).toEqual(stored.slice(100));
         expect(await listKeys(backend, undefined, to)).toEqual(stored.slice(0, 900));

@@ -45,7 +45,8 @@ export function healsDamage(made: () => HealingCluster): void {
       const damaged: Array<{ kind: string; key: Key; nodes: NodeProcess[]; vanished: boolean }> = [];
       for (const [kind, damage] of Object.entries(DAMAGES_OF_REPLICAS)) {
         for (const size of [700, 1_500_000]) {
-          const [key, other] = [await store(size), await store(size)];
+          const key = await store(size);
+          const other = await store(size);
           const nodes = rotated(await holders(key), damaged.length).slice(0, times);
           for (const node of nodes) {
             const hasOther = await isWhole(made().copyOf(node, other), other);
@@ -93,7 +94,8 @@ export function healsDamage(made: () => HealingCluster): void {
 
   test("a blob without an intact replica is answered with a 5xx status and its key, and other blobs stay available", async () => {
     const { cluster, isQuarantined } = made();
-    const [key, other] = [await store(900), await store(900)];
+    const key = await store(900);
+    const other = await store(900);
     for (const node of await holders(key)) await damageAt(node, key, DAMAGES_OF_REPLICAS["cut"]);
     const quarantined = async () =>
       (await Promise.all(cluster.nodes.map((node) => isQuarantined(node, key)))).filter(Boolean);

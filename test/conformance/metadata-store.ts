@@ -323,7 +323,8 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     for (const delimiter of ["", "/"]) {
       const whole = names("", delimiter);
       for (let limit = 1; limit < 9; limit++) {
-        const [files, folders]: [string[], string[]] = [[], []];
+        const files: string[] = [];
+        const folders: string[] = [];
         for (let from: string | null = ""; from !== null; ) {
           const page = names("", delimiter, from, limit);
           expect(page.files.length + page.folders.length).toBeLessThanOrEqual(limit);

@@ -120,7 +120,8 @@ test.each([...Array(24).keys()])(
     if (acl === "none") await set("ownership", { ownership: pick("", "BucketOwnerEnforced") });
     const headers = pick<object>({}, REFERER);
 
-    const [settings, list] = [await page(`/files/${bucket}/?settings`), await page("/files/")];
+    const settings = await page(`/files/${bucket}/?settings`);
+    const list = await page("/files/");
     const badges = list.split("<tr>").find((row) => row.includes(`>${bucket}<`));
     for (const name of [...NAMES, "a/private", "a/public-read"]) {
       const isPublic = (await node.s3(null, `GET /${bucket}/${name}`, "", headers)).status === 200;

@@ -129,10 +129,8 @@ const GOSSIP = {
 const KEY = { name: "app", right: "read", buckets: ["a", "b"], created: TIME, problem: "damaged" };
 
 function placement(kind: string, id: string | null, zone: string | null): Html {
-  const [now, next] = [
-    { partitions: 2, bytes: 20 },
-    { partitions: 3, bytes: null },
-  ];
+  const now = { partitions: 2, bytes: 20 };
+  const next = { partitions: 3, bytes: null };
   return placementPage(
     stub({ placement: kind, id, nodes: [{ uuid: "a", zone, now, next }], zones: [{ zone }], moves: now }),
   );

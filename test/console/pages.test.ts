@@ -74,7 +74,8 @@ describe("the pages about files", () => {
 });
 
 test("an archive waits for a slow client, and closes its file when the client has stalled", async () => {
-  const [res, close] = [Object.assign(new FakeResponse(), { isFull: true }), jest.fn()];
+  const res = Object.assign(new FakeResponse(), { isFull: true });
+  const close = jest.fn();
   const file = { name: "a", details: { modifiedMs: 0 } };
   const objects = {
     list: async () => ({ files: [file], folders: [], next: null }),

@@ -27,7 +27,8 @@ test.each<[string, (signal: AbortSignal, clock: ManualClock) => unknown]>([
       hedge({ candidates: [1], attempt: async () => 1, delayMs: 1, timeoutMs: 2, discard: jest.fn(), clock, signal }),
   ],
 ])("%s leaves no timer, and no listener on a signal that lives on", async (_name, work) => {
-  const [{ signal }, clock] = [new AbortController(), new ManualClock()];
+  const { signal } = new AbortController();
+  const clock = new ManualClock();
   await work(signal, clock);
   expect([getEventListeners(signal, "abort"), clock.pendingTimers]).toEqual([[], 0]);
 });

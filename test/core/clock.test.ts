@@ -140,7 +140,8 @@ test("a time limit counts from the last progress", async () => {
 test("the longest wait has 24 days, and an aborted sleep leaves no timer", async () => {
   jest.useFakeTimers({ now: 0 });
   try {
-    const [clock, caller] = [new SystemClock(), new AbortController()];
+    const clock = new SystemClock();
+    const caller = new AbortController();
     const sleeping = clock.sleep(5, caller.signal);
     caller.abort("gone");
     await expect(sleeping).rejects.toBe("gone");

@@ -24,7 +24,8 @@ test("releases the memory of the oldest entries, as many as needed, when the lim
 });
 
 test("stops releasing exactly at the limit, and asks no entry that has ended", () => {
-  const [limit, giveUp] = [new MemoryLimit(10), jest.fn()];
+  const limit = new MemoryLimit(10);
+  const giveUp = jest.fn();
   limit.begin(giveUp).end();
   const oldest: MemoryUse = limit.begin(() => oldest.end());
   const newest = limit.begin(giveUp);

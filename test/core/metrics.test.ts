@@ -91,7 +91,8 @@ test("counts requests by endpoint, method and status, and uploads by result", as
 });
 
 test("counts two nodes in one process separately", async () => {
-  const [one, other] = [metricsOf(), metricsOf()];
+  const one = metricsOf();
+  const other = metricsOf();
   one.leaves.inc();
   expect((await other.page()).text).toMatch(/^cask_cluster_leaves_total 0$/m);
 });

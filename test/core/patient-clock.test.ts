@@ -16,7 +16,8 @@ test.each([
   [100, 17],
   [2_000, 62],
 ])("with a lag of %i ms, a timer of 5 s fires after %i s", async (lagMs, seconds) => {
-  const [clock, fired] = [lagging(lagMs), [] as number[]];
+  const clock = lagging(lagMs);
+  const fired: number[] = [];
   patient(clock).timer(5_000, () => fired.push(Math.round(clock.nowMs() / 1_000)));
   await clock.advance(100_000);
   expect(fired).toEqual([seconds]);

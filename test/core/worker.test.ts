@@ -212,7 +212,9 @@ test("runs no step while paused, reports that it is paused, and continues immedi
 });
 
 test("logs each failure, and waits 200 ms after the first and a minute at most", async () => {
-  const [clock, log, err] = [new ManualClock(), spyLog(), new Error("broken")];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const err = new Error("broken");
   const sleep = jest.spyOn(clock, "sleep");
   const worker = new Worker({
     name: "a",

@@ -13,7 +13,8 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { codeOf } from "../support/s3/s3-client.ts";
 import { filesWith } from "../support/storage/find-secrets.ts";
 
-const [OLD, NEW] = [hash("sha256", "old", "base64"), hash("sha256", "new", "base64")];
+const OLD = hash("sha256", "old", "base64");
+const NEW = hash("sha256", "new", "base64");
 const [OLD_ID, NEW_ID] = new Keyring([OLD, NEW]).ids;
 const MARKER = "the-secret-marker";
 const Body = MARKER.repeat(9_000);
@@ -24,7 +25,9 @@ const OWN = { SSECustomerAlgorithm: "AES256", SSECustomerKey: "the-key-of-a-clie
 const Bucket = "docs";
 const at = (Key: string) => ({ Bucket, Key });
 const folders = new TemporaryFolders();
-let [root, node, s3] = ["", undefined as StartedNode | undefined, {} as S3];
+let root = "";
+let node = undefined as StartedNode | undefined;
+let s3 = {} as S3;
 
 function clientOf(accessKeyId: string): S3 {
   const credentials = { accessKeyId, secretAccessKey: `secret-of-${accessKeyId}` };
@@ -83,7 +86,8 @@ const encryptBucket = () => s3.putBucketEncryption({ Bucket, ServerSideEncryptio
 
 async function putInParts(name: string, how = {}) {
   const { UploadId } = await s3.createMultipartUpload({ ...at(name), ...how, ChecksumAlgorithm: "SHA256" });
-  const [upload, Parts] = [{ ...at(name), ...how, UploadId }, [] as object[]];
+  const upload = { ...at(name), ...how, UploadId };
+  const Parts: object[] = [];
   for (const [i, text] of [LARGE, Body].entries()) {
     const part = await s3.uploadPart({ ...upload, PartNumber: i + 1, Body: text, ChecksumAlgorithm: "SHA256" });
     Parts.push({ PartNumber: i + 1, ETag: part.ETag, ChecksumSHA256: part.ChecksumSHA256 });

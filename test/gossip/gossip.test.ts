@@ -26,7 +26,8 @@ function start(
   { network = new MemoryNetwork(), clock = new ManualClock() } = {},
   encryption: "true" | "accept" | "false" = "false",
 ) {
-  const [port, onEvent] = [network.transport(), jest.fn()];
+  const port = network.transport();
+  const onEvent = jest.fn();
   const gossip = new Gossip({
     ...port,
     name,
@@ -48,7 +49,8 @@ test("one node counts as received what the other counts as sent, and learns that
   await a.clock.advance(100);
   await a.gossip.join(b.endpoint);
   await a.clock.advance(3_000);
-  const [sent, received] = [a.gossip.status(), b.gossip.status()];
+  const sent = a.gossip.status();
+  const received = b.gossip.status();
   expect(received).toMatchObject({ packetsIn: sent.packetsOut, streamBytesIn: sent.streamBytesOut, encrypted: false });
   expect(received.messagesIn).toEqual(sent.messagesOut);
   expect(sent.messagesOut.pushPull?.bytes).toBe(sent.streamBytesOut);
@@ -74,7 +76,8 @@ test.each([
 
 test.each(["PEER_SLOW", "STOPPING", "STALLED"])("a join without a response ends with %s", async (code) => {
   const a = start("a");
-  const [silent, caller] = [a.network.transport(), new AbortController()];
+  const silent = a.network.transport();
+  const caller = new AbortController();
   silent.transport.receive({ packet: jest.fn(), stream: jest.fn() });
   const joined = a.gossip.join(silent.endpoint, caller.signal).catch((error) => error.code);
   await settle();

@@ -249,7 +249,8 @@ test("removes dead and left members at the end of a round after their retention 
 });
 
 test("the highest incarnation can be reached, but not exceeded", () => {
-  const [swim, other] = [swimWith(["b"], { incarnation: 0xfffe_ffff }), newSwim()];
+  const swim = swimWith(["b"], { incarnation: 0xfffe_ffff });
+  const other = newSwim();
   expect([1, 2].flatMap((ms) => told(swim.updateMeta(Buffer.of(ms), ms)))).toEqual(["updated me", "unrefuted me"]);
   swim.received(dead("b", 0xffff_0000), at(3), 3);
   other.received(suspect("me", 0xfffe_ffff), at(3), 3);

@@ -109,7 +109,8 @@ test.each([
   ["EADDRINUSE", 20, "set CASK_GOSSIP_PORT"],
   ["EACCES", 1, "check CASK_HOST"],
 ])("after %s for UDP, tries %i free ports and closes each", async (code, tries, advice) => {
-  const [cause, listening] = [systemError(code), jest.spyOn(Server.prototype, "listen")];
+  const cause = systemError(code);
+  const listening = jest.spyOn(Server.prototype, "listen");
   const close = jest.spyOn(UdpSocket.prototype, "close");
   jest.spyOn(UdpSocket.prototype, "bind").mockImplementation(function (this: UdpSocket) {
     setImmediate(() => this.emit("error", cause));
@@ -122,10 +123,8 @@ test.each([
 });
 
 test("binds UDP to its host, survives errors of packets, and sends nothing to an invalid address", async () => {
-  const [bind, send] = [
-    jest.spyOn(UdpSocket.prototype, "bind"),
-    jest.spyOn(UdpSocket.prototype, "send").mockImplementation(),
-  ];
+  const bind = jest.spyOn(UdpSocket.prototype, "bind");
+  const send = jest.spyOn(UdpSocket.prototype, "send").mockImplementation();
   const { transport, endpoint } = await listen();
   const udp = bind.mock.contexts[0] as UdpSocket;
   expect([udp.address().address, udp.emit("error", new Error("ICMP"))]).toEqual(["127.0.0.1", true]);

@@ -187,7 +187,8 @@ test("the number of packets per node and second does not grow with the cluster",
     sim.run(20_000);
     return (nodes.reduce((sum, { packets }) => sum + packets, 0) - before) / (20 * size);
   };
-  const [ten, hundred] = [rate(10), rate(100)];
+  const ten = rate(10);
+  const hundred = rate(100);
   expect(ten).toBeCloseTo(2, 0);
   expect(hundred).toBeLessThan(1.2 * ten);
 });

@@ -129,7 +129,8 @@ describe("after a partition in which both halves removed each other,", () => {
     ({ type: "pushPull", join: true, nodes: swim.localState(), userState: new Uint8Array() }) as const;
 
   test("one push/pull between any two nodes reunites them", () => {
-    const [left, right] = [swimWith(["b", "c"]), newSwim({ name: "x", endpoint: at(20) })];
+    const left = swimWith(["b", "c"]);
+    const right = newSwim({ name: "x", endpoint: at(20) });
     right.received(aliveFrom("y", 21), at(21), 0);
     const fromLeft = state(left);
     expect(told(left.merge(state(right), 100_000))).toEqual(expect.arrayContaining(["joined x", "joined y"]));

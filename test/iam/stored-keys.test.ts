@@ -239,11 +239,9 @@ describe("the keys of a single node", () => {
   afterEach(() => jest.restoreAllMocks());
 
   function setUp(rows: SealedKey[]) {
-    const [steps, log, view] = [
-      new Steps(),
-      spyLog(),
-      { joined: true, nodes: [{ version: "1" }], leastReplicas: 1, writeQuorum: 1 },
-    ];
+    const steps = new Steps();
+    const log = spyLog();
+    const view = { joined: true, nodes: [{ version: "1" }], leastReplicas: 1, writeQuorum: 1 };
     jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
     jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
     jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");

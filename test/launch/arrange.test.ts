@@ -3,7 +3,8 @@ import { arrange } from "../../src/launch/layout/arrange.ts";
 import type { Drive } from "../../src/launch/layout/drive.ts";
 import { stub } from "../support/fakes/stub.ts";
 
-const [ADDRESS, FOLDER] = ["http://m1:9001", "/mnt/disk/data"];
+const ADDRESS = "http://m1:9001";
+const FOLDER = "/mnt/disk/data";
 const FRESH = { cluster: "c", machine: "m1", quorums: "majority", isSecretGiven: false } as const;
 const MOUNTED = { existing: FOLDER, isMountPoint: false, depth: 2 };
 const EMPTY: Drive = { folder: FOLDER, stateFolder: "", url: ADDRESS, state: "empty", mount: MOUNTED };
@@ -58,13 +59,15 @@ test("an empty drive does not take the name of one that has moved to another mac
 });
 
 test("a renamed machine keeps its names, unless a replacement at its former address has taken them", () => {
-  const [drive, baseUrl] = [used("old", "http://m0:9001", ["old"]), "http://m0:9001"];
+  const drive = used("old", "http://m0:9001", ["old"]);
+  const baseUrl = "http://m0:9001";
   expect(verdictOf([drive], { ...MEMBER, baseUrl, store: "of old" })).toBe("old");
   expect(verdictOf([drive], { ...MEMBER, baseUrl, store: "of the replacement" })).toBe("new");
 });
 
 test("a drive gets a new name if a different drive of another machine runs under its name", () => {
-  const [drive, holder] = [used("old", ADDRESS, ["old"]), { ...MEMBER, baseUrl: "http://m2:9002", machine: "m2" }];
+  const drive = used("old", ADDRESS, ["old"]);
+  const holder = { ...MEMBER, baseUrl: "http://m2:9002", machine: "m2" };
   expect(verdictOf([drive], holder)).toBe("new");
   expect(verdictOf([drive], { ...holder, store: "of old" })).toBe("old");
 });

@@ -15,7 +15,9 @@ afterEach(async () => {
 afterAll(() => folders.removeAll());
 
 async function emptyMachine() {
-  const [folder, [s3, port, gossip], lines] = [await folders.make(), await freePorts(3), [] as string[]];
+  const folder = await folders.make();
+  const [s3, port, gossip] = await freePorts(3);
+  const lines: string[] = [];
   const url = `http://127.0.0.1:${port}`;
   const own = { ...SECRET, CASK_BASE_URL: url, CASK_PORT: `${port}`, CASK_GOSSIP_PORT: `${gossip}` };
   return {

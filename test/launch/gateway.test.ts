@@ -7,7 +7,8 @@ import { freePorts } from "../support/processes/free-ports.ts";
 
 /** Returns the numbers of the nodes that get some of six S3 connections. */
 async function chosenAmong(reports: object[]): Promise<number[]> {
-  const [chosen, stopper] = [new Set<number>(), new AbortController()];
+  const chosen = new Set<number>();
+  const stopper = new AbortController();
   const children = reports.map((report, i) => ({
     hasFailed: true,
     report: { isHealthy: true, ...report },

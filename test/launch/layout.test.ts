@@ -75,7 +75,8 @@ test("machines with the same zone and paths get different names", async () => {
 });
 
 test("names follow the drives through any order of slots, and replacements inherit the vacant ones", async () => {
-  const [drives, all] = [["d1", "d2", "d3"], { minLength: 3 }];
+  const drives = ["d1", "d2", "d3"];
+  const all = { minLength: 3 };
   let { names } = await open("d{1...3}");
   const property = fc.asyncProperty(
     fc.shuffledSubarray([0, 1, 2], all),

@@ -69,7 +69,8 @@ describe("with a master key", () => {
   );
 
   test("derived secrets are encrypted, and outlast a changed root password", async () => {
-    const [line, env] = [`http://127.0.0.1${at("d")}`, { ...withKeys(OLD), MINIO_ROOT_PASSWORD: "another-password" }];
+    const line = `http://127.0.0.1${at("d")}`;
+    const env = { ...withKeys(OLD), MINIO_ROOT_PASSWORD: "another-password" };
     const former = await secretOf(line);
     await opened([line], withKeys(OLD));
     const { nodes } = await opened([line], env);

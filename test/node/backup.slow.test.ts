@@ -171,7 +171,8 @@ test("restores all files, settings and blobs into a new cluster", async () => {
 
 test("saves to a bucket of another cluster, and removes old snapshots there", async () => {
   const clock = new SystemClock();
-  const [cluster, other] = [await newNode({}, clock), await newNode()];
+  const cluster = await newNode({}, clock);
+  const other = await newNode();
   await other.s3.send(new CreateBucketCommand({ Bucket: "backups" }));
   const environment = { ...process.env };
   Object.assign(process.env, { AWS_ACCESS_KEY_ID: "boss", AWS_SECRET_ACCESS_KEY: "secret-of-boss" });
@@ -321,7 +322,8 @@ test("the status says when the last backup is overdue, and a failed one does not
 test("restores access keys only on request, and only with their cluster secret", async () => {
   const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret, CASK_GOSSIP_PORT: "0" });
   const old = await withSecret("the first secret");
-  const [same, other] = [await withSecret("the first secret"), await withSecret("another secret")];
+  const same = await withSecret("the first secret");
+  const other = await withSecret("another secret");
   const key = await sendJson<{ secret: string }>(old, "POST", "/keys/", { name: "app", right: "read", buckets: "*" });
   await save(old);
   const onNote = jest.fn();
@@ -363,7 +365,8 @@ test("names files that would expire at once, and restores no rule that deletes f
 });
 
 test("restores nothing from a damaged snapshot, but the one before it", async () => {
-  const [old, fresh] = [await newNode(), await newNode()];
+  const old = await newNode();
+  const fresh = await newNode();
   await old.cask.bucket("docs").put("a", "a");
   const { snapshot } = await save(old);
   await old.cask.bucket("docs").put("b", "b");

@@ -42,7 +42,8 @@ test("a start creates what is missing, opens only the declared folders, and dele
 });
 
 test("an initial bucket that was deleted stays deleted after a restart", async () => {
-  const [folder, settings] = [await folders.make(), { CASK_INITIAL_BUCKETS: "once,always", CASK_BUCKETS: "always" }];
+  const folder = await folders.make();
+  const settings = { CASK_INITIAL_BUCKETS: "once,always", CASK_BUCKETS: "always" };
   let node = await start(folder, settings);
   try {
     for (const path of ["/once", "/always"]) expect((await node.send("DELETE", path)).status).toBe(204);
@@ -55,7 +56,8 @@ test("an initial bucket that was deleted stays deleted after a restart", async (
 });
 
 test("an initially public bucket that was made private stays so after a restart", async () => {
-  const [folder, settings] = [await folders.make(), { CASK_INITIAL_PUBLIC_FOLDERS: "assets:download" }];
+  const folder = await folders.make();
+  const settings = { CASK_INITIAL_PUBLIC_FOLDERS: "assets:download" };
   let node = await start(folder, settings);
   try {
     await node.send("PUT", "/assets/a");
@@ -83,7 +85,9 @@ test("each node of a cluster has the buckets when it is ready", async () => {
 });
 
 function member({ joined = true, isComplete = true, has_data = false, settings = {}, names = ["site"] }) {
-  const [time, set, log] = [{ ms: 0 }, jest.fn(), spyLog()];
+  const time = { ms: 0 };
+  const set = jest.fn();
+  const log = spyLog();
   const declared = new DeclaredBuckets(
     stub({
       config: {

@@ -27,7 +27,9 @@ afterAll(() => folders.removeAll());
 
 /** Each step takes 1 ms, and notes when it began. */
 function setUp(hanging = "") {
-  const [clock, log, begun] = [new ManualClock(), spyLog(), {} as Record<string, number>];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const begun = {} as Record<string, number>;
   const step = (name: string) => () => {
     begun[name] = clock.nowMs();
     return clock.sleep(name === hanging ? 1e9 : 1);
@@ -92,7 +94,8 @@ test.each(["workers", "index", "scrub", "known", "token", "names", "storage"])(
 
 test("authorities are replaced in place, unless their file is invalid", async () => {
   const file = join(await folders.make(), "ca.pem");
-  const [authorities, log] = [["former"], spyLog()];
+  const authorities = ["former"];
+  const log = spyLog();
   const renew = (text: string) => {
     writeFileSync(file, text);
     return renewCertificates({ config: stub({ CASK_SSL_CA: file }), authorities, servers: [], log });

@@ -58,10 +58,8 @@ test("a running node changes access keys, the cluster secret and rates, and keep
 });
 
 test("a running node gossips with a new secret, and announces its new access keys", async () => {
-  const [renewSecrets, updateMeta] = [
-    jest.spyOn(Gossip.prototype, "renewSecrets"),
-    jest.spyOn(Gossip.prototype, "updateMeta"),
-  ];
+  const renewSecrets = jest.spyOn(Gossip.prototype, "renewSecrets");
+  const updateMeta = jest.spyOn(Gossip.prototype, "updateMeta");
   const next = {
     CASK_CLUSTER_SECRET: "the third secret",
     CASK_CLUSTER_SECRET_OLD: "the second secret",

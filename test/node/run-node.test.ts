@@ -4,7 +4,10 @@ import { spyLog } from "../support/fakes/stub.ts";
 
 const mockNode = { start: jest.fn(), stop: jest.fn(), renew: jest.fn() };
 const mockConfig = { environment: jest.fn(), loadConfig: jest.fn(), setDiskThreads: jest.fn() };
-const [mockCreateNode, mockReadInThread, mockLog, mockErrors] = [jest.fn(), jest.fn(), spyLog(), { CaskError }];
+const mockCreateNode = jest.fn();
+const mockReadInThread = jest.fn();
+const mockLog = spyLog();
+const mockErrors = { CaskError };
 jest.mock("../../src/node/node.ts", () => ({ createNode: mockCreateNode }));
 jest.mock("../../src/config/config.ts", () => mockConfig);
 jest.mock("../../src/core/threads/read-thread.ts", () => ({ readInThread: mockReadInThread }));

@@ -13,7 +13,8 @@ test.each([
 ])(
   "with gossip encryption %s, the change %j reaches each part once or none",
   (CASK_GOSSIP_ENCRYPTION, change, reached, logged) => {
-    const [calls, write] = [[] as string[], jest.fn()];
+    const calls: string[] = [];
+    const write = jest.fn();
     const note = (name: string) => () => calls.push(name);
     const renew = settingsRenewal(
       stub({

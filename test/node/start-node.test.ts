@@ -63,7 +63,8 @@ describe("the life of a node", () => {
   afterEach(() => jest.restoreAllMocks());
 
   it("is logged, and its temporary folder ends with it", async () => {
-    const [log, load] = [spyLog(), jest.spyOn(Placements, "load")];
+    const log = spyLog();
+    const load = jest.spyOn(Placements, "load");
     const node = await startNode({ CASK_UUID: "a", CASK_ZOME: "a" }, { log });
     await node.stop();
     expect(existsSync(load.mock.lastCall![0])).toBe(false);

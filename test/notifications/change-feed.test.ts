@@ -10,7 +10,8 @@ const DAY_MS = 86_400_000;
 async function started(options: Partial<SiteOptions> = {}) {
   const site = new Site({ nodes: 1, quorum: 1, removeEveryMs: 500, keepMs: DAY_MS, ...options });
   await site.untilComplete();
-  const [{ world }, host] = [site, site.world.host(1)];
+  const { world } = site;
+  const host = site.world.host(1);
   const node = () => host.node as NamesNode;
   const put = (name: string) => site.finish(site.put(name));
   const now = async (bucket = BUCKET) => textOfCursor(await site.finish(node().objects.feed.open(bucket, "now")));
@@ -48,7 +49,8 @@ test.each([
 ])("after %s, exactly the cursors before a purged event are refused", async (_what, cluster, changes) => {
   const { put, now, read, restart, putAndDelete, time } = await started({ ...cluster, keepMs: 500 });
   const all = async () => [time(), await now(), ofOlderRelease(await now())];
-  const [before, quiet] = [await all(), await now("quiet")];
+  const before = await all();
+  const quiet = await now("quiet");
   await putAndDelete();
   const after = await all();
   await restart(changes);
@@ -87,9 +89,11 @@ test("events that an older release has purged count too", async () => {
 test("a data folder that is put back ends the cursors that have passed a lost event", async () => {
   const { node, put, now, read, restart } = await started();
   await put("a");
-  const [disk, before] = [node().table.serialize(), await now()];
+  const disk = node().table.serialize();
+  const before = await now();
   await put("lost");
-  const [after, quiet] = [await now(), await now("quiet")];
+  const after = await now();
+  const quiet = await now("quiet");
   await restart({ disk });
   await put("b");
   for (const cursor of [after, ofOlderRelease(after)]) await expect(read(cursor)).rejects.toMatchObject(EXPIRED);
@@ -97,14 +101,17 @@ test("a data folder that is put back ends the cursors that have passed a lost ev
 });
 
 test("a cursor of another cluster is refused", async () => {
-  const [own, other] = [await started(), await started({ seed: 2 })];
+  const own = await started();
+  const other = await started({ seed: 2 });
   await expect(own.read(await other.now())).rejects.toMatchObject(EXPIRED);
 });
 
 test.each([20, 200])("a cursor stays short over 200 starts that are retired %i at a time", async (count) => {
   const { node, read, cursors, time } = await started();
-  const [{ table, metastore }, sinceMs] = [node(), time()];
-  const [{ owner }, names] = [table, Array.from({ length: 200 }, (_, i) => `object-${i}`)];
+  const { table, metastore } = node();
+  const sinceMs = time();
+  const { owner } = table;
+  const names = Array.from({ length: 200 }, (_, i) => `object-${i}`);
   for (const [i, name] of names.entries()) {
     Object.assign(table, { owner: `start-${i}.`, nowMs: sinceMs + i });
     table.putDeleteMarker(BUCKET, name, metastore.newId());

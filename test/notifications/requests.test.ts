@@ -147,7 +147,8 @@ describe("the change feed and listeners", () => {
   });
 
   test("a scoped access key sees only its prefix, and nothing after its removal", async () => {
-    const [bucket, name] = [await newBucket(), newName()];
+    const bucket = await newBucket();
+    const name = newName();
     const secret = `secret-of-${name}`;
     await boss.http(
       "POST /keys/",
@@ -156,10 +157,8 @@ describe("the change feed and listeners", () => {
     const ask = (query: string) => clientOf(name).http(`GET /files/${bucket}/?events&${query}`);
     const page = async (query: string): Promise<ChangesAnswer> => JSON.parse((await ask(query)).body);
     const { cursor } = await page("cursor=now");
-    const [{ s3Url }, path] = [
-      started(),
-      `/${bucket}?events=s3%3AObjectRemoved%3A%2A&events=s3%3AObjectCreated%3A%2A&ping=60`,
-    ];
+    const { s3Url } = started();
+    const path = `/${bucket}?events=s3%3AObjectRemoved%3A%2A&events=s3%3AObjectCreated%3A%2A&ping=60`;
     const response = await fetch(s3Url + path, {
       headers: signedHeaders(s3Url, { method: "GET", path, keepsOrder: true }, { name, secret }),
     });

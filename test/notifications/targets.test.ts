@@ -9,7 +9,8 @@ test("the time limit of an attempt begins when it has a connection", async () =>
   const held: ServerResponse[] = [];
   const server = createServer((_req, res) => held.push(res));
   await once(server.listen(0, "127.0.0.1"), "listening");
-  const [clock, url] = [new ManualClock(), `http://127.0.0.1:${(server.address() as AddressInfo).port}/`];
+  const clock = new ManualClock();
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
   const targets = new Targets({ webhooks: [{ name: "hook", url }], authorities: undefined, region: "", clock });
   try {
     const attempts = Array.from({ length: 65 }, () => targets.test("hook"));

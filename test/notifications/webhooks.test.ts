@@ -107,7 +107,8 @@ test("a rule and a waiting reader leave an idle cluster idle", async () => {
   const { feed } = node.objects;
   const cursor = await site.finish(feed.open(BUCKET, "now"));
   await world.pass(130_000);
-  const [requestsCount, seen] = [world.requestsCount, node.table.versionVector()];
+  const requestsCount = world.requestsCount;
+  const seen = node.table.versionVector();
   for (const waitMs of [25_000, 25_000]) await site.finish(feed.next(cursor, { ...QUERY, waitMs }));
   expect(world.requestsCount - requestsCount).toBeLessThanOrEqual(3); // each node fetches once a minute
   expect(node.table.versionVector()).toEqual(seen);

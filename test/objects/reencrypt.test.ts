@@ -6,7 +6,8 @@ import { Stage } from "../support/sim/protocol/stage.ts";
 
 test.each([1, 2, 3])("a file that node %i makes private while it is stored again stays private", async (setter) => {
   const stage = await Stage.open({ nodes: 3, quorum: 2 });
-  const [rewriter, { objects }] = [stage.node(2).objects, stage.node(setter)];
+  const rewriter = stage.node(2).objects;
+  const { objects } = stage.node(setter);
   objects.keyring.renew([keyOf("first")]);
   const succeeds = (work: Promise<unknown>) =>
     Promise.allSettled([work]).then(([{ status }]) => status === "fulfilled");

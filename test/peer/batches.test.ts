@@ -135,7 +135,8 @@ test("limits the number of items and bytes of a batch", async () => {
 test("returns an error only for the rejected item, but for all items of a failed batch, and continues with the next one", async () => {
   const { sent, put } = setUp();
   const firsts = Array.from({ length: FEW }, () => put("first"));
-  const [one, two] = [put("one"), put("two")];
+  const one = put("one");
+  const two = put("two");
   sent[0]?.answer();
   await turns();
   const three = put("three");

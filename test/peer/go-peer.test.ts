@@ -197,7 +197,8 @@ describe("get", () => {
   });
 
   test("releases the connection when a body is not read or is already complete", async () => {
-    const [large, small] = [go.store(LARGE), go.store(MIDDLE)] as [Key, Key];
+    const large = go.store(LARGE) as Key;
+    const small = go.store(MIDDLE) as Key;
     const asking = peer();
     for (let i = 0; i < 100; i++) {
       (await bodyOf(asking, large)).close();

@@ -20,7 +20,8 @@ afterEach(() => jest.restoreAllMocks());
 
 /** Peers that open no connection. Each request gets the same response. */
 function setUp(statusCode: number, headers: object, chunks = [BYTES]) {
-  const [clock, bodies] = [new ManualClock(), [] as Readable[]];
+  const clock = new ManualClock();
+  const bodies: Readable[] = [];
   jest.spyOn(Pool.prototype, "dispatch").mockReturnValue(true);
   jest.spyOn(Pool.prototype, "request").mockImplementation(async () => {
     bodies.push(Readable.from(chunks));
@@ -126,7 +127,8 @@ describe("what a node says about itself", () => {
   });
 
   test("has lists and addresses of a limited length", () => {
-    const [seed, base_url] = ["x".repeat(300), "http://a/".padEnd(256, "x")];
+    const seed = "x".repeat(300);
+    const base_url = "http://a/".padEnd(256, "x");
     expect(parse({ base_url, seeds: [seed, `${seed}x`, [1]], known_store: seed })).toMatchObject({
       base_url,
       seeds: [seed],

@@ -29,7 +29,8 @@ const holds = ({ from, to }: Segment, position: string): boolean =>
 test("each preference list has every node once, and depends only on the nodes' ids", () => {
   fc.assert(
     fc.property(nodes, fc.array(hex, { minLength: 1, maxLength: 20 }), (placed, keys) => {
-      const [ring, other] = [new Ring(placed), new Ring([...placed].reverse())];
+      const ring = new Ring(placed);
+      const other = new Ring([...placed].reverse());
       for (const key of keys.map(keyOfHex)) {
         const order = ring.order(key);
         expect([...order].sort()).toEqual(placed.map(({ uuid }) => uuid).sort());
@@ -135,7 +136,8 @@ describe("a node that joins", () => {
     fc.assert(
       fc.property(nodes, fc.uuid(), fc.array(hex, { minLength: 1, maxLength: 20 }), (placed, uuid, keys) => {
         fc.pre(!placed.some((each) => each.uuid === uuid));
-        const [before, after] = [new Ring(placed), new Ring([...placed, { uuid, points: 16 }])];
+        const before = new Ring(placed);
+        const after = new Ring([...placed, { uuid, points: 16 }]);
         for (const key of [...keys, ...nearPoints(placed)].map(keyOfHex)) {
           expect(after.order(key).filter((each) => each !== uuid)).toEqual(before.order(key));
         }
@@ -151,7 +153,8 @@ describe("a node that joins", () => {
       points: Number(SETTINGS.CASK_VNODES.default),
     }));
     const newcomer = { uuid: random.uuid(), points: Number(SETTINGS.CASK_VNODES.default) };
-    const [before, after] = [new Ring(placed), new Ring([...placed, newcomer])];
+    const before = new Ring(placed);
+    const after = new Ring([...placed, newcomer]);
     const keys = Array.from({ length: 10_000 }, (_, i): Key => keyOfHex(sha1(`key ${i}`)));
     const moved = keys.filter((key) => before.order(key)[0] !== after.order(key)[0]);
     expect(moved.every((key) => after.order(key)[0] === newcomer.uuid)).toBe(true);

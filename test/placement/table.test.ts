@@ -68,7 +68,8 @@ test("the first table follows a version 0 that has the owners of the ring", () =
 });
 
 test("a partition has its live owners first, and the last one ends where the first begins", () => {
-  const [live, from] = [NODES.slice(1), "fff".padEnd(40, "0")];
+  const live = NODES.slice(1);
+  const from = "fff".padEnd(40, "0");
   const placement = new TablePlacement(new Ring(live), live, TABLE);
   expect(placement.segments().at(-1)).toEqual({ from, to: "0".repeat(40), order: ["c", "b"] });
   expect(placement.order(keyOfHex("f".repeat(40)))).toBe(placement.segments().at(-1)?.order);

@@ -37,6 +37,7 @@ test("zones have no effect until every node has one", () => {
 });
 
 test("the first node of a key is the same with and without zones", () => {
-  const [zoned, plain] = [new Ring(UNEVEN), new Ring(UNEVEN.map(({ uuid, points }) => ({ uuid, points })))];
+  const zoned = new Ring(UNEVEN);
+  const plain = new Ring(UNEVEN.map(({ uuid, points }) => ({ uuid, points })));
   for (const key of KEYS) expect(zoned.order(key)[0]).toBe(plain.order(key)[0]);
 });

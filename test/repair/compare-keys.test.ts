@@ -12,7 +12,8 @@ const COUNT = 100_000;
 const never = new AbortController().signal;
 const KEYS = Array.from({ length: COUNT }, (_, i) => numberedKey(i));
 /** Both sides have all keys. A test removes some and restores them. */
-const [OWN, PEER] = [new ListedKeys(KEYS), new ListedKeys(KEYS)];
+const OWN = new ListedKeys(KEYS);
+const PEER = new ListedKeys(KEYS);
 
 async function without<T>(listed: ListedKeys, keys: Iterable<Key>, work: () => Promise<T>): Promise<T> {
   const taken = [...keys];
@@ -51,7 +52,8 @@ test("finds the few differences among 100,000 keys with few requests and some KB
     [0, 1],
     [5, 5],
   ] as const) {
-    const [lackedThere, lackedHere] = [pick(there), pick(here)];
+    const lackedThere = pick(there);
+    const lackedHere = pick(here);
     PEER.reset();
     const found = await without(OWN, lackedHere, () => without(PEER, lackedThere, () => compare(OWN, PEER)));
     expect(found.missingThere.sort()).toEqual([...lackedThere].sort());
@@ -63,7 +65,8 @@ test("finds the few differences among 100,000 keys with few requests and some KB
 });
 
 test("finds different keys even if their number is equal", async () => {
-  const [own, peer] = [new ListedKeys(KEYS.slice(0, 10)), new ListedKeys(KEYS.slice(1, 11))];
+  const own = new ListedKeys(KEYS.slice(0, 10));
+  const peer = new ListedKeys(KEYS.slice(1, 11));
   expect(await compare(own, peer)).toMatchObject({ missingThere: [KEYS[0]], missingHere: 1 });
 });
 
@@ -79,7 +82,8 @@ test("requests no lists if either side has no keys", async () => {
 
 test("compares only keys within the range", async () => {
   const sorted = KEYS.slice(0, 1_000).sort();
-  const [from, to] = [sorted[400] as Key, sorted[600] as Key];
+  const from = sorted[400] as Key;
+  const to = sorted[600] as Key;
   const found = await compare(new ListedKeys(sorted), new ListedKeys(), { from, to } as never);
   expect(found.missingThere).toEqual(sorted.slice(400, 600));
 });

@@ -71,7 +71,9 @@ test("a file is lost with one of its parts, and that is logged once", async () =
 });
 
 test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
-  const [deleted, moved, alone] = [setUp(["absent"]), setUp(["present"]), setUp(["absent"])];
+  const deleted = setUp(["absent"]);
+  const moved = setUp(["present"]);
+  const alone = setUp(["absent"]);
   deleted.isCurrent.mockReturnValue(false);
   moved.nodes[0]?.peer.has.mockResolvedValueOnce([STATUSES.absent]).mockResolvedValueOnce([STATUSES.absent]);
   alone.view.joined = false;

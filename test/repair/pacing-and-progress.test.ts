@@ -308,7 +308,8 @@ test("background work waits only while clients are served, and can be aborted th
 test("the status estimates the rest of a repair, and counts from zero when the queue was empty", async () => {
   const parts = setUp("a");
   const { clock } = parts;
-  const [queue, rebalanced] = [new RepairQueue(), jest.fn()];
+  const queue = new RepairQueue();
+  const rebalanced = jest.fn();
   const repair = jest
     .spyOn(Repair.prototype, "repair")
     .mockImplementation((keys) =>

@@ -52,7 +52,8 @@ describe("fetching a blob", () => {
 });
 
 test("10,000 keys are queued in ten minutes, and a missing replica comes first", async () => {
-  const [clock, levels] = [new ManualClock(), [] as number[]];
+  const clock = new ManualClock();
+  const levels: number[] = [];
   const readRepair = new ReadRepair({ isBusy: false, add: (_key, copies) => levels.push(copies) > 0 }, clock);
   await clock.advance(300_000);
   for (let i = 0; i <= 10_000; i++) readRepair.fetched(`${i}` as Key);

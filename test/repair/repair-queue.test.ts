@@ -4,7 +4,9 @@ import { REPAIR_RETRIES_MAX_COUNT } from "../../src/core/limits.ts";
 import { REPAIR_QUEUE_MAX_COUNT, RepairQueue } from "../../src/repair/repair-queue.ts";
 
 const key = (name: string | number) => keyOfBytes(Buffer.from(String(name)));
-const [A, B, C] = [key("a"), key("b"), key("c")];
+const A = key("a");
+const B = key("b");
+const C = key("c");
 
 test("returns keys with the fewest replicas first, and otherwise in order of arrival", () => {
   const queue = new RepairQueue();

@@ -9,7 +9,8 @@ import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
 const SECRET = bytesOf(32, 1);
-const [cipher, random] = [new Cipher(SECRET), new SeededRandom(1)];
+const cipher = new Cipher(SECRET);
+const random = new SeededRandom(1);
 const SIZES = [1, 65_480, 131_000, 196_520].flatMap((border) => [border - 1, border, border + 1]);
 const pool = new BufferPool(150_000, 2);
 const below = (count: number) => Math.floor(random.next() * count);

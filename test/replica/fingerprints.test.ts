@@ -191,7 +191,8 @@ describe.each([
   });
 
   test("yields no wrong byte of a blob with a single fingerprint if only its first read is corrupt", async () => {
-    const [bytes, reads] = [LARGE.subarray(0, 400_000), [flipped(200_000)]];
+    const bytes = LARGE.subarray(0, 400_000);
+    const reads = [flipped(200_000)];
     const chunks = matchingChunks({
       sizeBytes: bytes.length,
       known: fingerprintsOf(bytes, [1_000]),
@@ -241,7 +242,8 @@ test.each([
   ["abcx", "corrupt"],
   ["ab", "corrupt"],
 ])("a range of the replica %s yields %s, and releases all other buffers", async (text, expected) => {
-  const [pool, seen] = [new BufferPool(1, 4), [] as string[]];
+  const pool = new BufferPool(1, 4);
+  const seen: string[] = [];
   const chunks = matchingChunks({
     sizeBytes: 4,
     known: fingerprintsOf(Buffer.from("abcd"), [4]),

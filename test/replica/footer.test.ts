@@ -53,7 +53,8 @@ test("a footer is read only if it is complete, and needs a length before its mag
 });
 
 test("the results for 10,000 blobs are remembered", async () => {
-  const [check, starts] = [new FooterCheck(), [] as number[]];
+  const check = new FooterCheck();
+  const starts: number[] = [];
   const look = (i: number) =>
     check.has(`${i}` as Key, 1, (start) => {
       starts.push(start);

@@ -146,7 +146,8 @@ describe("pooled buffers return", () => {
 });
 
 test("only the end of a blob is read to look for a footer, and only once", async () => {
-  const [check, bytes] = [new FooterCheck(), encodeFooter(stub({}))];
+  const check = new FooterCheck();
+  const bytes = encodeFooter(stub({}));
   const chunks = jest.fn((start: number) => streamOf(bytes.subarray(start, -3), bytes.subarray(-3)));
   for (let i = 0; i < 2; i++) expect(await check.has(KEY, bytes.length, chunks)).toBe(true);
   expect(chunks.mock.calls).toEqual([[bytes.length - 20]]);
@@ -240,7 +241,8 @@ describe("the local peer", () => {
 
 describe("the limits of the local peer", () => {
   function peerOf(backend: object) {
-    const [clock, log] = [new ManualClock(), spyLog()];
+    const clock = new ManualClock();
+    const log = spyLog();
     return {
       clock,
       log,
@@ -279,7 +281,8 @@ describe("the limits of the local peer", () => {
     [262_144, true],
   ])("the second read of %i bytes uses fingerprints: %s", async (size, isVerified) => {
     const bytes = Buffer.alloc(size);
-    const [key, blob] = [keyOfBytes(bytes), inMemory(bytes, "g" as Generation)];
+    const key = keyOfBytes(bytes);
+    const blob = inMemory(bytes, "g" as Generation);
     const { peer, clock } = peerOf({ get: async () => blob, stat: async () => blob, quarantine: async () => false });
     const body = (await peer.get(key))!;
     await verify(body, key);
@@ -293,7 +296,8 @@ describe("the limits of the local peer", () => {
 
   test("only the needed parts of a large replica are read for a footer and for a range", async () => {
     const bytes = Buffer.alloc(1_200_000);
-    const [key, blob] = [keyOfBytes(bytes), inMemory(bytes, "g" as Generation)];
+    const key = keyOfBytes(bytes);
+    const blob = inMemory(bytes, "g" as Generation);
     const chunks = jest.spyOn(blob, "chunks");
     const body = (await peerOf({ get: async () => blob }).peer.get(key, { start: 1, end: 1 }))!;
     expect([await listOf(body.chunks), await body.isOfFile?.()]).toEqual([[Buffer.of(0)], false]);

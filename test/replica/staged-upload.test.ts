@@ -51,7 +51,8 @@ function setUp(chunks: readonly Uint8Array[], error?: Error, sizeBytes?: number)
   return { stage, staging };
 }
 
-const [A, B] = [Buffer.from("a"), Buffer.from("b")];
+const A = Buffer.from("a");
+const B = Buffer.from("b");
 
 test("receives the next chunk while one is written, and writes it afterwards", async () => {
   const { stage, staging } = setUp([A, B]);

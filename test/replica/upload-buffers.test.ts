@@ -65,7 +65,8 @@ test("passes on unchanged what does not fit into the last free buffer", async ()
 
 test("frees the memory of its chunks after copying them, but not memory that they share with others", async () => {
   const pool = new BufferPool(1_000, 2);
-  const [whole, other] = [owned(randomBytes(300)), owned(randomBytes(300))];
+  const whole = owned(randomBytes(300));
+  const other = owned(randomBytes(300));
   const part = owned(randomBytes(300)).subarray(10);
   await sizesAndBytes([whole, part], { chunksAreOwn: true, pool });
   await sizesAndBytes([other], { pool });

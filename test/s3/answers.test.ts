@@ -128,7 +128,8 @@ describe("a signature", () => {
 });
 
 test("confirms encryption in each step of an upload, and lets clients check each part", async () => {
-  const [target, ServerSideEncryption] = [{ Bucket, Key: "parts" }, "AES256" as const];
+  const target = { Bucket, Key: "parts" };
+  const ServerSideEncryption = "AES256" as const;
   const begun = await client.send(new CreateMultipartUploadCommand({ ...target, ChecksumAlgorithm: "SHA256" }));
   const upload = { ...target, UploadId: begun.UploadId };
   const bodies = [Buffer.alloc(5 * 2 ** 20, 1), Buffer.from("last")];

@@ -60,7 +60,8 @@ async function application(Bucket: string, region = "us-east-1") {
       return `${url(key)}?${String(new URLSearchParams(request.query as Texts)).replaceAll("+", "%20")}`;
     },
     async post(options: Omit<PresignedPostOptions, "Bucket">, more: Texts = {}) {
-      const [form, made] = [new FormData(), await createPresignedPost(s3, { Bucket, ...options })];
+      const form = new FormData();
+      const made = await createPresignedPost(s3, { Bucket, ...options });
       for (const [name, value] of Object.entries({ ...more, ...made.fields })) form.set(name, value);
       form.set("file", new Blob([SMALL]));
       return browse(made.url, { method: "POST", body: form, headers: { origin } });
@@ -79,7 +80,8 @@ const ALLOWED = { "access-control-allow-origin": origin };
 // config/initializers/paperclip.rb, app/services/suspend_account_service.rb
 test("Mastodon publishes media, and hides those of a suspended account", async () => {
   const { s3, Bucket, url } = await application("mastodon");
-  const [Key, CacheControl] = ["accounts/avatars/000/001/original/a.png", "public, max-age=315576000, immutable"];
+  const Key = "accounts/avatars/000/001/original/a.png";
+  const CacheControl = "public, max-age=315576000, immutable";
   await s3.putObject({ Bucket, Key, Body: SMALL, ACL: "public-read", ContentType: "image/png", CacheControl });
   expect(await browse(url(Key))).toMatchObject({ bytes: digest(SMALL), "cache-control": CacheControl });
   await s3.putObjectAcl({ Bucket, Key, ACL: "private" });
@@ -93,7 +95,9 @@ test("Mastodon publishes media, and hides those of a suspended account", async (
 // server/core/lib/object-storage/shared/object-storage-helpers.ts
 test("PeerTube streams public videos to pages, and private ones through itself", async () => {
   const { s3, Bucket, url, uploadLarge, allowPages, names, read } = await application("peertube");
-  const [video, range, bytes] = ["hls/1/720.mp4", "bytes=5242870-", digest(LARGE.subarray(5_242_870))];
+  const video = "hls/1/720.mp4";
+  const range = "bytes=5242870-";
+  const bytes = digest(LARGE.subarray(5_242_870));
   await allowPages();
   expect(await uploadLarge(video, { ACL: "public-read" })).toMatchObject({ Bucket });
   expect(await browse(url(video), { headers: { origin, range } })).toMatchObject({ status: 206, bytes, ...ALLOWED });
@@ -133,7 +137,8 @@ test("Outline lets pages post attachments, and shows them by presigned URLs", as
     ["starts-with", "$Content-Type", "image"],
     ["starts-with", "$Cache-Control", ""],
   ];
-  const [Key, headers] = ["uploads/1/a.png", { "content-type": "image/png", "cache-control": "max-age=31557600" }];
+  const Key = "uploads/1/a.png";
+  const headers = { "content-type": "image/png", "cache-control": "max-age=31557600" };
   const Fields = { "Content-Disposition": "inline", key: Key, ACL: "private" };
   expect(await post({ Key, Conditions, Fields }, headers)).toMatchObject({ status: 204, ...ALLOWED });
   expect(await browse(await signed("GET", Key))).toMatchObject({ bytes: digest(SMALL), ...headers });
@@ -146,7 +151,8 @@ test("Outline lets pages post attachments, and shows them by presigned URLs", as
 test("Plane lets pages post objects of a known size, copies them, and names downloads", async () => {
   const { s3, Bucket, allowPages, post, signed, names } = await application("plane");
   await allowPages();
-  const [Key, Fields] = ["workspace/a.pdf", { "Content-Type": "application/pdf" }];
+  const Key = "workspace/a.pdf";
+  const Fields = { "Content-Type": "application/pdf" };
   const posted = await post({
     Key,
     Fields,

@@ -84,7 +84,8 @@ test("keys may have line ends and tabs", async () => {
 });
 
 test("a request signed without x-amz-date has its time in Date", async () => {
-  const [date, time] = [new Date().toUTCString(), dateOf(Date.now())];
+  const date = new Date().toUTCString();
+  const time = dateOf(Date.now());
   const canonical = `GET\n/docs/copy\n\ndate:${date}\nhost:${new URL(node.s3Url).host}\n\ndate;host\n${sha256("")}`;
   const signature = signerOf(
     KEY.secret,

@@ -1,18 +1,16 @@
 import { nodeWithKeys } from "../support/s3/node-with-keys.ts";
 
-const [usual, strict, wide] = [
-  nodeWithKeys(),
-  nodeWithKeys({ CASK_PUBLIC_METRICS: "none", CASK_CONSOLE_URL: "off" }),
-  nodeWithKeys({
-    CASK_GOSSIP_PORT: "off",
-    CASK_PUBLIC_FOLDERS: "site",
-    CASK_PUBLIC_METRICS: "all",
-    CASK_CONSOLE_URL: "https://pages.test/",
-    CASK_ALLOWED_HOSTS: "*",
-    CASK_S3_API_ORIGINS: "https://*.app.test",
-    CASK_S3_API_REGION: "home",
-  }),
-];
+const usual = nodeWithKeys();
+const strict = nodeWithKeys({ CASK_PUBLIC_METRICS: "none", CASK_CONSOLE_URL: "off" });
+const wide = nodeWithKeys({
+  CASK_GOSSIP_PORT: "off",
+  CASK_PUBLIC_FOLDERS: "site",
+  CASK_PUBLIC_METRICS: "all",
+  CASK_CONSOLE_URL: "https://pages.test/",
+  CASK_ALLOWED_HOSTS: "*",
+  CASK_S3_API_ORIGINS: "https://*.app.test",
+  CASK_S3_API_REGION: "home",
+});
 const METRICS = "GET /minio/v2/metrics/cluster";
 
 test.each([
@@ -64,7 +62,9 @@ test("any host name serves browsers, but cross-origin pages can't use the main p
 });
 
 test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no permissions", async () => {
-  const [bucket, { s3 }, origin] = [await wide.newBucket(), wide.clientOf(null), "https://a.app.test"];
+  const bucket = await wide.newBucket();
+  const { s3 } = wide.clientOf(null);
+  const origin = "https://a.app.test";
   const asked = { "access-control-request-method": "PUT", "access-control-request-headers": "content-type" };
   const preflight = async (from: string) => (await s3(`OPTIONS /${bucket}/a`, "", { ...asked, origin: from })).status;
   expect([await preflight(origin), await preflight("https://b.test")]).toEqual([200, 403]);

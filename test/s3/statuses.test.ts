@@ -160,7 +160,8 @@ test("an ACL gives the client all permissions", async () => {
 });
 
 test("headers have at most 8 KiB, and each request is numbered, counted and logged", async () => {
-  const [log, begin] = [spyLog(), jest.fn()];
+  const log = spyLog();
+  const begin = jest.fn();
   const handler = s3Handler(
     stub({
       log,

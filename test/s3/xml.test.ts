@@ -36,7 +36,8 @@ it("keeps white space and digits as they are, in both directions", () => {
 
 it("lets other requests take a turn after each 8 KiB of a list", async () => {
   const item = `${"<Part><A>".padEnd(8_192 - 4, "x")}</A></Part>`;
-  let [turns, isDone] = [0, false];
+  let turns = 0;
+  let isDone = false;
   const parsed = parseXmlList(`<List>${item.repeat(10)}</List>`, "List", "Part").finally(() => {
     isDone = true;
   });

@@ -28,7 +28,8 @@ async function linesOf({ headers }: Answered, count = 1) {
 }
 
 test("a line has key, address, action, name, version, status and reason, on both ports", async () => {
-  const [bucket, name] = [await newBucket(), 'a"\n\u2028\u0085b'];
+  const bucket = await newBucket();
+  const name = 'a"\n\u2028\u0085b';
   await setVersioning(bucket, "Enabled");
   const at = `/${bucket}/${encodeURIComponent(name)}`;
   const version = expect.stringMatching(/^\w{32}$/);
@@ -113,7 +114,8 @@ describe("the file", () => {
   });
 
   (existsSync("/dev/full") ? test : test.skip)("drops and counts lines on a full disk, and says so later", async () => {
-    const [full, file] = [join(folder, "full"), fileAt("full")];
+    const full = join(folder, "full");
+    const file = fileAt("full");
     symlinkSync("/dev/full", full);
     for (let i = 0; i < 100; i++) file.add({ text: "x".repeat(100_000) });
     await until("the error", async () => file.status().error !== null);

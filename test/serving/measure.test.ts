@@ -43,7 +43,8 @@ test.each([
   ["file", "PUT", "PUT", [[0]]],
   ["metrics", "PATCH", "other", []],
 ])("route %s: labels %s as %s, and counts only clients' requests as traffic", (route, asked, method, noted) => {
-  const [observe, note] = [jest.fn(), jest.fn()];
+  const observe = jest.fn();
+  const note = jest.fn();
   const foreground = { begin: () => () => undefined };
   measure(
     { metrics: { requests: { observe } }, foreground, clock: new ManualClock(), traffic: { note } } as never,

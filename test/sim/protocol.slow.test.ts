@@ -18,11 +18,13 @@ test.each([1, 3])("most zones keep answering while voters change, with seed %i",
 });
 
 test("locks hold, and nodes agree on all versions, under the faults of six seeds", async () => {
-  let [locked, refused] = [0, 0];
+  let locked = 0;
+  let refused = 0;
   for (const seed of [1, 2, 3, 4, 5, 11]) {
     const { problem, locks } = await runSchedule(seed, HistorySchedule);
     expect({ seed, problem }).toEqual({ seed, problem: null });
-    [locked, refused] = [locked + locks.lockedCount, refused + locks.refusedCount];
+    locked = locked + locks.lockedCount;
+    refused = refused + locks.refusedCount;
   }
   expect(locked).toBeGreaterThan(5);
   expect(refused).toBeGreaterThan(0);

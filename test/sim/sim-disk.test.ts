@@ -87,7 +87,9 @@ describe("a power cut", () => {
     await write(disk, "/x/a", "one");
     for (const folder of ["/x", "/"]) await syncFolder(disk, folder);
     await files.rename("/x/a", "/y/b");
-    const [before, both, after] = ["x/(a=one) y/()", "x/(a=one) y/(b=one)", "x/() y/(b=one)"] as const;
+    const before = "x/(a=one) y/()";
+    const both = "x/(a=one) y/(b=one)";
+    const after = "x/() y/(b=one)";
     expect(endsOf(disk)).toEqual(new Set([before, both, after]));
     await syncFolder(disk, "/y");
     expect(endsOf(disk)).toEqual(new Set([both, after]));
@@ -170,7 +172,8 @@ test("a file has the content that was written to it, whatever is synced and lost
       let disk = new SimDisk();
       await write(disk, "/a", "");
       await syncFolder(disk, "/");
-      let [model, synced]: [Buffer, Buffer] = [Buffer.alloc(0), Buffer.alloc(0)];
+      let model: Buffer = Buffer.alloc(0);
+      let synced: Buffer = Buffer.alloc(0);
       let handle = await disk.start().files.open("/a", O_RDWR);
       for (const [i, { kind, at, length }] of steps.entries()) {
         if (kind === "write") {

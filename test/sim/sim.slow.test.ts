@@ -27,11 +27,9 @@ test.each([1, 2, 3])(
 test.each([7, 8])(
   "seed %i always replays the same history, and the next one has another",
   async (seed) => {
-    const [first, again, other] = [
-      await runSeed({ seed, blobs: 40 }),
-      await runSeed({ seed, blobs: 40 }),
-      await runSeed({ seed: seed + 1, blobs: 40 }),
-    ];
+    const first = await runSeed({ seed, blobs: 40 });
+    const again = await runSeed({ seed, blobs: 40 });
+    const other = await runSeed({ seed: seed + 1, blobs: 40 });
     expect(again.digest).toBe(first.digest);
     expect(again.history).toEqual(first.history);
     expect(other.digest).not.toBe(first.digest);

@@ -190,7 +190,8 @@ test.each([
 test("one node writes the files, and another takes over when it is silent for more than 90 seconds", async () => {
   const files = fileRows();
   files.map.set("f1", 1).set("f2", 2);
-  const [a, b] = [new TestNode("a", files), new TestNode("b", files)];
+  const a = new TestNode("a", files);
+  const b = new TestNode("b", files);
   await a.write();
   await b.write();
   expect([a, b].map(({ index }) => index.status().writes_files)).toEqual([true, false]);
@@ -209,7 +210,9 @@ test("one node writes the files, and another takes over when it is silent for mo
 });
 
 test("the rows of a node that was removed from the cluster are deleted, those of a dead one are kept", async () => {
-  const [a, b, c] = [new TestNode("a"), new TestNode("b"), new TestNode("c")];
+  const a = new TestNode("a");
+  const b = new TestNode("b");
+  const c = new TestNode("c");
   for (const node of [a, b, c]) {
     node.store("k1", "k2");
     await node.write();

@@ -49,7 +49,8 @@ it.each(["null", "1"])("reads its copy if it has only %s", async (text) => {
 });
 
 it("keeps the cause of a failure, and writes one content after the other", async () => {
-  const [steps, cause] = [new Steps(), systemError("EIO")];
+  const steps = new Steps();
+  const cause = systemError("EIO");
   const file = new StateFile("/data", "a", stub(steps.slow({ mkdir: cause, readFile: cause })));
   expect(await steps.of(() => Promise.allSettled([file.write({}), file.write({})]))).toBe("mkdir mkdir");
   expect(steps.result).toMatchObject(Array(2).fill({ reason: { code: "STORAGE_FAILED", cause } }));

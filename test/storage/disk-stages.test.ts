@@ -217,7 +217,8 @@ describe("a staged write in a pooled buffer", () => {
   });
 
   test("is rejected immediately if the disk is nearly full", async () => {
-    let [bavail, looks] = [STAGE_RESERVE_BYTES + WHOLE_BLOB_MAX_BYTES, 0];
+    let bavail = STAGE_RESERVE_BYTES + WHOLE_BLOB_MAX_BYTES;
+    let looks = 0;
     const statfs = async () => {
       looks++;
       return { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 };
@@ -299,7 +300,9 @@ test("every staged file is where the layout expects it", async () => {
 });
 
 test("staged bytes are those on the disk whose commit had not begun, unless they were discarded during the check", async () => {
-  const [earlier, later, discarded] = [await stageOf(LARGE), await stageOf(LARGE), await stageOf(LARGE)];
+  const earlier = await stageOf(LARGE);
+  const later = await stageOf(LARGE);
+  const discarded = await stageOf(LARGE);
   await stageOf(bytesOf(10));
   const key = keyOfBytes(LARGE);
   const [, space] = await Promise.all([

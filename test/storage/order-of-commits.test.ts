@@ -27,7 +27,8 @@ import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const BYTES = Buffer.from("abc");
 const KEY = keyOfBytes(BYTES);
-const [EIO, ENOENT] = [systemError("EIO"), systemError("ENOENT")];
+const EIO = systemError("EIO");
+const ENOENT = systemError("ENOENT");
 const SYNCED = "open sync close";
 const REPLACED = `open writeFile sync close rename ${SYNCED}`;
 afterEach(() => jest.restoreAllMocks());
@@ -83,7 +84,8 @@ test("the file of a blob is durable before it gets its name, and before a former
     ...steps.instant("moved"),
   });
   const commit = (isAbsent?: boolean) => steps.of(() => store.commit(KEY, staged, isAbsent));
-  const [placed, compared] = [`toDurableFile rename moved ${SYNCED}`, "open stat read close"];
+  const placed = `toDurableFile rename moved ${SYNCED}`;
+  const compared = "open stat read close";
   expect(await commit(true)).toBe(placed);
   expect(await commit()).toBe(`${compared} ${SYNCED} ${SYNCED}`);
   steps.answer("sync", EIO, null);
@@ -412,7 +414,8 @@ test("a checkpoint is due after 256 MiB", async () => {
   const { steps, options, handle } = setUp();
   steps.answer("open", handle, handle, ENOENT, handle);
   const segments = await Segments.open(stub({ ...options, index: new BlobIndex(), lastSegment: 0, onCreated: settle }));
-  const [checkpoint, bytes] = [jest.spyOn(segments, "checkpoint").mockResolvedValue(), Buffer.alloc(1_048_576 - 48)];
+  const checkpoint = jest.spyOn(segments, "checkpoint").mockResolvedValue();
+  const bytes = Buffer.alloc(1_048_576 - 48);
   for (let i = 0; i < 256; i++) await segments.store(KEY, bytes, null).then(() => segments.checkpointIfDue());
   expect(checkpoint).toHaveBeenCalledTimes(1);
 });

@@ -278,7 +278,8 @@ describe("the scan of a segment", () => {
     ],
   ])("%s", async (_name, bytes, offsets, expected) => {
     for (const windowBytes of [48, 100, 4_096]) {
-      const [steps, found] = [new Steps(), [] as number[]];
+      const steps = new Steps();
+      const found: number[] = [];
       const read = async (into: Buffer, at: number, length: number, from: number) => ({
         bytesRead: bytes.subarray(from, from + length).copy(into, at),
       });
@@ -305,7 +306,8 @@ describe("the scan of a segment", () => {
 describe("compaction", () => {
   /** The first segment has one record of 56 bytes. */
   function segmentsOf(...sizes: number[]) {
-    const [steps, set] = [new Steps(), new SegmentSet(new BlobIndex())];
+    const steps = new Steps();
+    const set = new SegmentSet(new BlobIndex());
     for (const [i, endBytes] of sizes.entries()) set.add(new SegmentFile(stub({ id: i + 1, endBytes })));
     const place = { segment: 1, offset: 64, sizeBytes: 3 };
     set.stored(KEY, place);
@@ -426,7 +428,8 @@ describe("on S3", () => {
   });
 
   function leasing(ageMs: number) {
-    const [steps, clock] = [new Steps(), new ManualClock()];
+    const steps = new Steps();
+    const clock = new ManualClock();
     let bytes: Buffer = Buffer.from(JSON.stringify({ format: 1, store: "aaaaaaaa", uuid: "a", nonce: "other" }));
     let versionId = 0;
     const open = () => ({

@@ -17,7 +17,9 @@ const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
 test("the quick read of a record above 68 KiB uses a pooled buffer", async () => {
-  const [root, clock, random] = [await folders.make(), new SystemClock(), new SystemRandom()];
+  const root = await folders.make();
+  const clock = new SystemClock();
+  const random = new SystemRandom();
   const options = { root, clock, random, onNotice: jest.fn(), compactionRate: new RateLimit(1, clock) };
   const backend = await DiskBackend.open({ ...options, segmentBlobMaxBytes: 256 * KIB });
   const pooled: boolean[] = [];
@@ -44,7 +46,8 @@ test("a failed read returns its buffer, and reads continue without free buffers"
 });
 
 test("a read that hangs keeps its buffer after its caller has given up", async () => {
-  const [clock, read] = [new ManualClock(), jest.fn((_into: Buffer) => new Promise(() => undefined))];
+  const clock = new ManualClock();
+  const read = jest.fn((_into: Buffer) => new Promise(() => undefined));
   const backend = { tryReadSmall: () => readPooled(stub({ read }), 100 * KIB, 0) };
   const reading = new LocalPeer(stub({ backend, clock })).tryReadSmall(keyOfBytes(bytesOf(1)), 100);
   await clock.advance(1_000);

@@ -130,7 +130,8 @@ describe("a range that is read at once", () => {
     const taken: Uint8Array[] = [];
     for (let i = 0; i < READ_WHOLE_BUFFERS_MAX_COUNT; i++) taken.push(await whole().next());
     expect(taken.every(isPooled)).toBe(true);
-    const [other, small] = [await whole().next(), await whole(READ_CHUNK_BYTES - 1).next()];
+    const other = await whole().next();
+    const small = await whole(READ_CHUNK_BYTES - 1).next();
     expect([isPooled(other), isPooled(small)]).toEqual([false, false]);
     expect(other).toHaveLength(WHOLE_BLOB_MAX_BYTES);
     for (const bytes of taken) releaseBuffer(bytes);

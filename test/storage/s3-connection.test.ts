@@ -4,7 +4,8 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
 
 function send(options: SendOptions, attempt: (signal: AbortSignal, clock: ManualClock) => Promise<unknown>) {
-  const [clock, begunMs] = [new ManualClock(), [] as number[]];
+  const clock = new ManualClock();
+  const begunMs: number[] = [];
   const traffic = { requests: { [options.kind]: 0 }, retries: 0, failures: 0, bytes_out: 0 };
   const place = { endpoint: "http://127.0.0.1:1", credentials: { accessKeyId: "a", secretAccessKey: "b" } };
   const connection = new S3Connection(stub({ place, timing: S3_TIMING, traffic, clock, random: { next: () => 0.25 } }));

@@ -25,7 +25,8 @@ test(
   async () => {
     const faults: string[] = [];
     const endedIn = new Map<string, number>();
-    let [acknowledged, seeds] = [0, 0];
+    let acknowledged = 0;
+    let seeds = 0;
     for (let seed = Number(only ?? 1); seeds < SEEDS_COUNT; seed++) {
       const result = await crash(seed);
       seeds++;

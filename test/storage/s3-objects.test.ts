@@ -52,7 +52,9 @@ test.each(["a3 a2", "a2 a2", "a1", "b"])("refuses the names %s in a list after a
 
 describe("a download that stalls", () => {
   async function read(rest: string, generation = "first") {
-    const [clock, traffic, first] = [new ManualClock(), { retries: 0, bytes_in: 0 }, new PassThrough()];
+    const clock = new ManualClock();
+    const traffic = { retries: 0, bytes_in: 0 };
+    const first = new PassThrough();
     const bodies: Readable[] = [first];
     const open = jest.fn(async () => {
       bodies.push(Readable.from([Buffer.from(rest)]));
@@ -119,8 +121,11 @@ test.each([{}, { IsTruncated: true }, { IsTruncated: false, KeyCount: 1 }])(
 
 describe("an opened object", () => {
   function opened(sizeBytes: number) {
-    const [first, second, sleep] = [new PassThrough(), new PassThrough(), jest.fn()];
-    const [stat, clock] = [{ sizeBytes }, Object.assign(new ManualClock(), { sleep })];
+    const first = new PassThrough();
+    const second = new PassThrough();
+    const sleep = jest.fn();
+    const stat = { sizeBytes };
+    const clock = Object.assign(new ManualClock(), { sleep });
     const open = jest.fn().mockResolvedValue({ stat, body: second });
     const replica = new S3Replica(
       stub({ objects: { open }, name: "a", opened: { stat, body: first }, timing: S3_TIMING, traffic: {}, clock }),

@@ -38,7 +38,9 @@ test("only clear refusals are not repeated, and only unclear failures may still 
 
 describe("the quarantine", () => {
   function setUp(...existing: string[]) {
-    const [names, clock, close] = [new Set(existing), new ManualClock(), jest.fn()];
+    const names = new Set(existing);
+    const clock = new ManualClock();
+    const close = jest.fn();
     const put = jest.fn(async (name: string): Promise<unknown> => settle().then(() => names.add(name)));
     const objects = {
       listAll: () => [...names].map((name) => ({ name })),
@@ -121,7 +123,8 @@ test.each([
 });
 
 test("a listing starts right before its first key, and knows only names below its own prefix", () => {
-  const [layout, zeros] = [new S3Layout("/"), "0".repeat(39)];
+  const layout = new S3Layout("/");
+  const zeros = "0".repeat(39);
   expect(["0", "2"].map((digit) => layout.before(keyOfHex(zeros + digit)))).toEqual([
     "blobs/sha1/",
     `blobs/sha1/${zeros}1`,
@@ -147,7 +150,8 @@ describe("uploads", () => {
   });
 
   test("in parts have time for each part and for the completion, and clean up after a failure", async () => {
-    const [steps, sent] = [new Steps(), [] as SendOptions[]];
+    const steps = new Steps();
+    const sent: SendOptions[] = [];
     const { signal } = new AbortController();
     const client = {
       config: { requestHandler: {}, requestChecksumCalculation: async () => "WHEN_REQUIRED" },
@@ -285,7 +289,8 @@ describe("the backend", () => {
 
 describe("the lease", () => {
   function setUp(fields: object = {}) {
-    const [steps, clock] = [new Steps(), new ManualClock()];
+    const steps = new Steps();
+    const clock = new ManualClock();
     const record = { format: 1, store: "aaaaaaaa", uuid: "a", nonce: "own", ...fields };
     const open = () => ({
       stat: { modifiedMs: 5_000 },

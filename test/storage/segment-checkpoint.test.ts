@@ -5,7 +5,8 @@ import type { RecordPlace } from "../../src/storage/segments/record-format.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";
 
-const [FOLDER, PATH] = ["/segments", "/segments/checkpoint"];
+const FOLDER = "/segments";
+const PATH = "/segments/checkpoint";
 
 async function written(count: number, segmentCount: number) {
   const disk = new SimDisk();
@@ -78,6 +79,7 @@ test("a checkpoint has the bytes that earlier versions wrote", async () => {
   });
   const bytes = Buffer.alloc(100);
   const { bytesRead } = await (await files.open(PATH, 0)).read(bytes, 0, bytes.length, 0);
-  const [head, entry] = ['{"version":1,"segments":[]}\n', `${"ab".repeat(20)}010000004000000003000000`];
+  const head = '{"version":1,"segments":[]}\n';
+  const entry = `${"ab".repeat(20)}010000004000000003000000`;
   expect(bytes.toString("hex", 0, bytesRead - 4)).toBe(Buffer.from(head).toString("hex") + entry);
 });

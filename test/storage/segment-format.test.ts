@@ -41,7 +41,8 @@ test.each([
 });
 
 test("headers and records have the bytes that earlier versions wrote", () => {
-  const [salt, key] = [new SegmentSalt(Buffer.alloc(16, 0x55)), keyOfHex("ab".repeat(20))];
+  const salt = new SegmentSalt(Buffer.alloc(16, 0x55));
+  const key = keyOfHex("ab".repeat(20));
   const stamp = { offset: 128, seconds: 7, durableEnd: 64 };
   const parts = [
     encodeSegmentHeader(salt).subarray(32),

@@ -16,7 +16,8 @@ import { SimProcess } from "../support/sim/sim-process.ts";
 
 const BYTES = Buffer.from("abc");
 const KEY = keyOfBytes(BYTES);
-const [EIO, ENOENT] = [systemError("EIO"), systemError("ENOENT")];
+const EIO = systemError("EIO");
+const ENOENT = systemError("ENOENT");
 const FIRST = "/segments/00000001.seg";
 const PLACE = { segment: 1, offset: 64, sizeBytes: 3 };
 

@@ -210,7 +210,9 @@ describe("the zeros after a run of small records", () => {
 });
 
 test("reports a record that has lost only its padding, and gives its key no other bytes", async () => {
-  const [disk, cut, next] = [new SimDisk(), Buffer.from("abc"), Buffer.from("xyz")];
+  const disk = new SimDisk();
+  const cut = Buffer.from("abc");
+  const next = Buffer.from("xyz");
   const before = await open(disk);
   await storeBlob(before, cut);
   await before.close();
@@ -241,7 +243,8 @@ describe("the last segment", () => {
   }
 
   test("is compacted if most of it is unused, also while a blob arrives", async () => {
-    const [disk, late] = [new SimDisk(), bytesOf(500, 9)];
+    const disk = new SimDisk();
+    const late = bytesOf(500, 9);
     const backend = await mostlyDeleted(disk);
     const [{ segment }] = await Promise.all([compact(backend), storeBlob(backend, late)]);
     expect([segment, segmentsIn(disk), (await compact(backend)).segment]).toEqual([1, ["00000002.seg"], null]);
@@ -407,7 +410,10 @@ describe("group commit", () => {
 });
 
 describe("damage", () => {
-  const [one, two, gone, last] = [bytesOf(100, 1), bytesOf(133, 2), bytesOf(90, 3), bytesOf(77, 4)] as const;
+  const one = bytesOf(100, 1);
+  const two = bytesOf(133, 2);
+  const gone = bytesOf(90, 3);
+  const last = bytesOf(77, 4);
 
   async function written(): Promise<SimDisk> {
     const disk = new SimDisk();
@@ -686,7 +692,8 @@ describe("segment files that disappear while the node is stopped are detected by
 });
 
 test("an erasure compacts exactly the segments with deleted data, also the active one", async () => {
-  const [disk, options] = [new SimDisk(), { maxSegmentBytes: 5_000 }];
+  const disk = new SimDisk();
+  const options = { maxSegmentBytes: 5_000 };
   const backend = await open(disk, options);
   const blobs = Array.from({ length: 28 }, (_, i) => bytesOf(401, i + 1));
   for (const blob of blobs) await storeBlob(backend, blob);

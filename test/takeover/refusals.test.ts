@@ -42,7 +42,8 @@ test("refuses further drives, and a data folder that would be a bucket", async (
 });
 
 test("reads no file through a symbolic link", async () => {
-  const [folder, outside] = [await volumeWith({}), await volumeWith({ "part.1": "secret" })];
+  const folder = await volumeWith({});
+  const outside = await volumeWith({ "part.1": "secret" });
   fs.symlinkSync(outside, join(folder, "link"));
   const volume = await Volume.open(folder, [], new AbortController().signal);
   expect(() => volume.read("link/part.1")).toThrow("symbolic link");
@@ -73,7 +74,8 @@ test("a file that cask may not read is never left out as damaged", () => {
 });
 
 test("ignores what a NAS and file managers leave, and a new empty folder is no change of MinIO's data", async () => {
-  const [folder, print] = [await volumeWith({ "@eaDir/index": "", "docs/.DS_Store": "" }), jest.fn()];
+  const folder = await volumeWith({ "@eaDir/index": "", "docs/.DS_Store": "" });
+  const print = jest.fn();
   await dryRun([folder], { CASK_KEEP_FREE: "0" }, print);
   expect(print).toHaveBeenCalledWith(expect.stringContaining("in 1 bucket"));
   const volume = await Volume.open(folder, [], new AbortController().signal);
@@ -83,10 +85,8 @@ test("ignores what a NAS and file managers leave, and a new empty folder is no c
 });
 
 test("reads inline data whose flag an older MinIO has dropped", async () => {
-  const [volume, bytes] = [
-    await Volume.open(await volumeWith({}), [], new AbortController().signal),
-    Buffer.from("hello"),
-  ];
+  const volume = await Volume.open(await volumeWith({}), [], new AbortController().signal);
+  const bytes = Buffer.from("hello");
   const inline = Buffer.concat([volume.hashes.ofBlock(bytes), bytes]);
   const data = {
     folder: "absent",

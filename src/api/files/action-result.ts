@@ -111,7 +111,8 @@ function* fieldsOf(message: Uint8Array): Generator<Field> {
   };
   while (at < message.length) {
     const tag = varint();
-    const [number, type] = [Math.floor(tag / 8), tag % 8];
+    const number = Math.floor(tag / 8);
+    const type = tag % 8;
     if (number === 0) throw new RangeError("the field has no number");
     if (type === 0) yield { number, value: varint() };
     else if (type === 2) {

@@ -15,7 +15,9 @@ const WAIT_MAX_SECONDS = 60;
 /** `GET /files/<bucket>/?events&cursor=&wait=&prefix=&suffix=&limit=` */
 export async function answerFeed({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["events", "cursor", "wait", "prefix", "suffix", "limit"]);
-  const [{ feed }, prefix, suffix] = [context.objects, query.get("prefix") ?? "", query.get("suffix") ?? ""];
+  const { feed } = context.objects;
+  const prefix = query.get("prefix") ?? "";
+  const suffix = query.get("suffix") ?? "";
   const { access } = context;
   const caller = () => access.callerOf(req);
   // A cursor can reach into the past, so the feed shows deleted names.

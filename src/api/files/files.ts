@@ -85,7 +85,9 @@ export async function answerPublic(
   refusal: unknown,
 ): Promise<void> {
   if (req.method !== "GET" && req.method !== "HEAD") throw refusal;
-  const [exchange, place, query] = [{ context, req, res }, placeIn(req), queryIn(req)];
+  const exchange = { context, req, res };
+  const place = placeIn(req);
+  const query = queryIn(req);
   if (asksForHistory(query)) throw refusal;
   const isLink =
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
@@ -134,8 +136,10 @@ export function sendFileWith(
   if (req.method === "GET") context.accessTimes.note([version, ...needed]);
   // Otherwise the file's own `Cache-Control` could let a shared cache pass it on.
   const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
-  const [content, headers] = [context.objects.content(version), headersOf(version, own)];
-  const [stallMs, nowMs] = [context.writeTimeoutMs, context.clock.wallMs()];
+  const content = context.objects.content(version);
+  const headers = headersOf(version, own);
+  const stallMs = context.writeTimeoutMs;
+  const nowMs = context.clock.wallMs();
   return serveContent(req, res, { content, headers, stallMs, nowMs });
 }
 

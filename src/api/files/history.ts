@@ -24,7 +24,8 @@ export async function findEarlier(
   query: URLSearchParams,
 ): Promise<ObjectVersion> {
   context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...PAST });
-  const [{ history }, id] = [context.objects, query.get(VERSION_ID)];
+  const { history } = context.objects;
+  const id = query.get(VERSION_ID);
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
   const found = await (id === null
     ? history.findAt(bucket, name, timeIn(query))

@@ -102,7 +102,8 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const { context, req, res } = exchange;
   const isPage = wantsPage(req);
   if (!isPage) assertKnown("parameter", query.keys(), [...LIST_PARAMETERS, "deleted"]);
-  const [prefix, after] = [query.get("prefix") ?? "", query.get("after") ?? ""];
+  const prefix = query.get("prefix") ?? "";
+  const after = query.get("after") ?? "";
   const isDeleted = query.has("deleted");
   const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
   const part = {

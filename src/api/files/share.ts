@@ -18,7 +18,8 @@ type Place = Pick<ObjectVersion, "bucket" | "name">;
 export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["share", "for"]);
   const { access, objects, clock } = context;
-  const [key, name] = [access.keyFor(req), query.get("share") ?? ""];
+  const key = access.keyFor(req);
+  const name = query.get("share") ?? "";
   access.check(req, { action: "s3:GetObject", bucket, scope: name });
   const wantedMs = clock.wallMs() + 1_000 * secondsIn(query.get("for") ?? "7d", LINK_MAX_DAYS);
   const until = Math.floor(Math.min(wantedMs, key?.endsMs ?? wantedMs) / 1_000);
@@ -46,7 +47,8 @@ export function checkLink(
   const until = query.get("until") ?? "";
   const isSigned =
     key && key.name !== ANONYMOUS && access.verify(key, signedText(place, until), query.get("signature") ?? "");
-  const [caller, action] = [{ ...access.callerOf(req), key }, "s3:GetObject"] as const;
+  const caller = { ...access.callerOf(req), key } as const;
+  const action = "s3:GetObject";
   const decision = isSigned ? access.decide(caller, { action, bucket: place.bucket, scope: place.name }) : null;
   if (decision) noteVerdict(req, { ...decision, caller, action, bucket: place.bucket, scope: place.name }, true);
   if (decision?.statement?.isUnknown) throw damagedPolicy();

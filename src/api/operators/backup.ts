@@ -124,7 +124,8 @@ async function* blobs({ cluster, objects }: OperatorContext, signal: AbortSignal
 async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const key = parseKey(req.params["key"] as string);
-  const [sizeBytes, blobBytes] = [sizeIn(req, "size"), sizeIn(req, "blob")];
+  const sizeBytes = sizeIn(req, "size");
+  const blobBytes = sizeIn(req, "blob");
   if (sizeBytes >= blobBytes) throw new CaskError("BAD_REQUEST", "blob: expected more bytes than size");
   if (req.method === "HEAD") {
     const footer = { start: sizeBytes, end: blobBytes - 1 };

@@ -53,7 +53,8 @@ class Pass {
   }
 
   private async *encryptBucket(bucket: string, prefix: string): AsyncGenerator<EncryptionLine> {
-    const [{ objects, multipart }, { progress }] = [this.context, this];
+    const { objects, multipart } = this.context;
+    const { progress } = this;
     // Uploads come first, so that one which is completed meanwhile is either counted or encrypted.
     const hasOtherKey = (upload: ObjectVersion) =>
       !hasCustomerKey(upload) && upload.details.encryption?.key !== progress.key;
@@ -68,7 +69,8 @@ class Pass {
   private async *encryptPage(page: readonly ListedVersion[]): AsyncGenerator<EncryptionLine> {
     const { objects, clock } = this.context;
     const { progress, signal } = this;
-    const [queue, problems] = [page.values(), [] as EncryptionLine[]];
+    const queue = page.values();
+    const problems: EncryptionLine[] = [];
     const work = async () => {
       for (const version of queue) {
         progress.checked++;

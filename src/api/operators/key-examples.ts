@@ -9,7 +9,8 @@ export function examplesFor(
   key: AccessKey,
   address = cluster.baseUrl,
 ): Record<string, string> {
-  const [{ name, secret }, [first]] = [key, grantsOf(key)];
+  const { name, secret } = key;
+  const [first] = grantsOf(key);
   const bucket = first?.bucket ? `${first.bucket}/` : "";
   const place = bucket + (first?.prefix ?? "");
   const credentials = key.isUser

@@ -91,7 +91,8 @@ async function add(context: OperatorContext, req: Request, res: Response): Promi
   const sent = await operation(context, req, res);
   if (!wantsPage(req)) return create(context, res, sent);
   const { step, ...entered } = sent;
-  const [fields, given] = [formOf(entered), withChoices(entered)];
+  const fields = formOf(entered);
+  const given = withChoices(entered);
   const send = (body: Html) =>
     sendKeysPage(context, res, body, fields.has("parent") ? "Create a service account" : "Create an access key");
   const edit = async (problem?: string) =>
@@ -145,7 +146,8 @@ async function wantedKey(
   const end = time === "" ? {} : { endsMs: Math.floor(clock.wallMs()) + 1_000 * secondsIn(time, KEY_MAX_DAYS) };
   if ("parent" in given) {
     assertKnown("field", Object.keys(given), ["name", "parent", "policy", "for", "key_secret", "secret"]);
-    const [parent, text] = [textIn(given, "parent"), textIn({ policy: "", ...given }, "policy")];
+    const parent = textIn(given, "parent");
+    const text = textIn({ policy: "", ...given }, "policy");
     const account = {
       parent,
       parentId: await parentIdOf(storedKeys, parent),

@@ -22,7 +22,8 @@ type Given = Record<string, unknown>;
 
 /** Policies, and what they mean for keys: for `cask key` and browsers. */
 export function policyRoutes(context: OperatorContext): Router {
-  const [router, { policies }] = [Router(), context];
+  const router = Router();
+  const { policies } = context;
   /** `change` returns what it has done. */
   const changing =
     (fields: readonly string[], change: (name: string, given: Given) => Promise<string>, form: Form = rejectionPage) =>
@@ -79,7 +80,8 @@ function showingAgain(context: OperatorContext, res: Response, given: Given, for
 }
 
 async function changeKey({ storedKeys, policies }: OperatorContext, name: string, given: Given): Promise<string> {
-  const [{ change }, names] = [given, namesIn(given)];
+  const { change } = given;
+  const names = namesIn(given);
   if (change === "enable" || change === "disable") {
     await storedKeys.setDisabled(name, change === "disable");
     return `${change}d the access key ${name}`;
@@ -94,7 +96,9 @@ async function changeKey({ storedKeys, policies }: OperatorContext, name: string
 /** Asks the evaluator as a request would. `place`: a bucket, with the name of a file or the prefix of a list. */
 async function explain({ access, storedKeys, objects }: OperatorContext, given: Given): Promise<KeyDecision> {
   assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
-  const [name, wanted, place] = [textIn(given, "name"), textIn(given, "action").toLowerCase(), textIn(given, "place")];
+  const name = textIn(given, "name");
+  const wanted = textIn(given, "action").toLowerCase();
+  const place = textIn(given, "place");
   const action = ACTIONS.find((each) => [wanted, `s3:${wanted}`].includes(each.toLowerCase()));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${ACTIONS.join(", ")}`);
   const answer = (allowed: boolean, reason: string) => ({ name, action, place, allowed, reason });

@@ -102,7 +102,8 @@ function upgradeRefusal(context: OperatorContext, { nodes, reports }: Survey): s
 
 /** Returns why a retired node must keep running, or null. */
 function waitOf(context: OperatorContext, { reports }: Survey, uuid: string): string | null {
-  const [url, drain] = [urlsOf(context, [uuid]), reports.get(uuid)?.drain];
+  const url = urlsOf(context, [uuid]);
+  const drain = reports.get(uuid)?.drain;
   if (drain?.state !== "done") return `${url}: ${drain?.state === "draining" ? drain.text : "the drain begins"}`;
   const staying = [...reports.values()].filter(({ state }) => !state.isDraining);
   const isKnown = staying.length > 0 && staying.every(({ removable }) => removable.includes(uuid));

@@ -66,7 +66,8 @@ export function adminRoutes(context: OperatorContext): Router {
 }
 
 function readyz(context: OperatorContext, res: Response): void {
-  const [reason, doubt] = [notReadyBecause(context), doubtAboutNames(context.objects.status())];
+  const reason = notReadyBecause(context);
+  const doubt = doubtAboutNames(context.objects.status());
   res
     .status(reason === null ? 200 : 503)
     .type("text/plain")

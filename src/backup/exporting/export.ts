@@ -37,7 +37,8 @@ interface Item {
 /** Writes the current objects of a snapshot as ordinary files. Needs no node, and may be killed and repeated. */
 export async function exportSnapshot(options: ExportOptions): Promise<ExportResult> {
   const { target, keyring, snapshot: wanted = "", place, onNote = () => undefined } = options;
-  const [scratch, folder] = [new Scratch(), new OutputFolder(options.to)];
+  const scratch = new Scratch();
+  const folder = new OutputFolder(options.to);
   const counts = { restored: 0, unchanged: 0, escaped: 0, problems: 0 };
   const onDamaged = (problem: string) => {
     counts.problems++;

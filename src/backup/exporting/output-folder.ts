@@ -5,7 +5,8 @@ import { asCaskError, CaskError, hasCode } from "../../core/errors.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import type { FileSystemLimits } from "./paths.ts";
 
-const [UNFINISHED, LOCK] = [".cask-unfinished", "lock"];
+const UNFINISHED = ".cask-unfinished";
+const LOCK = "lock";
 const PATH_MAX_BYTES = process.platform === "darwin" ? 1_023 : 4_095;
 
 /** The folder of an export. It follows no symbolic link inside, and replaces nothing. */
@@ -59,7 +60,8 @@ export class OutputFolder {
 
   /** Returns null if nothing is at the path. Throws if something of another kind is there, or on the way there. */
   find(path: readonly string[], isFolder: boolean): { readonly file: string; readonly sizeBytes: number } | null {
-    let [file, sizeBytes] = [this.root, 0];
+    let file = this.root;
+    let sizeBytes = 0;
     for (const [i, name] of path.entries()) {
       file = join(file, name);
       const found = lstatSync(file, { throwIfNoEntry: false });
@@ -78,7 +80,8 @@ export class OutputFolder {
 
   /** The file gets its name when it is complete and on the disk. */
   async write(path: readonly string[], chunks: AsyncIterable<Uint8Array>, modifiedMs?: number): Promise<void> {
-    const [temporary, final] = [join(this.unfinished, String(this.count++)), join(this.root, ...path)];
+    const temporary = join(this.unfinished, String(this.count++));
+    const final = join(this.root, ...path);
     const file = await open(temporary, "wx");
     try {
       await writeFile(file, chunks);

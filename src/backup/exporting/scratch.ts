@@ -13,10 +13,8 @@ export class Scratch {
     this.database.exec(`PRAGMA journal_mode = OFF; PRAGMA cache_size = -16384; BEGIN;
       CREATE TABLE lines (json TEXT);
       CREATE TABLE claims (place BLOB PRIMARY KEY, owner TEXT) WITHOUT ROWID`);
-    const [find, add] = [
-      this.database.prepare("SELECT owner FROM claims WHERE place = ?"),
-      this.database.prepare("INSERT INTO claims VALUES (?, ?)"),
-    ];
+    const find = this.database.prepare("SELECT owner FROM claims WHERE place = ?");
+    const add = this.database.prepare("INSERT INTO claims VALUES (?, ?)");
     this.claim = (path, owner) => {
       const place = hash("sha256", path, "buffer");
       const first = find.get(place);

@@ -14,7 +14,8 @@ export function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFil
 }
 
 export function isSame(saved: SavedFile, current: ListedFile): boolean {
-  const [{ file }, { details, expiresMs }] = [saved, current];
+  const { file } = saved;
+  const { details, expiresMs } = current;
   const attributesOf = ({ type, modifiedMs, headers, metadata, acl, tags }: typeof file | typeof details) =>
     JSON.stringify([type, modifiedMs, headers, metadata, acl, tags]);
   const hasContent = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);

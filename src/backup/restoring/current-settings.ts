@@ -104,7 +104,8 @@ export class CurrentSettings {
   }
 
   private withoutDeletions(name: string, wanted: BucketSettings, { nowMs, onNote }: Choice): BucketSettings {
-    const [bucket, next] = [this.of(name), { ...wanted }];
+    const bucket = this.of(name);
+    const next = { ...wanted };
     const { settings: now, oldest } = bucket;
     const { ttlSeconds, maxBytes } = next;
     if (ttlSeconds && ttlSeconds !== now.ttlSeconds && oldest && oldest.modifiedMs + 1_000 * ttlSeconds <= nowMs) {

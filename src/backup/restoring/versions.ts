@@ -122,7 +122,8 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
       : [];
   }
   const outcomes: Outcome[] = [];
-  let [isCovered, isRepaired] = [false, false];
+  let isCovered = false;
+  let isRepaired = false;
   /** A lifecycle rule ends a marker that is alone. So each older file brings the latest marker along. */
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {

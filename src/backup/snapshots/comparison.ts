@@ -62,7 +62,9 @@ export interface Comparison {
 /** Compares by names, so that new files hide no loss. Files that have expired or were evicted do not count. */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new CurrentFiles(versionsIn(now.lines));
-  const [settings, losses, changes] = [new Map<string, BucketSettings>(), new Losses(), new Losses()];
+  const settings = new Map<string, BucketSettings>();
+  const losses = new Losses();
+  const changes = new Losses();
   let isSameCluster = false;
   for await (const saved of before) {
     if ("settings" in saved) settings.set(saved.bucket, saved.settings);
@@ -86,7 +88,9 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
       found && isDeepStrictEqual(found.contents, saved.contents) ? sizeOf(saved) : null,
     );
   }
-  const [hasShrunk, isIncomplete, isUnlike] = [losses.exceed(1 / 2), losses.exceed(1 / 10), changes.exceed(1 / 2)];
+  const hasShrunk = losses.exceed(1 / 2);
+  const isIncomplete = losses.exceed(1 / 10);
+  const isUnlike = changes.exceed(1 / 2);
   return { hasShrunk, isIncomplete, isUnlike, isSameCluster };
 }
 

@@ -10,7 +10,8 @@ export async function* resumed(
   reopen: (offset: number) => Promise<AsyncIterable<Uint8Array>>,
   failed: (error: unknown) => Error,
 ): AsyncGenerator<Uint8Array> {
-  let [offset, failures] = [0, 0];
+  let offset = 0;
+  let failures = 0;
   for (let chunks = first; ; chunks = await reopen(offset)) {
     try {
       for await (const chunk of chunks) {

@@ -29,12 +29,14 @@ export async function askAdmin<Answer = void>(
     typeof content === "string"
       ? Buffer.from(content)
       : await sealEnvelope(JSON.stringify(content), alias.secretKey, new SystemRandom());
-  const [signer, agent] = [await (await clientOf(call, alias)).config.signer(), await agentFor(call, alias.url)];
+  const signer = await (await clientOf(call, alias)).config.signer();
+  const agent = await agentFor(call, alias.url);
   const { protocol, hostname, host, pathname: path } = url;
   const { headers } = await signer.sign({ method, protocol, hostname, path, query, headers: { host }, body });
   const answer = await patiently(call, async () => {
     const response = await send(url, { method, headers, agent }, body);
-    const [bytes, { statusCode: httpStatusCode = 0 }] = [await buffer(response), response];
+    const bytes = await buffer(response);
+    const { statusCode: httpStatusCode = 0 } = response;
     if (httpStatusCode < 300) return bytes;
     const { Code, Message = `${url.origin} answered ${httpStatusCode}` } = String(bytes).startsWith("{")
       ? JSON.parse(String(bytes))

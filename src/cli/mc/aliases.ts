@@ -83,7 +83,8 @@ export function checkUrl(name: string, { url }: Alias): void {
 
 /** Without `alias`, removes the name. */
 export async function storeAlias(call: Call, name: string, alias?: Alias): Promise<void> {
-  const [stored, spare] = [await readConfig(call), spareFolder(call)];
+  const stored = await readConfig(call);
+  const spare = spareFolder(call);
   const aliases = { ...stored, [name]: alias && { ...alias, api: "s3v4", path: "auto" } };
   try {
     await mkdir(configFolder(call), { recursive: true, mode: 0o700 });

@@ -20,7 +20,8 @@ export async function agentFor(call: Call, url: string): Promise<Agent> {
   const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
   const options = { keepAlive: true, ...(!isLoopback && { proxyEnv: call.io.env }) };
   if (protocol === "http:") return new http.Agent(options);
-  const [https, tls] = [process.getBuiltinModule("node:https"), process.getBuiltinModule("node:tls")];
+  const https = process.getBuiltinModule("node:https");
+  const tls = process.getBuiltinModule("node:tls");
   if (call.has("insecure")) return new https.Agent({ ...options, rejectUnauthorized: false });
   const folder = join(configFolder(call), "certs", "CAs");
   const ca = [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];

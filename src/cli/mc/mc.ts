@@ -36,7 +36,9 @@ async function carryOut(call: Call, words: readonly string[]): Promise<void> {
 
 /** Flags may be anywhere, with one dash or two. Their values go into `call`. */
 function parse(call: Call, words: string[]): ParsedLine {
-  const [operands, typed, flags] = [[] as string[], [] as string[], new Map<string, string>()];
+  const operands: string[] = [];
+  const typed: string[] = [];
+  const flags = new Map<string, string>();
   let name = "";
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
     const [, dashes, given = "", inline] = /^(--?)([^=]+)(?:=(.*))?$/s.exec(word) ?? [];

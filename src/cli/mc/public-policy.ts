@@ -16,7 +16,9 @@ export interface Policy {
 }
 
 const ARN = "arn:aws:s3:::";
-const [LOCATE, LIST, LIST_UPLOADS] = ["s3:GetBucketLocation", "s3:ListBucket", "s3:ListBucketMultipartUploads"];
+const LOCATE = "s3:GetBucketLocation";
+const LIST = "s3:ListBucket";
+const LIST_UPLOADS = "s3:ListBucketMultipartUploads";
 const WRITES = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
 
 function all<T>(some: Some<T>): T[] {
@@ -51,17 +53,20 @@ export function permissionOf(policy: Policy, bucket: string, prefix: string): st
   if (statements.length === 0) return "private";
   if (!statements.some(({ Action }) => all(Action).includes(LOCATE))) return "custom";
   const grants = grantsIn(policy).filter(({ resource }) => covers(resource, `${bucket}/${prefix}`));
-  const [reads, writes] = [grants.some((each) => each.reads), grants.some((each) => each.writes)];
+  const reads = grants.some((each) => each.reads);
+  const writes = grants.some((each) => each.writes);
   if (reads) return writes ? "public" : "download";
   return writes ? "upload" : "custom";
 }
 
 /** Replaces what everybody may do under exactly this prefix. Other prefixes, users and all Deny statements stay. */
 export function withPermission(policy: Policy, bucket: string, prefix: string, permission: string) {
-  const [reads, writes] = [/^(download|public)$/.test(permission), /^(upload|public)$/.test(permission)];
+  const reads = /^(download|public)$/.test(permission);
+  const writes = /^(upload|public)$/.test(permission);
   if (!reads && !writes && !/^(none|private)$/.test(permission))
     throw new Error(`${permission}: expected private, download, upload or public`);
-  const [ofBucket, ofObjects] = [ARN + bucket, `${ARN}${bucket}/${prefix}*`];
+  const ofBucket = ARN + bucket;
+  const ofObjects = `${ARN}${bucket}/${prefix}*`;
   const onBucket = [(reads || writes) && LOCATE, reads && !prefix && LIST, writes && LIST_UPLOADS].filter(
     (each) => each !== false,
   );

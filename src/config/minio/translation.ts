@@ -194,7 +194,8 @@ function adminKey({ env, minio, warn }: Source): string | undefined {
     ["MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"],
   ] as const;
   for (const [ofName, ofSecret] of pairs) {
-    const [name, secret] = [minio.secret(ofName)?.trim(), minio.secret(ofSecret)];
+    const name = minio.secret(ofName)?.trim();
+    const secret = minio.secret(ofSecret);
     if (name === undefined && secret === undefined) continue;
     if (name === undefined || secret === undefined) throw cannotStart(`set both ${ofName} and ${ofSecret}`);
     if (name === ANONYMOUS) throw cannotStart(`${ofName}: cask reserves the name ${ANONYMOUS}; choose another`);

@@ -73,7 +73,8 @@ export class MinioVariables {
 
   /** Returns the result of `translate`, and the variables that it read and that are set. */
   traced<T>(translate: () => T): [result: T, names: string[]] {
-    const [count, result] = [this.read.length, translate()];
+    const count = this.read.length;
+    const result = translate();
     return [result, [...new Set(this.read.slice(count))].filter((name) => this.values.has(name))];
   }
 

@@ -8,10 +8,8 @@ export function webhooksIn(minio: MinioVariables): string | undefined {
   const ends = minio.unread().flatMap((name) => (`${name}_`.startsWith(`${ENABLE}_`) ? name.slice(ENABLE.length) : []));
   const entries = ends.flatMap((end) => {
     const get = (name: string) => minio.get(PREFIX + name + end)?.trim();
-    const [url, options] = [
-      get("ENDPOINT"),
-      { token: get("AUTH_TOKEN"), cert: get("CLIENT_CERT"), key: get("CLIENT_KEY") },
-    ];
+    const url = get("ENDPOINT");
+    const options = { token: get("AUTH_TOKEN"), cert: get("CLIENT_CERT"), key: get("CLIENT_KEY") };
     for (const needless of ["QUEUE_DIR", "QUEUE_LIMIT", "COMMENT"]) get(needless); // the metadata is the queue
     if (minio.isOff(ENABLE + end)) return [];
     const href = URL.parse(url ?? "")?.href ?? "";

@@ -28,7 +28,8 @@ document.addEventListener("click", (event) => {
 });
 
 // Browsers send the key in http://name:secret@host/ only after a challenge that would also open their dialog.
-const [login, address] = [document.forms.namedItem("login"), new URL(document.URL)];
+const login = document.forms.namedItem("login");
+const address = new URL(document.URL);
 if (login && address.password) {
   for (const [name, value] of Object.entries({ name: address.username, secret: address.password })) {
     /** @type {HTMLInputElement} */ (login.elements.namedItem(name)).value = decodeURIComponent(value);

@@ -81,7 +81,9 @@ export function share({ bucket, name }) {
     asking.abort(); // a late response would have another time
     asking = new AbortController();
     const { signal } = asking;
-    [link.value, status.textContent, copy.textContent] = ["", "", "Copy"];
+    link.value = "";
+    status.textContent = "";
+    copy.textContent = "Copy";
     try {
       const query = new URLSearchParams({ share: name, for: time.value });
       const { path, expires } = JSON.parse(await send(`/files/${bucket}/?${query}`, { signal }));

@@ -22,11 +22,13 @@ function downloadArchive(entries) {
 /** @param {HTMLElement} button in the row of a folder */
 async function showSize(button) {
   const entry = entryAt(button);
-  const [size, count] = [document.createElement("output"), document.createElement("output")];
+  const size = document.createElement("output");
+  const count = document.createElement("output");
   button.parentElement?.nextElementSibling?.replaceChildren(count);
   button.replaceWith(Object.assign(size, { tabIndex: -1, value: "counting" }));
   size.focus();
-  let [files, bytes] = [0, 0];
+  let files = 0;
+  let bytes = 0;
   try {
     for await (const file of filesBelow(entry)) {
       if (!size.isConnected) return;

@@ -70,7 +70,8 @@ export async function refresh() {
 }
 
 function showSelection() {
-  const [all, status] = [document.getElementById("all"), document.getElementById("selected")];
+  const all = document.getElementById("all");
+  const status = document.getElementById("selected");
   if (!(all instanceof HTMLInputElement && status)) return;
   const each = boxes();
   const count = each.filter(({ checked }) => checked).length;

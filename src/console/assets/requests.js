@@ -103,7 +103,8 @@ export function send(url, { method = "GET", headers, body, signal, silenceMs = S
  * @param {(reason: string) => void} onWait
  */
 export async function sendPatiently(url, sending, onWait) {
-  const [broken, busy] = [[...BROKEN_RETRY_MS], [...BUSY_RETRY_MS]];
+  const broken = [...BROKEN_RETRY_MS];
+  const busy = [...BUSY_RETRY_MS];
   while (true) {
     try {
       return await send(url, sending);

@@ -94,10 +94,8 @@ function listOf(steps) {
  * @param {string} old what was left out
  */
 async function rollBack(changes, now, old) {
-  const [stopping, progress] = [
-    new AbortController(),
-    Object.assign(document.createElement("span"), { ariaLive: "off" }),
-  ];
+  const stopping = new AbortController();
+  const progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
   const gone = /** @type {Change[]} */ ([]);
   let count = 0;
   const onWait = (/** @type {string} */ reason) => {

@@ -96,7 +96,8 @@ export class Transfer {
       await answer.body?.cancel();
       return false;
     }
-    const [stored, own] = [new Uint8Array(await answer.arrayBuffer()), new Uint8Array(await file.arrayBuffer())];
+    const stored = new Uint8Array(await answer.arrayBuffer());
+    const own = new Uint8Array(await file.arrayBuffer());
     return own.every((byte, i) => byte === stored[i]);
   }
 
@@ -106,7 +107,8 @@ export class Transfer {
     const count = Math.ceil(file.size / partBytes);
     checkPartCount(count);
     this.chosen.parts ??= new PartsUpload(this.path);
-    const [parts, requests] = [this.chosen.parts, new PageRequests(this.onWait)];
+    const parts = this.chosen.parts;
+    const requests = new PageRequests(this.onWait);
     await parts.begin(requests, file.type === "" ? {} : { "content-type": file.type }, this.signal);
     await forEachOf([...Array(count).keys()], REQUESTS_CONCURRENCY, async (i) => {
       const part = file.slice(i * partBytes, (i + 1) * partBytes);

@@ -6,7 +6,8 @@ export function localValue(date) {
 /** "UTC", "UTC-8", "UTC+5:30". @param {Date} date */
 export function zoneAt(date) {
   const offset = date.getTimezoneOffset();
-  const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60];
+  const hours = Math.floor(Math.abs(offset) / 60);
+  const minutes = Math.abs(offset) % 60;
   return offset === 0 ? "UTC" : `UTC${offset < 0 ? "+" : "-"}${hours}${minutes ? `:${minutes}` : ""}`;
 }
 

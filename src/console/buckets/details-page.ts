@@ -170,7 +170,8 @@ function tagSection({ file, refused }: DetailsPage): Html {
 }
 
 function copySection({ file, targets, offers, refused }: DetailsPage): Html {
-  const [bucket, name] = [refused?.fields.get("bucket") ?? file.bucket, refused?.fields.get("name") ?? file.name];
+  const bucket = refused?.fields.get("bucket") ?? file.bucket;
+  const name = refused?.fields.get("name") ?? file.name;
   const options = targets.map((each) => html`<option ${each === bucket && "selected"}>${each}</option>`);
   return html`<section class="topic"><div><h2>${offers("move") ? "Rename, move or copy" : "Copy"}</h2>
 <p>No object is replaced. The new object gets the current time, and a large one takes a while.</p></div>

@@ -60,7 +60,8 @@ function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): Lif
 export function objectLockIn(fields: URLSearchParams): Partial<BucketSettings> {
   assertKnown("field", fields.keys(), ["mode", "period", "period_unit"]);
   if (!fields.get("mode") && !fields.get("period")) return { objectLock: {} };
-  const [mode, unit] = [RETENTION_MODES.find((each) => each === fields.get("mode")), fields.get("period_unit")];
+  const mode = RETENTION_MODES.find((each) => each === fields.get("mode"));
+  const unit = fields.get("period_unit");
   if (!mode) throw new CaskError("BAD_REQUEST", "choose a retention mode, or clear the period");
   if (unit !== "days" && unit !== "years") throw new CaskError("BAD_REQUEST", "period_unit: expected days or years");
   return { objectLock: { byDefault: retentionPeriod(mode, Number(fields.get("period")), unit) } };

@@ -40,7 +40,9 @@ export function historySection(
   const rows = versions.map((version) => {
     const { id, state, sizeBytes, details } = version;
     const sinceMs = timesOf(version)[0] as number;
-    const [since, isFile, lock] = [utcText(sinceMs), !isDeleteMarker(version), lockText(details)];
+    const since = utcText(sinceMs);
+    const isFile = !isDeleteMarker(version);
+    const lock = lockText(details);
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
     const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore"><button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button></form>`;
     const change = (action: VersionAction, text: string, label: string) =>

@@ -51,7 +51,9 @@ export function notificationsIn(
     const kept = former.filter((rule) => !fields.has("remove", fieldOf(rule)));
     return { eventRules: kept.length > 0 ? kept : undefined };
   }
-  const [target, prefix, suffix] = [fields.get("target") ?? "", fields.get("prefix") ?? "", fields.get("suffix") ?? ""];
+  const target = fields.get("target") ?? "";
+  const prefix = fields.get("prefix") ?? "";
+  const suffix = fields.get("suffix") ?? "";
   const events = [...new Set(fields.getAll("event"))];
   const eventRules = [...former, { id: "", arn: `arn:minio:sqs::${target}:webhook`, target, events, prefix, suffix }];
   checkEventRules(eventRules);

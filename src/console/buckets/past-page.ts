@@ -83,7 +83,8 @@ function momentSection({ moments, folder, isPresent, atMs: shownMs }: PastPage):
 }
 
 function row({ name, file, change }: PastEntry, folder: string, chosen: Record<string, string>): Html {
-  const [own, mark] = [shown(name, folder), change && html` ${MARKS[change]}`];
+  const own = shown(name, folder);
+  const mark = change && html` ${MARKS[change]}`;
   if (!file)
     return html`<tr><th scope="row" class="wide"><a href="${query({ prefix: name, ...chosen })}">${own}</a>${mark}</th><td></td><td></td><td></td></tr>`;
   return html`<tr><th scope="row" class="wide">${own}${file.isUncertain && " (uncertain: a clock was wrong)"}${mark}</th>

@@ -93,7 +93,8 @@ function tagsIn(fields: URLSearchParams): Partial<BucketSettings> {
 
 function amountIn(fields: URLSearchParams, name: string, units: Units): number | null {
   assertKnown("field", fields.keys(), [name, `${name}_unit`]);
-  const [text, unit] = [fields.get(name) ?? "", fields.get(`${name}_unit`) ?? ""];
+  const text = fields.get(name) ?? "";
+  const unit = fields.get(`${name}_unit`) ?? "";
   if (text === "") return null;
   const value = Math.round(Number(text) * (units.get(unit) ?? Number.NaN));
   if (Number.isSafeInteger(value) && value > 0) return value;

@@ -3,7 +3,8 @@ import type { Notice } from "../../peer/overview-protocol.ts";
 import type { Status } from "../../serving/status/status.ts";
 
 /** A backlog of this age is mentioned also without an error, and then counts as a problem. */
-const [LATE_SECONDS, STUCK_SECONDS] = [60, 900];
+const LATE_SECONDS = 60;
+const STUCK_SECONDS = 900;
 
 /** One notice for each webhook that fails, or is behind. */
 export function aboutEvents({ events }: Status): Notice[] {
@@ -11,7 +12,8 @@ export function aboutEvents({ events }: Status): Notice[] {
     .filter(({ last_error, oldest_age_seconds: age }) => last_error !== null || age >= LATE_SECONDS)
     .sort((a, b) => b.oldest_age_seconds - a.oldest_age_seconds);
   const notices = [...Map.groupBy(late, ({ target }) => target)].map(([target, queues]): Notice => {
-    const [count, age] = [queues.reduce((sum, { backlog }) => sum + backlog, 0), queues[0]?.oldest_age_seconds ?? 0];
+    const count = queues.reduce((sum, { backlog }) => sum + backlog, 0);
+    const age = queues[0]?.oldest_age_seconds ?? 0;
     const buckets = queues.length === 1 ? queues[0]?.bucket : "several buckets";
     const error = queues.find(({ last_error }) => last_error)?.last_error;
     return {

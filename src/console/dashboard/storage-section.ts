@@ -37,10 +37,8 @@ unless <code>CASK_MAX_REPLICATION</code> is set.</p>`;
 
 function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): Html | null {
   const basis = !isAlone && ", without replicas";
-  const [files, bytes] = [
-    sum(buckets.map(({ old }) => old?.files ?? 0)),
-    sum(buckets.map(({ old }) => old?.bytes ?? 0)),
-  ];
+  const files = sum(buckets.map(({ old }) => old?.files ?? 0));
+  const bytes = sum(buckets.map(({ old }) => old?.bytes ?? 0));
   if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
   const old = html`<p><b>Noncurrent versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}${basis}. A lifecycle rule for noncurrent versions deletes those that are not locked. <a href="${pathTo("buckets")}">Buckets</a> shows where they are.</p>`;
   if (!ended?.files) return old;
@@ -53,7 +51,8 @@ function bucketShares({ status, buckets }: Snapshot): Html {
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
   const others = sorted.splice(BUCKETS_MAX_COUNT);
   const share = (name: Html, some: typeof buckets) => {
-    const [files, bytes] = [sum(some.map((each) => each.files)), sum(some.map((each) => each.bytes))];
+    const files = sum(some.map((each) => each.files));
+    const bytes = sum(some.map((each) => each.bytes));
     return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "object")}` };
   };
   const shown = sorted.map((each) =>

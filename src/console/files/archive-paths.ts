@@ -29,7 +29,8 @@ export class ArchivePaths {
 
   private isFolder(path: string): boolean {
     const begin = `${path}/`;
-    let [low, high] = [0, this.sorted.length];
+    let low = 0;
+    let high = this.sorted.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.sorted[middle] as string) < begin) low = middle + 1;

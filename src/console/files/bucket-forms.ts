@@ -104,9 +104,11 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
     throw new CaskError("BAD_REQUEST", `settings: expected one of ${Object.keys(SETTINGS_ACTIONS).join(", ")}`);
   if (topic === "delete-policy" && !(await objects.bucketRequests.list()).includes(bucket))
     throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
-  const [path, section] = [`${pathTo("bucket", bucket)}?settings`, topic === "delete-policy" ? "policy" : topic];
+  const path = `${pathTo("bucket", bucket)}?settings`;
+  const section = topic === "delete-policy" ? "policy" : topic;
   const fields = new URLSearchParams(await readBody(req, context));
-  const [isConfirmed, isAsking] = [fields.has("confirmed", "yes"), fields.has("confirmed", "no")];
+  const isConfirmed = fields.has("confirmed", "yes");
+  const isAsking = fields.has("confirmed", "no");
   fields.delete("confirmed");
   try {
     const former = await objects.bucketRequests.settings(bucket);

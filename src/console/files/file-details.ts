@@ -116,7 +116,8 @@ async function show(
   outcome: Pick<DetailsPage, "done" | "refused">,
 ): Promise<void> {
   const { access, objects } = context;
-  const [caller, signal] = [access.callerOf(req), closeSignal(res)];
+  const caller = access.callerOf(req);
+  const signal = closeSignal(res);
   const may = (action: Action) =>
     access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
   const history = may("s3:ListBucketVersions")
@@ -187,7 +188,8 @@ async function setTags({ context: { objects } }: FileExchange, { bucket, name }:
 /** A move is a copy, and then a deletion if the file still has the copied content. */
 async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
   const { access, objects } = context;
-  const [caller, signal] = [access.callerOf(req), closeSignal(res)];
+  const caller = access.callerOf(req);
+  const signal = closeSignal(res);
   checkBucket(to.bucket);
   checkObjectKey(to.name);
   await access.prepare(to.bucket);

@@ -31,7 +31,8 @@ export async function showBuckets(
 ): Promise<void> {
   const { context, req, res } = exchange;
   const { access, objects } = context;
-  const [opened, text] = [query.get("bucket"), query.get("search") ?? query.get("prefix") ?? ""];
+  const opened = query.get("bucket");
+  const text = query.get("search") ?? query.get("prefix") ?? "";
   if (opened !== null) {
     checkBucket(opened);
     return redirect(res, pathTo("bucket", opened));
@@ -78,7 +79,8 @@ export async function showFiles(
   }: { readonly bucket: string; readonly list: List; readonly from: string; readonly limit: number },
   query: URLSearchParams,
 ): Promise<void> {
-  const [prefix, name] = [query.get("prefix") ?? "", query.get("after")];
+  const prefix = query.get("prefix") ?? "";
+  const name = query.get("after");
   // Files may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
   if (keyIn(prefix) && (await list({ from: "", limit: 1 })).last === "") {
     return redirect(res, `${pathTo("buckets")}?prefix=${prefix}`);
@@ -109,7 +111,8 @@ export async function showFiles(
 
 /** `GET /files/<bucket>/?search=<text>&prefix=<folder>` */
 export async function showSearch(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
-  const [text, folder] = [query.get("search") ?? "", query.get("prefix") ?? ""];
+  const text = query.get("search") ?? "";
+  const folder = query.get("prefix") ?? "";
   if (text !== "" && !keyIn(text) && query.get("match") !== "start") {
     return search(exchange, { text, isAnywhere: true, within: { bucket, folder } }, [bucket]);
   }
@@ -120,7 +123,9 @@ export async function showSearch(exchange: FileExchange, bucket: string, query: 
 /** Shows the first files of each bucket that match, or the blob with this key. */
 async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
   const { access, objects } = context;
-  const [caller, hash, signal] = [access.callerOf(req), keyIn(asked.text), closeSignal(res)];
+  const caller = access.callerOf(req);
+  const hash = keyIn(asked.text);
+  const signal = closeSignal(res);
   if (hash) access.check(req, { action: "cask:Inspect", bucket: null }); // the page names nodes
   const blob = hash && (await findBlob(context, hash, signal));
   if (blob) return sendFilesPage(context, res, "Blob", blobPage(blob));
@@ -128,7 +133,8 @@ async function search({ context, req, res }: FileExchange, asked: Search, bucket
   const plain = (text: string) => text.normalize().toLowerCase();
   const wanted = asked.isAnywhere ? plain(asked.text) : "";
   const found: FileTable[] = [];
-  let [left, isComplete] = [SCANNED_MAX_COUNT, true];
+  let left = SCANNED_MAX_COUNT;
+  let isComplete = true;
   for (const bucket of buckets) {
     const visible = access.listFilter(withConditions(caller, { prefix }), {
       action: "s3:ListBucket",

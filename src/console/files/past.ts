@@ -20,7 +20,9 @@ const TOO_LARGE = `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)}
 /** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: the present. */
 export async function showPast({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   const { access, objects } = context;
-  const [caller, prefix, nowMs] = [access.callerOf(req), query.get("prefix") ?? "", objects.backups.wallMs()];
+  const caller = access.callerOf(req);
+  const prefix = query.get("prefix") ?? "";
+  const nowMs = objects.backups.wallMs();
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const visible = admitList({ context, req }, bucket, "past", { prefix: folder });
   const isPresent = !query.get(AS_OF);
@@ -34,7 +36,8 @@ export async function showPast({ context, req, res }: FileExchange, bucket: stri
     limit: PAGE_COUNT,
   };
   const moments = await momentsIn(objects.history, visible, bucket, folder);
-  let [changes, problem] = [NO_CHANGES, moments ? undefined : TOO_LARGE];
+  let changes = NO_CHANGES;
+  let problem = moments ? undefined : TOO_LARGE;
   try {
     if (moments && !isPresent)
       changes = await visible.list((some) => objects.history.listChanges(bucket, some, atMs), part);

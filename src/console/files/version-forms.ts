@@ -26,7 +26,8 @@ export async function changeVersion(
   const change = (to: VersionChange) => objects.history.change(version, to, caller.key?.name).then(() => null);
   if (action === "hold" || action === "release") return change({ kind: "hold", isOn: action === "hold" });
   const canBypass = access.may(caller, { action: "s3:BypassGovernanceRetention", bucket, scope: name });
-  const [isConfirmed, mayBypass] = [fields.has("confirmed", "yes"), canBypass && fields.has("bypass", "yes")];
+  const isConfirmed = fields.has("confirmed", "yes");
+  const mayBypass = canBypass && fields.has("bypass", "yes");
   const more =
     canBypass &&
     version.details.retention?.mode === "GOVERNANCE" &&

@@ -1,7 +1,8 @@
 import type { Clock } from "./clock.ts";
 
 /** Nearly all timers are canceled within their first step. */
-const [FIRST_STEP_MS, TICK_MS] = [1_000, 20];
+const FIRST_STEP_MS = 1_000;
+const TICK_MS = 20;
 
 /** A tick that is late by more than this has waited for the CPU. */
 const LAG_MS = 10;
@@ -20,7 +21,8 @@ export function patient(clock: Clock): Clock {
     nowMs: () => clock.nowMs(),
     sleep: (ms, signal) => clock.sleep(ms, signal),
     timer(ms, then) {
-      let [restMs, lastMs] = [ms, clock.nowMs()];
+      let restMs = ms;
+      let lastMs = clock.nowMs();
       const latestMs = lastMs + STRETCH_MAX * ms;
       const wait = (stepMs: number): (() => void) =>
         clock.timer(stepMs, () => {

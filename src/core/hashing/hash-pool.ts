@@ -75,7 +75,9 @@ class ThreadHash implements RunningHash {
   private hasEnded = false;
 
   constructor(slot: Slot, id: number, algorithm: string) {
-    [this.slot, this.id, this.algorithm] = [slot, id, algorithm];
+    this.slot = slot;
+    this.id = id;
+    this.algorithm = algorithm;
     this.load = algorithm === "md5" ? MD5_LOAD : 1;
     slot.load += this.load;
   }

@@ -267,7 +267,8 @@ export class Prober {
   private assumeTcpOnly(member: Member, nowMs: number): void {
     const { members, profile } = this.options;
     if (member.udp !== "unknown") return;
-    let [answering, tcpOnly] = [0, 0];
+    let answering = 0;
+    let tcpOnly = 0;
     for (const other of members.list()) {
       if (other === members.own || isGone(other) || other.udp === "unknown") continue;
       if (other.udp === "tcpOnly") tcpOnly++;

@@ -49,8 +49,11 @@ export function sameBytes(a: Uint8Array | null | undefined, b: Uint8Array | null
 function versionProblem(vsn: Uint8Array | null): string | null {
   if (!vsn || vsn.length < VSN_BYTES) return `announces ${vsn?.length ?? 0} bytes of protocol versions`;
   // not destructured: an exchange of 500 members checks 1,000 of them
-  const [min, max, current] = [vsn[0] as number, vsn[1] as number, vsn[2] as number];
-  const [delegateMin, delegate] = [vsn[3] as number, vsn[5] as number];
+  const min = vsn[0] as number;
+  const max = vsn[1] as number;
+  const current = vsn[2] as number;
+  const delegateMin = vsn[3] as number;
+  const delegate = vsn[5] as number;
   if (min < 1 || min > OURS || max < OURS) return `supports protocols ${min} to ${max}`;
   if (current < OURS_MIN || current > OURS_MAX) return `uses protocol ${current}`;
   if (delegateMin > 0 || delegate > 0) return `uses delegate protocol ${delegate}`;

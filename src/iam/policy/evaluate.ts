@@ -178,7 +178,8 @@ function holds(
   { action, scope }: Question,
   context: ConditionValues,
 ): boolean | "unknown" | undefined {
-  const [{ conditionKey, header, values }, { client }] = [condition, context];
+  const { conditionKey, header, values } = condition;
+  const { client } = context;
   if (conditionKey === "client") {
     if (client === "some") return undefined;
     const given = header ? client?.headers[header]?.toString() : client?.address;

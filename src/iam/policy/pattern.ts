@@ -2,7 +2,8 @@ import { CaskError } from "../../core/errors.ts";
 import type { Variables } from "./variables.ts";
 
 /** Tokens are code points, or one of these wildcards. */
-const [ANY_TEXT, ANY_CHAR] = [-1, -2];
+const ANY_TEXT = -1;
+const ANY_CHAR = -2;
 
 /** A code point has three digits of seven bits. */
 const DIGIT_COUNT = 128;
@@ -88,7 +89,8 @@ interface Automaton {
 }
 
 function automatonOf(tokens: readonly number[], wordCount: number): Automaton {
-  const [masks, loops] = [new Int32Array(wordCount * ROW_COUNT), new Int32Array(wordCount)];
+  const masks = new Int32Array(wordCount * ROW_COUNT);
+  const loops = new Int32Array(wordCount);
   let bit = 0;
   const set = (words: Int32Array, at: number) => {
     words[at] = (words[at] as number) | (1 << bit);
@@ -116,9 +118,11 @@ function run({ masks, loops, lastBit }: Automaton, text: string, start: number):
   }
   const { codes, carries } = decoded;
   carries.fill(0);
-  let [bits, isAlive] = [0, false];
+  let bits = 0;
+  let isAlive = false;
   for (let word = 0; word <= lastBit >> 5; word++) {
-    const [rows, loop] = [word * ROW_COUNT, loops[word] as number];
+    const rows = word * ROW_COUNT;
+    const loop = loops[word] as number;
     bits = word === 0 ? 1 : 0;
     for (let at = start; at < codes.length; at++) {
       const code = codes[at] as number;

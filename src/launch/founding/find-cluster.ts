@@ -38,7 +38,8 @@ export function lookForCluster(search: Search): Promise<FoundCluster | null> {
 export async function waitForCluster(wait: Wait): Promise<FoundCluster> {
   const { config, founder, unreadable, isForced, clock, log, signal } = wait;
   const room = new WaitingRoom(config, unreadable.length === 0 ? founder : null, clock);
-  let [loggedMs, gossipCount] = [0, 0];
+  let loggedMs = 0;
+  let gossipCount = 0;
   return withSurvey(wait, async (ask) => {
     await room.open();
     for (; ; await clock.sleep(ASK_EVERY_MS, signal)) {
@@ -58,7 +59,8 @@ export async function waitForCluster(wait: Wait): Promise<FoundCluster> {
       }
       const reason = waitingFor([...unreadable, ...silent.map(({ name, why }) => `${name} (${why})`)]);
       if (reason === room.reason && clock.nowMs() < loggedMs + LOG_EVERY_MS) continue;
-      [room.reason, loggedMs] = [reason, clock.nowMs()];
+      room.reason = reason;
+      loggedMs = clock.nowMs();
       log.warn({}, reason);
     }
   }).finally(() => room.close());

@@ -73,7 +73,9 @@ async function askGossipAddress(
   surveyor: Surveyor,
   address: Extract<NeighborAddress, { kind: "gossip" }>,
 ): Promise<Answer> {
-  const [{ host, port }, { config }, name] = [address, surveyor, nameOf(address)];
+  const { host, port } = address;
+  const { config } = surveyor;
+  const name = nameOf(address);
   const socket = connect({ host, port, signal: AbortSignal.timeout(PEER_CONNECT_TIMEOUT_MS) });
   try {
     await once(socket, "connect");

@@ -43,17 +43,20 @@ export function arrange(situation: Situation): Arrangement {
     slots.filter((slot) => !isPresent(slot)),
   );
   const verdicts = drives.map((drive): Verdict => {
-    const [node, slot] = [names.get(drive), matched.get(drive)];
+    const node = names.get(drive);
+    const slot = matched.get(drive);
     if (node) return { node };
     const problem = problemOf(drive, slot, own);
     return problem ? { problem } : { node: inheritedName(situation, drive, slot) ?? situation.newName(drive.folder) };
   });
   const kept = drives.flatMap((drive, i): Slot[] => {
-    const [node, slot] = [verdicts[i]?.node, matched.get(drive)];
+    const node = verdicts[i]?.node;
+    const slot = matched.get(drive);
     if (node) return [{ node, path: drive.folder, mountDepth: drive.mount?.depth ?? 0 }];
     return slot ? [{ ...slot, path: drive.folder }] : [];
   });
-  const [cluster, machine] = [recorded?.cluster ?? fresh.cluster, isSameMachine ? recorded.machine : fresh.machine];
+  const cluster = recorded?.cluster ?? fresh.cluster;
+  const machine = isSameMachine ? recorded.machine : fresh.machine;
   return {
     layout: { ...fresh, cluster, machine, address, quorums: quorumsOf(situation, own), drives: kept },
     verdicts,
@@ -74,7 +77,8 @@ export function ownDrives(drives: readonly Drive[], address: string): Drive[] {
 function areOfOneCluster(a: Drive, b: Drive): boolean {
   const knows = (one: Drive, other: Drive) => one.known?.members.some(({ store }) => store === other.store);
   if (knows(a, b) || knows(b, a)) return true;
-  const [first, second] = [a.record?.layout, b.record?.layout];
+  const first = a.record?.layout;
+  const second = b.record?.layout;
   if (first && second) return first.cluster === second.cluster || first.machine === second.machine;
   return !a.secrets?.generated || !b.secrets?.generated || a.secrets.generated === b.secrets.generated;
 }
@@ -120,7 +124,8 @@ function slotsKnownToCluster({ members, drives, address }: Situation, recorded: 
 
 /** Each drive gets the vacant slot at its path. If the drives have changed places, it gets any other. */
 function matchSlots(drives: readonly Drive[], slots: readonly Slot[]) {
-  const [matched, vacant] = [new Map<Drive, Slot>(), new Set(slots)];
+  const matched = new Map<Drive, Slot>();
+  const vacant = new Set(slots);
   for (const needsPath of [true, false]) {
     for (const drive of drives.filter((each) => !matched.has(each))) {
       const slot = [...vacant].find((each) => !needsPath || each.path === drive.folder);

@@ -141,7 +141,8 @@ export class MachineLayout {
       const verdicts = this.drives.map(({ folder, node, problem }) =>
         node ? { node } : { problem: problem ?? `the drive ${folder} is missing, like all others. Mount them` },
       );
-      [this.drives, this.arrangement] = [before, { ...(this.arrangement as Arrangement), verdicts }];
+      this.drives = before;
+      this.arrangement = { ...(this.arrangement as Arrangement), verdicts };
     }
   }
 
@@ -191,7 +192,8 @@ export class MachineLayout {
   }
 
   private async write(drive: Drive, record: LayoutRecord, known: KnownCluster): Promise<void> {
-    const [{ folder, stateFolder }, { log }] = [drive, this.services];
+    const { folder, stateFolder } = drive;
+    const { log } = this.services;
     if (drive.isRecordDamaged) log.warn({}, `the layout record of ${folder} is damaged, and is rewritten`);
     if (drive.node && drive.node !== record.node)
       log.warn({}, `the node ${drive.node} of ${folder} is now ${record.node}`);

@@ -6,7 +6,8 @@ import type { Random } from "../../core/random.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { type OpenedFile, openSecretFile, readSecretFile, writeSecretFile } from "../../encryption/secret-file.ts";
 
-const [GENERATED_FILE, DERIVED_FILE] = ["cluster-secret", "derived-secrets"];
+const GENERATED_FILE = "cluster-secret";
+const DERIVED_FILE = "derived-secrets";
 
 /** Stored access keys are re-encrypted within seconds of a change, so few former secrets are ever needed. */
 const DERIVED_MAX_COUNT = 8;

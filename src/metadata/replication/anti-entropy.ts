@@ -51,7 +51,10 @@ export class MetadataAntiEntropy {
   async step(): Promise<StepResult> {
     const { metastore, replicator, view, random } = this.options;
     const hasCorruptRecords = metastore.records.corrupt.length > 0;
-    if (this.mustRestart) [this.after, this.mustRestart] = [START, false];
+    if (this.mustRestart) {
+      this.after = START;
+      this.mustRestart = false;
+    }
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;

@@ -12,10 +12,12 @@ import { DOUBT_MS, type Link } from "./link.ts";
 import type { Settling } from "./settling.ts";
 
 /** The most changes in one proposal, and the most that may queue for later proposals. */
-const [BATCH_MAX_COUNT, WAITING_MAX_COUNT] = [200, 10_000];
+const BATCH_MAX_COUNT = 200;
+const WAITING_MAX_COUNT = 10_000;
 
 /** Upper bound of the random backoff after losing to a greater ballot. It doubles up to the second value. */
-const [PAUSE_MS, PAUSE_MAX_MS] = [100, 800];
+const PAUSE_MS = 100;
+const PAUSE_MAX_MS = 800;
 
 /** While a node waits for the decider, it checks at this interval that the decider still answers. */
 const PROBE_EVERY_MS = 200;
@@ -54,7 +56,8 @@ export class Decider {
     const { view } = this.options;
     await this.assertReachable();
     if (this.options.members.isLearner) await this.meetVoters();
-    const [change, node] = [{ ...asked, from: view().self }, await this.respondingDecider(asked)];
+    const change = { ...asked, from: view().self };
+    const node = await this.respondingDecider(asked);
     return node.uuid === view().self ? this.decide(change) : this.forward(change, node);
   }
 
@@ -115,7 +118,8 @@ export class Decider {
   private async forward(change: ConditionalChange, { uuid, baseUrl, peer }: ViewNode): Promise<number> {
     const { exchange, clock } = this.options;
     if (!peer.member) throw new CaskError("NOT_BUILT", `${baseUrl} has no objects: upgrade that node`);
-    const [link, begunMs] = [exchange.link(uuid), clock.nowMs()];
+    const link = exchange.link(uuid);
+    const begunMs = clock.nowMs();
     const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
     let hasEnded = false;
     const asking = peer.member.changeFile(change).finally(() => {

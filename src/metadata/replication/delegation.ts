@@ -34,7 +34,8 @@ export class Delegation {
   /** Returns whether this node now has each change that was settled before the call. */
   async readBarrier(patienceMs: number): Promise<boolean> {
     const { exchange, clock } = this.options;
-    const [turn, askedMs] = [++exchange.turn, clock.nowMs()];
+    const turn = ++exchange.turn;
+    const askedMs = clock.nowMs();
     return this.askVoters(patienceMs, async (link) => {
       link.wantsCurrent = this.isBusy() ? "often" : "once";
       await link.fetch.run();

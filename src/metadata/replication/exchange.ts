@@ -137,7 +137,8 @@ export class Exchange {
     link.wantsCurrent = undefined;
     await this.incoming.store(uuid, async (use) => {
       const asked = { turn: this.turn, askedMs: clock.nowMs(), askedWallMs: clock.wallMs() };
-      const [seen, lacksNames] = [this.versionVectorFor(link), !members.isComplete];
+      const seen = this.versionVectorFor(link);
+      const lacksNames = !members.isComplete;
       const request = { member: view().self, seen, wallMs: asked.askedWallMs, lacksNames, header: this.header() };
       let end!: ChangesEnd;
       let isComplete = false;

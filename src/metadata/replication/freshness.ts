@@ -104,7 +104,8 @@ export class Freshness {
     const { members, delegation } = this.options;
     const patienceMs = scope === "quorum" || scope === "deciding" ? this.patienceMs : PATIENCE_MS;
     if (scope === "all" || !members.delegates) {
-      const [{ seat }, begunMs] = [members, this.options.clock.nowMs()];
+      const { seat } = members;
+      const begunMs = this.options.clock.nowMs();
       const silent = await this.count(scope, counts, patienceMs);
       const isValid = seat === members.seat && !members.delegates;
       if (isValid && scope === "keys" && silent.length === 0) this.iamPulledMs = begunMs;
@@ -122,7 +123,8 @@ export class Freshness {
       silent = this.lacking(scope, (link) => (link.answer?.turn ?? 0) >= turn && counts(link));
       return silent.length === 0;
     };
-    const [begunMs, nodesCount] = [clock.nowMs(), members.nodes.length];
+    const begunMs = clock.nowMs();
+    const nodesCount = members.nodes.length;
     if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(scope))) return [];
     // If this process was suspended, the timeout fired before it could read the answers that had arrived.
     const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;

@@ -103,7 +103,8 @@ export class Members {
 
   /** Cached, because each request reads it several times. */
   private get derived(): Derived {
-    const [view, { state }] = [this.options.view(), this];
+    const view = this.options.view();
+    const { state } = this;
     if (this.cached?.view !== view || this.cached.state !== state) this.cached = derive(view, state);
     return this.cached;
   }
@@ -144,7 +145,8 @@ export class Members {
   }
 
   private noteSeats(told: Seats): void {
-    const [{ seats: known = {} }, { view, isRemoved }] = [this.state, this.options];
+    const { seats: known = {} } = this.state;
+    const { view, isRemoved } = this.options;
     const joined = joinVectors(known, told);
     if (joined === known) return;
     const seats = Object.fromEntries(Object.entries(joined).filter(([uuid]) => !isRemoved(uuid)));
@@ -226,7 +228,8 @@ export class Members {
   }
 
   get leastQuorum(): number {
-    const [{ quorum }, { leastReplicas }] = [this, this.options.view()];
+    const { quorum } = this;
+    const { leastReplicas } = this.options.view();
     return Math.min(this.state.leastQuorum, quorum, this.older.length > 0 ? leastReplicas : quorum);
   }
 
@@ -280,7 +283,8 @@ export class Members {
     const isUpToDate = (uuid: string) => !header.seats || header.seats[uuid] === seats?.[uuid];
     const withRole = (role: Role) =>
       Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && isThere(uuid) && isUpToDate(uuid));
-    const [upgraded, unknown] = [withRole("member"), withRole("older").filter((uuid) => !members.includes(uuid))];
+    const upgraded = withRole("member");
+    const unknown = withRole("older").filter((uuid) => !members.includes(uuid));
     const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
     const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
     this.reportedQuorum = Math.min(this.reportedQuorum, quorum);

@@ -27,7 +27,8 @@ export class Reconfiguration {
   /** Whether nodes are about to apply or to resign, or still count a former voter. */
   get isChanging(): boolean {
     const { members, exchange, view } = this.options;
-    const [{ voters }, { wanted }] = [members, this];
+    const { voters } = members;
+    const { wanted } = this;
     const isLeaving = (uuid: string) => members.learns(uuid) || !view().node(uuid) || view().node(uuid)?.draining;
     if (voters.some(isLeaving) || wanted.some((uuid) => !voters.includes(uuid) && view().node(uuid)?.live)) return true;
     const mayResign = exchange.all.every(({ answer }) => !answer || answer.header?.allowsLearners);
@@ -81,7 +82,8 @@ export class Reconfiguration {
   }
 
   private hasWaitedFor(staying: readonly string[]): boolean {
-    const [voters, nowMs] = [staying.toSorted().join(), this.options.clock.nowMs()];
+    const voters = staying.toSorted().join();
+    const nowMs = this.options.clock.nowMs();
     if (this.ready?.voters !== voters) this.ready = { voters, sinceMs: nowMs };
     return nowMs >= this.ready.sinceMs + HANDOVER_PATIENCE_MS;
   }

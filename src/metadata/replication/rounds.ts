@@ -139,7 +139,11 @@ export class Rounds {
   private async makeRound(): Promise<boolean> {
     const { metastore, exchange, members, settled, clock } = this.options;
     this.askedMs = clock.nowMs();
-    if (this.seat !== members.seat) [this.seat, this.round, this.completingCount] = [members.seat, undefined, 0];
+    if (this.seat !== members.seat) {
+      this.seat = members.seat;
+      this.round = undefined;
+      this.completingCount = 0;
+    }
     this.round ??= { ...members.beginRound(), turn: exchange.turn + 1 };
     const { round } = this;
     const turn = exchange.turn + 1;

@@ -58,7 +58,8 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   const upload = isNew ? mayPublish(db, deferred.bucket, deferred.name, deferred) && deferred : publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
-  const [earlier, fixed] = [lastRows(db, bucket, name), fixedFor(db, upload)];
+  const earlier = lastRows(db, bucket, name);
+  const fixed = fixedFor(db, upload);
   const shownMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   const change = nextChange(db);

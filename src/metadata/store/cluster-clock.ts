@@ -90,7 +90,8 @@ export class ClusterClock {
    * under clock skew while too few peers respond to outvote the wrong clock.
    */
   disagreeingMs(): number[] | undefined {
-    const [earlierMs, laterMs] = [this.certainMs(), this.newMs()];
+    const earlierMs = this.certainMs();
+    const laterMs = this.newMs();
     if (earlierMs === null || laterMs === null || laterMs - earlierMs <= DIFFERENCE_MAX_MS) return undefined;
     const between = this.known.offsets
       .map(({ minMs }) => Math.round(this.own.nowMs() + minMs))
@@ -134,7 +135,8 @@ export class ClusterClock {
   }
 
   private middle(bound: keyof Offset, indexOf: (majority: number) => number): number | null {
-    const [nowMs, wallMs] = [this.own.nowMs(), this.own.wallMs()];
+    const nowMs = this.own.nowMs();
+    const wallMs = this.own.wallMs();
     this.noticeJump(wallMs - nowMs);
     if (this.view === null) return wallMs;
     const view = this.view();
@@ -163,7 +165,8 @@ export class ClusterClock {
 
   /** True if the clock of this node differs from most others. */
   get isOwnWrong(): boolean {
-    const [earlier, later] = [this.certainMs() ?? 0, this.newMs() ?? Number.POSITIVE_INFINITY];
+    const earlier = this.certainMs() ?? 0;
+    const later = this.newMs() ?? Number.POSITIVE_INFINITY;
     const ownMs = this.own.wallMs();
     return ownMs < earlier - DIFFERENCE_MAX_MS || ownMs > later + DIFFERENCE_MAX_MS;
   }

@@ -120,7 +120,9 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   const slot = (last?.slot ?? -1) + 1;
   if (last?.isChosen === false) return { verdicts: [], slot };
   const current = new Map<string, Current>();
-  const [verdicts, rows, changed]: [Verdict[], NewVersion[], NewVersion[]] = [[], [], []];
+  const verdicts: Verdict[] = [];
+  const rows: NewVersion[] = [];
+  const changed: NewVersion[] = [];
   let chars = 0;
   for (const condition of conditions) {
     const { id, bucket, name, expected, ofVersion, recordIds, expiredMs } = condition;
@@ -210,7 +212,8 @@ export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
 
 /** Stores the row of a proposal, if that is greater than the one that this node has. Returns whether it is. */
 export function mergeProposal(db: SqliteFile, row: NewVersion, change?: Change): boolean {
-  const [own, { details }] = [proposalIn(db), row];
+  const own = proposalIn(db);
+  const { details } = row;
   if (!isGreater(JSON.parse(JSON.parse(details).metadata.proposal), own)) return false;
   return own ? update(db, row.id, { details }, "TRUE", change) : put(db, row, LIVE, change);
 }

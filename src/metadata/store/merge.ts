@@ -51,12 +51,14 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
   const { since, ...own } = vectorsFor(db, asked);
   const isWhole = !covers(since, own.purged);
   let versions: VersionRecord[] = [];
-  let [chars, objectCount] = [0, 0];
+  let chars = 0;
+  let objectCount = 0;
   for (const version of changes(db, isWhole ? {} : since, own.seen)) {
     if (version.state === "live" && version.sizeBytes >= 0) objectCount++;
     if (versions.length === CHANGES_PART_COUNT || chars > CHANGES_PART_CHARS) {
       yield { versions };
-      [versions, chars] = [[], 0];
+      versions = [];
+      chars = 0;
     }
     versions.push(version);
     chars += version.details.length;

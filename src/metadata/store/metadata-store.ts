@@ -33,7 +33,8 @@ const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS, NEW_CONTENTS.prefix, FORMER_CON
 const STAGE_CONCURRENCY = 10;
 
 /** For this long after an upload's write, `endObjects` limits its transactions to about this many objects. */
-const [UPLOADING_MS, SLICE_COUNT] = [1_000, 20];
+const UPLOADING_MS = 1_000;
+const SLICE_COUNT = 20;
 
 const SERIES_BYTES = 6;
 
@@ -251,7 +252,8 @@ export class MetadataStore {
    * Ends expired objects. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads.
    */
   async endObjects(ids: readonly string[]): Promise<void> {
-    const [rest, { uploadWrites }] = [[...ids], this];
+    const rest = [...ids];
+    const { uploadWrites } = this;
     for (let before = uploadWrites.count; rest.length > 0; ) {
       const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
       const count = isUploading ? SLICE_COUNT + 2 * (uploadWrites.count - before) : rest.length;

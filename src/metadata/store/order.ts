@@ -32,7 +32,8 @@ export function orderOf(version: Ordered): Order {
 }
 
 export function compareOrders(a: Ordered, b: Ordered): number {
-  const [[aMs, aTie, aStep], [bMs, bTie, bStep]] = [orderOf(a), orderOf(b)];
+  const [aMs, aTie, aStep] = orderOf(a);
+  const [bMs, bTie, bStep] = orderOf(b);
   const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
   return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
 }

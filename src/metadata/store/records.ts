@@ -104,7 +104,8 @@ export class Records {
   cached<T extends object>(compute: (key: string) => T): (key?: string) => T {
     const cache = new LRUCache<string, { readonly asOf: number; readonly value: T }>({ maxSize: CACHED_MAX_COUNT });
     return (key = "") => {
-      const [known, asOf] = [cache.get(key), this.store.recordChanges];
+      const known = cache.get(key);
+      const asOf = this.store.recordChanges;
       if (known?.asOf === asOf) return known.value;
       const value = compute(key);
       cache.set(key, { asOf, value }, { size: 1 });

@@ -23,7 +23,8 @@ export const IS_NULL_VERSION = "details ->> '$.isVersioned' IS NOT 1";
 /** `totals` counts a bucket's noncurrent versions under this prefix plus the bucket name. */
 export const NONCURRENT_TOTALS = "/";
 
-export const [PARTS, SIDECARS] = [ALL_PARTS.prefix, ALL_SIDECARS.prefix];
+export const PARTS = ALL_PARTS.prefix;
+export const SIDECARS = ALL_SIDECARS.prefix;
 
 /** The live rows of one object. Takes the bucket and the object key. */
 export const LIVE_OF_KEY = `state = ${LIVE} AND bucket = ? AND name = ?`;

@@ -3,7 +3,9 @@ import type { Place } from "../../peer/metadata-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The values of the column `kind`. Each set is empty again before its transaction ends. */
-export const [HELD_IDS, DROPPED_IDS, CHANGED_KEYS] = [1, 2, 3];
+export const HELD_IDS = 1;
+export const DROPPED_IDS = 2;
+export const CHANGED_KEYS = 3;
 
 const IN_MEMORY_MAX_COUNT = 1_000;
 

@@ -7,7 +7,8 @@ import type { MetadataStore } from "./metadata-store.ts";
 type Timed = Pick<MetadataStore, "beginSlice">;
 
 /** A page of `allPages` is full with so many objects, or so many parts. */
-const [PAGE_COUNT, PAGE_PARTS_COUNT] = [200, 5_000];
+const PAGE_COUNT = 200;
+const PAGE_PARTS_COUNT = 5_000;
 
 /** Joins steps until the page is full. */
 export async function inSteps<Entry>(
@@ -39,7 +40,8 @@ export async function* allPages<Entry extends ObjectVersion>(
   let last: Entry | undefined;
   for (let from: string | null = ""; from !== null; await turn()) {
     const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: metastore.beginSlice() }, last);
-    [from, last] = [next, files.at(-1)];
+    from = next;
+    last = files.at(-1);
     page.push(...files);
     const partsCount = page.reduce((sum, { details }) => sum + (details.parts?.length ?? 0), 0);
     if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);

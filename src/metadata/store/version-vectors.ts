@@ -95,7 +95,8 @@ export function marksIn(vector: Vector): string[] {
 
 /** Returns a vector with the series for which its marks stand. */
 export function expanded(db: SqliteFile, vector: Vector): Vector {
-  const [all, marks] = [{ ...vector }, new Set(marksIn(vector))];
+  const all = { ...vector };
+  const marks = new Set(marksIn(vector));
   for (const mark of marks) {
     const retired = recall<Vector>(db, mark) ?? {};
     for (const earlier of marksIn(retired)) marks.add(earlier);

@@ -43,13 +43,15 @@ export class DeletedBlobs {
 
   /** False if `assertAllowed` would resolve without asking a peer. */
   mayHave(blobHash: Key): boolean {
-    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
+    const { metastore, replicator } = this.options;
+    const { bucket, name } = locationOf(DELETED_BLOBS, blobHash);
     return this.has(blobHash) || metastore.records.corrupt.length > 0 || replicator.mayBeNewer(bucket, name);
   }
 
   /** Rejects with DELETED. A node that is behind asks a peer, and falls back to its own metadata if none responds. */
   async assertAllowed(blobHash: Key): Promise<void> {
-    const [{ metastore, replicator }, { bucket, name }] = [this.options, locationOf(DELETED_BLOBS, blobHash)];
+    const { metastore, replicator } = this.options;
+    const { bucket, name } = locationOf(DELETED_BLOBS, blobHash);
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);
     const isOutdated = replicator.mayBeNewer(bucket, name);
     const answer = isOutdated ? await replicator.askPeers(questionAbout({ bucket, name })) : null;

@@ -49,7 +49,8 @@ export class Erasure {
 
   async step(signal: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, backend, segments, removal, onCorrupt } = this.options;
-    const [task, purgeMs] = [metastore.table.erasureTask(), metastore.table.lastPurgeMs()];
+    const task = metastore.table.erasureTask();
+    const purgeMs = metastore.table.lastPurgeMs();
     if (task === null || removal.collectedPurgeMs !== purgeMs) return "idle";
     if (task !== this.begunTask) segments?.beginErasure();
     this.begunTask = task;

@@ -150,7 +150,8 @@ export class MultipartUploads {
 
   /** Lets requests that complete the same upload wait for each other. Rejects with DONT_KNOW after a long wait. */
   async inTurn<T>(id: string, complete: () => Promise<T>): Promise<T> {
-    const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const begun = Promise.withResolvers<void>();
+    const ended = Promise.withResolvers<void>();
     void this.completing.run(id, () => {
       begun.resolve();
       return ended.promise;
@@ -211,7 +212,8 @@ export class MultipartUploads {
 
   /** All parts use the encryption key with which the upload began. */
   private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: PartEncryption): EncryptionOptions {
-    const [{ keyring, keySelector }, { encryption }] = [this.options.objects, upload.details];
+    const { keyring, keySelector } = this.options.objects;
+    const { encryption } = upload.details;
     if (!encryption) keySelector.assertOptional(upload.bucket);
     else if (isEncrypted) return { encrypted: { ...encryption, hashes: undefined } };
     return { key: keyring.keyOf(upload, customerKey) };

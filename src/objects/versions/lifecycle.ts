@@ -64,7 +64,8 @@ export class LifecycleWorker {
   /** A pass that takes long is finished first, unless the rules have changed. */
   private passOf(bucket: string, nowMs: number): Pass {
     const rules = JSON.stringify(this.rulesOf(bucket));
-    const [key, last] = [`${rules} ${Math.floor(nowMs / PASS_EVERY_MS)}`, this.passes.get(bucket)];
+    const key = `${rules} ${Math.floor(nowMs / PASS_EVERY_MS)}`;
+    const last = this.passes.get(bucket);
     if (last?.key === key || (last?.pages && last.key.startsWith(rules))) return last;
     return { key, pages: this.options.history.known(bucket), oldCount: 0 };
   }

@@ -7,7 +7,8 @@ import type { S3Context } from "../../serving/context.ts";
 import { S3Error } from "../errors.ts";
 import type { Commands } from "./command.ts";
 
-const [bytes, none] = [v.optional(count()), v.optional(v.literal(0))];
+const bytes = v.optional(count());
+const none = v.optional(v.literal(0));
 const quotaIn = parserOf(
   v.object({ quota: bytes, size: bytes, quotatype: v.optional(v.picklist(["", "hard"])), rate: none, requests: none }),
   (field) => `${field}: cask supports only a hard quota in bytes`,
@@ -40,7 +41,8 @@ async function existing({ objects }: S3Context, bucket: string): Promise<string>
 
 /** Each node appears as a server with one drive. It asks no peer, so that it also answers during an outage. */
 async function describeCluster({ objects, view, s3Region }: S3Context) {
-  const [{ nodes, self }, totals] = [view(), objects.buckets.totals()];
+  const { nodes, self } = view();
+  const totals = objects.buckets.totals();
   const sum = (of: (bucket: (typeof totals)[number]) => number) => totals.reduce((all, each) => all + of(each), 0);
   const network = Object.fromEntries(
     nodes.map(({ baseUrl, live }) => [new URL(baseUrl).host, live ? "online" : "offline"]),

@@ -25,7 +25,8 @@ const NEVER = "1970-01-01T00:00:00Z";
 
 const ADMIN_ACTIONS = ["createserviceaccount", "updateserviceaccount", "removeserviceaccount", "listserviceaccounts"];
 
-const [maybeText, note] = [v.nullish(text), v.nullish(v.pipe(text, v.maxLength(256)))];
+const maybeText = v.nullish(text);
+const note = v.nullish(v.pipe(text, v.maxLength(256)));
 const document = v.nullish(v.record(text, v.unknown()));
 const explain = (field: string) => `${field}: the value is not valid`;
 const newAccountIn = parserOf(
@@ -87,7 +88,8 @@ export const ACCOUNT_COMMANDS: Commands = {
     async run({ storedKeys }, given, _body, caller) {
       if (given("listType") === "sts-only")
         throw new CaskError("NOT_BUILT", "cask does not store temporary credentials, so it can't list them");
-      const [rows, all] = [await storedKeys.current(), await storedKeys.list()];
+      const rows = await storedKeys.current();
+      const all = await storedKeys.list();
       const named = given("users")
         .split(",")
         .map((name) => userFor(caller, name));
@@ -149,7 +151,8 @@ function summaryOf({ name, account, isDisabled, endsMs }: StoredKey) {
 }
 
 async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, name: string) {
-  const [rows, texts] = [await storedKeys.current(), await policies.list()];
+  const rows = await storedKeys.current();
+  const texts = await policies.list();
   const row = accountIn(rows, name, caller);
   const { parent, policy } = row.account;
   const attached = rows.find((each) => each.name === parent)?.policies ?? [];
@@ -178,10 +181,8 @@ async function add(context: S3Context, caller: AccessKey, body: string) {
     label: given.name || undefined,
     description: given.description || undefined,
   };
-  const [name, endsMs] = [
-    given.accessKey || random.hex(ID_BYTES).toUpperCase(),
-    endIn(given.expiration, clock.wallMs()),
-  ];
+  const name = given.accessKey || random.hex(ID_BYTES).toUpperCase();
+  const endsMs = endIn(given.expiration, clock.wallMs());
   const { secret } = await storedKeys
     .add({ name, ...ACCOUNT_KEY, account, endsMs }, given.secretKey || undefined)
     .catch((error: unknown) => {

@@ -16,7 +16,8 @@ import type { S3Request } from "../request.ts";
 import { children, type XmlElements } from "../xml.ts";
 
 const BODY_MAX_BYTES = 64 * KIB;
-const [USUAL_SECONDS, MAX_SECONDS] = [3_600, 43_200];
+const USUAL_SECONDS = 3_600;
+const MAX_SECONDS = 43_200;
 
 /** These parameters cannot be ignored: each restricts a session, or proves something about its user. */
 const UNSUPPORTED = /^(PolicyArns|SerialNumber|TokenCode|ProviderId|ProvidedContexts)\b/;

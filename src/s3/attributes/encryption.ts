@@ -38,7 +38,8 @@ export function checkContradictions(headers: S3Exchange["request"]["headers"]): 
 }
 
 export function encryptionIn(exchange: Exchange): EncryptionRequest {
-  const [{ context }, { headers }] = [exchange, exchange.request];
+  const { context } = exchange;
+  const { headers } = exchange.request;
   if (!checkEncryption(headers[ENCRYPTION], context)) return customerKeyIn(exchange);
   return masterKeyFor(context, textOf(headers[KMS_KEY_ID]?.toString() ?? ""));
 }
@@ -71,7 +72,9 @@ export function customerKeyIn(
   { context, request: { headers, http } }: Exchange,
   names = CUSTOMER_KEY_HEADERS,
 ): Cipher | undefined {
-  const [algorithm, text, md5] = [headers[names[0]], headers[names[1]], headers[names[2]]];
+  const algorithm = headers[names[0]];
+  const text = headers[names[1]];
+  const md5 = headers[names[2]];
   if (algorithm === undefined && text === undefined && md5 === undefined) return undefined;
   if (!context.access.isSecure(http) && !LOOPBACK.test(http.socket.remoteAddress ?? "")) {
     throw new S3Error(
@@ -89,7 +92,8 @@ export function customerKeyIn(
 
 /** Returns the object with its hashes decrypted. Throws unless this node or the request has the encryption key. */
 export function unlocked(exchange: Exchange, object: ObjectVersion, names = CUSTOMER_KEY_HEADERS): ObjectVersion {
-  const [{ keyring }, key] = [exchange.context.objects, customerKeyIn(exchange, names)];
+  const { keyring } = exchange.context.objects;
+  const key = customerKeyIn(exchange, names);
   keyring.keyOf(object, key);
   return key ? keyring.reveal(object, key) : object;
 }

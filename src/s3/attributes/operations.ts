@@ -130,12 +130,14 @@ export const putEncryption: Answer = async (exchange) => {
   const [rule] = listOf((await bodyXml(exchange, "ServerSideEncryptionConfiguration"))["Rule"]);
   const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
   if (!byDefault) throw malformed();
-  const [{ objects }, { bucket }] = [exchange.context, exchange.request];
+  const { objects } = exchange.context;
+  const { bucket } = exchange.request;
   if (checkEncryption(byDefault["SSEAlgorithm"] ?? "", exchange.context)) {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
     if (String(blocked?.["EncryptionType"] ?? "NONE") !== "NONE")
       throw notImplemented("BlockedEncryptionTypes: use a policy");
-    const [algorithm, keyId] = [byDefault["SSEAlgorithm"], textIn(byDefault["KMSMasterKeyID"])];
+    const algorithm = byDefault["SSEAlgorithm"];
+    const keyId = textIn(byDefault["KMSMasterKeyID"]);
     await objects.bucketRequests.set(bucket, await encryptionChange(exchange.context, bucket, algorithm, keyId));
   }
   sendEmpty(exchange, 200);
@@ -144,7 +146,8 @@ export const putEncryption: Answer = async (exchange) => {
 /** As in S3, the objects of a bucket stay encrypted. */
 export const deleteEncryption: Answer = async (exchange) => {
   await mustExist(exchange);
-  const [{ bucketRequests }, { bucket }] = [exchange.context.objects, exchange.request];
+  const { bucketRequests } = exchange.context.objects;
+  const { bucket } = exchange.request;
   if ((await bucketRequests.settings(bucket)).isEncrypted)
     await bucketRequests.set(bucket, { isEncrypted: undefined, kmsKeyId: undefined });
   sendEmpty(exchange, 204);

@@ -98,7 +98,8 @@ function verifyHeaderV2(request: S3Request, secretOf: (accessKey: string) => str
 
 /** Compares in constant time. The length of a signature is no secret. */
 export function isEqualSignature(one: string, other: string): boolean {
-  const [a, b] = [Buffer.from(one), Buffer.from(other)];
+  const a = Buffer.from(one);
+  const b = Buffer.from(other);
   return a.length === b.length && timingSafeEqual(a, b);
 }
 

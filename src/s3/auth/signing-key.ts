@@ -45,7 +45,8 @@ export function hmacWith(key: Buffer): Sign {
   // The result is cached. A copy by `Buffer.from` would keep a slab of Node's buffer pool alive.
   const padded = (pad: number, restBytes: number) =>
     Buffer.from(Uint8Array.from({ length: BLOCK_BYTES + restBytes }, (_, i) => (key[i] ?? 0) ^ pad).buffer);
-  const [inner, outer] = [padded(0x36, 3 * SHORT_CHARS), padded(0x5c, DIGEST_BYTES)];
+  const inner = padded(0x36, 3 * SHORT_CHARS);
+  const outer = padded(0x5c, DIGEST_BYTES);
   return (text) => {
     if (text.length > SHORT_CHARS) return createHmac("sha256", key).update(text).digest("hex");
     const end = BLOCK_BYTES + inner.write(text, BLOCK_BYTES);

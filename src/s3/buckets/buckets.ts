@@ -26,7 +26,8 @@ export const listBuckets: Answer = async (exchange) => {
   const { query } = request;
   const limit = countIn(query, "max-buckets") ?? PAGE_MAX_COUNT;
   if (limit < 1 || limit > PAGE_MAX_COUNT) throw invalidArgument(`max-buckets must be from 1 to ${PAGE_MAX_COUNT}`);
-  const [prefix, after] = [query.get("prefix") ?? "", query.get("continuation-token") ?? ""];
+  const prefix = query.get("prefix") ?? "";
+  const after = query.get("continuation-token") ?? "";
   const { objects } = context;
   const isVisible = (name: string) =>
     name.startsWith(prefix) && name > after && context.access.isBucketVisible(exchange, name);

@@ -26,7 +26,8 @@ function statementsFor({ bucket, prefix, mode }: PublicFolder): StatementJson[] 
   };
   const objects = `${bucket}/${prefix}*`;
   if (mode === "read") return [allow(objects, ["s3:GetObject"])];
-  const [reads, writes] = [mode !== "upload", mode !== "download"];
+  const reads = mode !== "upload";
+  const writes = mode !== "download";
   const below = prefix === "" ? {} : { Condition: { StringEquals: { "s3:prefix": [prefix] } } };
   return [
     allow(bucket, ["s3:GetBucketLocation", ...(writes && prefix === "" ? ["s3:ListBucketMultipartUploads"] : [])]),

@@ -142,7 +142,8 @@ function rendered(
   { encode, more }: Asked,
   common: XmlElements,
 ): RenderedXml {
-  const [begin, end] = [`<${name}><Key>`, `${children(common)}</${name}>`];
+  const begin = `<${name}><Key>`;
+  const end = `${children(common)}</${name}>`;
   let text = "";
   for (const object of files) {
     text += `${begin}${escaped(encode(object.name))}</Key><LastModified>${formatDate(object)}</LastModified>`;

@@ -6,7 +6,8 @@ export const FORCE_DELETE = "x-minio-force-delete";
 export const SNOWBALL = "x-amz-meta-snowball-auto-extract";
 
 const BUCKET_PARAMETER = /^(replication-(check|metrics|reset.*)|minio-inventory|qos(-metrics)?)$/;
-const [TRUE, FALSE] = [/^(true|t|1)$/i, /^(false|f|0|)$/i];
+const TRUE = /^(true|t|1)$/i;
+const FALSE = /^(false|f|0|)$/i;
 
 /** Throws NotImplemented for an extension that the named operation does not carry out. */
 export function checkExtensions(request: S3Request, operation: string): void {

@@ -21,7 +21,8 @@ import { isSnowball } from "./extensions.ts";
 import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
 
 /** An archive is held in memory, because nothing may be stored before its signature and checksums are verified. */
-const [ARCHIVE_MAX_BYTES, ARCHIVES_MAX_COUNT] = [64 * 2 ** 20, 4];
+const ARCHIVE_MAX_BYTES = 64 * 2 ** 20;
+const ARCHIVES_MAX_COUNT = 4;
 const STEP_COUNT = 8;
 
 const OPTION = "x-amz-meta-minio-snowball-";
@@ -85,7 +86,9 @@ function tooLarge(): S3Error {
 /** Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. */
 async function extract(exchange: S3Exchange, archive: Buffer): Promise<void> {
   const { http } = exchange.request;
-  const [uploader, lock, verdict] = [uploaderOf(exchange), await lockIn(exchange), verdictOf(http)];
+  const uploader = uploaderOf(exchange);
+  const lock = await lockIn(exchange);
+  const verdict = verdictOf(http);
   const files = new Map<string, { object: ReturnType<typeof newObject>; bytes: Buffer }>();
   for await (const entry of tarEntries(archive)) {
     const key = keyOf(exchange, entry);

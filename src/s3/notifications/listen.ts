@@ -11,7 +11,8 @@ import type { Answer, S3Exchange } from "../context.ts";
 import { invalidArgument } from "../errors.ts";
 import { countIn, type S3Request } from "../request.ts";
 
-const [PING_SECONDS, PING_MAX_SECONDS] = [10, 60];
+const PING_SECONDS = 10;
+const PING_MAX_SECONDS = 60;
 const PING = '{"Records":null}\n';
 
 /** `mc mirror --watch` asks for these too. They are accepted beside other types, but never sent. */
@@ -21,12 +22,15 @@ const OF_BUCKETS = /^s3:Bucket(Created|Removed):\*$/;
 const PAGE_COUNT = 100;
 
 /** A client that reconnects misses events, so a partitioned node retries for a while before it disconnects. */
-const [RETRY_MS, RETRIES_MAX_COUNT] = [1_000, 30];
+const RETRY_MS = 1_000;
+const RETRIES_MAX_COUNT = 30;
 
 /** MinIO's ListenBucketNotification: a line of JSON for each event, until the client leaves. */
 export const listen: Answer = async (exchange) => {
   const { context, request, response } = exchange;
-  const [{ feed }, signal, filter] = [context.objects, closeSignal(response), filterIn(request)];
+  const { feed } = context.objects;
+  const signal = closeSignal(response);
+  const filter = filterIn(request);
   const waitMs = 1_000 * Math.min(countIn(request.query, "ping") || PING_SECONDS, PING_MAX_SECONDS);
   const watcher = new Watcher({
     access: context.access,
@@ -55,7 +59,10 @@ export const listen: Answer = async (exchange) => {
       select([]);
       return context.clock.sleep(RETRY_MS, signal).catch(() => undefined);
     });
-    if (page) [cursor, failedCount] = [page.cursor, 0];
+    if (page) {
+      cursor = page.cursor;
+      failedCount = 0;
+    }
     await write(exchange, page?.events.map(lineOf).join("") || PING, signal);
   }
   response.end();

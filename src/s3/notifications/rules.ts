@@ -19,7 +19,8 @@ export const getNotification: Answer = async (exchange) => {
 
 export const putNotification: Answer = async (exchange) => {
   await mustExist(exchange);
-  const [{ objects, log }, { bucket }] = [exchange.context, exchange.request];
+  const { objects, log } = exchange.context;
+  const { bucket } = exchange.request;
   const rules = eventRulesIn(await bodyXml(exchange, "NotificationConfiguration"));
   const silent = checkAddedRules(exchange.context, bucket, rules);
   await objects.bucketRequests.set(bucket, { eventRules: rules.length > 0 ? rules : undefined });
@@ -39,7 +40,8 @@ export function eventRulesIn(body: Readonly<Record<string, unknown>>): EventRule
 
 function ruleIn(element: Readonly<Record<string, unknown>>): EventRule {
   checkElements(element, ["Id", "Queue", "Event", "Filter"]);
-  const [id, arn] = [textIn(element["Id"]) ?? "", textIn(element["Queue"])?.trim() ?? ""];
+  const id = textIn(element["Id"]) ?? "";
+  const arn = textIn(element["Queue"])?.trim() ?? "";
   const events = [...new Set([element["Event"] ?? []].flat().map((each) => textIn(each)?.trim() ?? ""))];
   const target = ARNS.map((form) => form.exec(arn)?.[1]).find(Boolean) ?? "";
   return { id, arn, target, events, ...filterIn(element["Filter"]) };
@@ -49,7 +51,8 @@ function filterIn(filter: unknown): Pick<EventRule, "prefix" | "suffix"> {
   const found = new Map<string, string>();
   for (const rule of listOf(elementsIn(elementsIn(filter, ["S3Key"])["S3Key"], ["FilterRule"])["FilterRule"])) {
     checkElements(rule, ["Name", "Value"]);
-    const [name, value] = [textIn(rule["Name"])?.toLowerCase(), textIn(rule["Value"]) ?? ""];
+    const name = textIn(rule["Name"])?.toLowerCase();
+    const value = textIn(rule["Value"]) ?? "";
     if (name !== "prefix" && name !== "suffix")
       throw invalidArgument("filter rule name must be either prefix or suffix");
     if (found.has(name)) throw invalidArgument(`Cannot specify more than one ${name} rule in a filter.`);

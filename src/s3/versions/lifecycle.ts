@@ -24,7 +24,8 @@ type Elements = Readonly<Record<string, unknown>>;
 /** The rule id reported for the bucket's `ttl`, or for an expiry set at upload. */
 const TTL_ID = "expiration";
 
-const [ID_MAX_CHARS, KEPT_MAX_COUNT] = [255, 100];
+const ID_MAX_CHARS = 255;
+const KEPT_MAX_COUNT = 100;
 
 const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
 const MINIMUM_SIZES = ["all_storage_classes_128K", "varies_by_storage_class"];

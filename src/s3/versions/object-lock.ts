@@ -90,7 +90,8 @@ export const putRetention: Answer = async (exchange) => {
   await mustExist(exchange);
   const body = await bodyXml(exchange, "Retention");
   checkElements(body, ["Mode", "RetainUntilDate"]);
-  const [mode, until] = [textIn(body["Mode"]), textIn(body["RetainUntilDate"])];
+  const mode = textIn(body["Mode"]);
+  const until = textIn(body["RetainUntilDate"]);
   const retention = mode || until ? retentionOf(exchange.context, mode, until ?? "", malformed) : null;
   const version = await lockable(exchange);
   const change = { kind: "retention", retention, mayBypass: mayBypass(exchange, version.name) } as const;

@@ -89,7 +89,8 @@ export class AuditFile {
       await this.services.clock.sleep(GATHER_MS);
       const gap = this.gapCount > 0 ? this.lineOf({ dropped: this.gapCount }) : "";
       const bytes = Buffer.from(this.waiting + gap);
-      [this.waiting, this.gapCount] = ["", 0];
+      this.waiting = "";
+      this.gapCount = 0;
       for (let at = 0; at < bytes.length && !this.isStopped; ) at += await this.write(bytes, at);
     } while (this.waiting !== "");
     this.writing = undefined;
@@ -102,7 +103,8 @@ export class AuditFile {
       const isNewFile = this.mustReopen && (at === 0 || this.error !== null);
       if (isNewFile) {
         this.file?.close().catch(() => undefined);
-        [this.file, this.mustReopen] = [undefined, false];
+        this.file = undefined;
+        this.mustReopen = false;
         return at === 0 ? 0 : bytes.lastIndexOf("\n", at - 1) + 1 - at; // back to the beginning of the line
       }
       const { bytesWritten } = await (await this.opened()).write(bytes, at);

@@ -65,7 +65,9 @@ export function audited(context: Auditing, file: AuditFile, port: string, handle
   const life = random.hex(4);
   let count = 0;
   return (req, res) => {
-    const [begunMs, note, path] = [clock.nowMs(), {}, pathOf(req).replace(/^\w+:\/\/[^/]*/, "")];
+    const begunMs = clock.nowMs();
+    const note = {};
+    const path = pathOf(req).replace(/^\w+:\/\/[^/]*/, "");
     const from = { address: req.socket.remoteAddress, forwarded_for: cut(req.headers["x-forwarded-for"]) };
     const fixed = { node: cluster.uuid, port, ...from, method: req.method, path: cut(path) };
     const route = port === "main" ? routeAt(path) : undefined;

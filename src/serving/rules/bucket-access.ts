@@ -27,7 +27,8 @@ export function policyChange(
   text: string,
 ): StoredPolicy {
   if (v.safeParse(EMPTY_POLICY, text).success) return { policy: null, publicPrefixes: [] };
-  const [statements, blocked] = [statementsIn(text, bucket), blocksPolicies(former)];
+  const statements = statementsIn(text, bucket);
+  const blocked = blocksPolicies(former);
   if (access.isOpen && statements.some(({ denies }) => denies)) {
     throw notImplemented("a Deny while everybody may do everything: set CASK_ACCESS_KEYS");
   }

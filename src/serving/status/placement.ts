@@ -18,7 +18,8 @@ export async function placementJson(context: OperatorContext) {
   const share = (partitions: number) => ({ partitions, bytes: bytes === null ? null : Math.round(partitions * bytes) });
   const zones = new Map([...current.nodes, ...next.nodes].map(({ uuid, zone }) => [uuid, zone ?? null]));
   const compared = <T>(groupOf: (uuid: string) => T) => {
-    const [before, after] = [copiesOf(current, groupOf), copiesOf(next, groupOf)];
+    const before = copiesOf(current, groupOf);
+    const after = copiesOf(next, groupOf);
     return [...new Set([...zones.keys()].map(groupOf))].map(
       (group) => [group, { now: share(before.get(group) ?? 0), next: share(after.get(group) ?? 0) }] as const,
     );

@@ -17,7 +17,8 @@ export function reasonsToWait(cluster: ClusterState, machines: readonly Machine[
     nodes: cluster.nodes.map((node) => ({ ...node, acceptsBlobs: !node.isDraining, isFailing: false })),
   };
   const isWorse = (without: readonly string[]) => {
-    const [actual, best] = [impactOf(cluster, without), impactOf(atBest, without)];
+    const actual = impactOf(cluster, without);
+    const best = impactOf(atBest, without);
     return actual.uploads !== best.uploads || actual.isHarmless !== best.isHarmless;
   };
   if (!isWorse([]) && !machines.some(({ nodes }) => isWorse(nodes))) return [];

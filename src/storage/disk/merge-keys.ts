@@ -5,7 +5,8 @@ export async function* mergeKeys(one: Iterable<Key>, two: AsyncIterable<Key>): A
   const first = one[Symbol.iterator]();
   const second = two[Symbol.asyncIterator]();
   try {
-    let [a, b] = [first.next(), await second.next()];
+    let a = first.next();
+    let b = await second.next();
     while (!a.done || !b.done) {
       if (b.done || (!a.done && a.value < b.value)) {
         yield a.value as Key;

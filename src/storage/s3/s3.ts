@@ -152,7 +152,9 @@ export class S3Backend implements Backend {
     this.assertOpen();
     const { objects, layout, traffic, fingerprints } = this.parts;
     const isWhole = from === undefined && to === undefined;
-    let [count, bytes, foreign] = [0, 0, 0];
+    let count = 0;
+    let bytes = 0;
+    let foreign = 0;
     // Fingerprints without a replica: it was deleted during a read, or by another program.
     const unused = new KeyTable();
     if (isWhole) for await (const key of fingerprints.keys()) unused.insert(key);

@@ -79,7 +79,8 @@ export function checkpointBytesFor(entryCount: number): number {
 }
 
 async function writeTo(handle: FileHandle, head: CheckpointHead, entries: Checkpoint["entries"]): Promise<number> {
-  let [at, check] = [0, 0];
+  let at = 0;
+  let check = 0;
   const write = async (chunk: Buffer) => {
     check = crc32(chunk, check);
     await writeAll(handle, chunk, at);

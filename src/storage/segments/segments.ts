@@ -32,7 +32,8 @@ const SEGMENT_MAX_BYTES = segmentBytesOf(Number.POSITIVE_INFINITY);
 const SEAL_MIN_SHARE = 1 / 1_024;
 
 /** So many segments may end early at once, and then one in each interval. At that rate, the ids last 30 years. */
-const [SEALS_BURST_COUNT, SEAL_EVERY_MS] = [10, 60_000];
+const SEALS_BURST_COUNT = 10;
+const SEAL_EVERY_MS = 60_000;
 
 export interface SegmentsOptions {
   readonly root: string;

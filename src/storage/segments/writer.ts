@@ -108,7 +108,8 @@ export class SegmentWriter {
 
   private async changeTo(next: ActiveSegment | undefined): Promise<void> {
     const { active, zeros } = this;
-    [this.active, this.zeros] = [next, new ZerosAhead()];
+    this.active = next;
+    this.zeros = new ZerosAhead();
     if (!active) return;
     const { handle, segment } = active;
     // If this fails, the next start cuts the zeros off.
@@ -130,7 +131,8 @@ export class SegmentWriter {
   }
 
   private takeBatch(): Waiting[] {
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const each of this.waiting) {
       if (count > 0 && (each.needsNewSegment || bytes + each.bytes > SEGMENT_BATCH_MAX_BYTES)) break;
       bytes += each.bytes;

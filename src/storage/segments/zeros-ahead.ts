@@ -4,7 +4,8 @@ import { KIB } from "../../core/limits.ts";
 const ZEROS_BYTES = 256 * KIB;
 
 /** Zeros pay only for a run of small batches, because these bytes are written twice. */
-const [SMALL_MAX_BYTES, RUN_MIN_COUNT] = [16 * KIB, 8];
+const SMALL_MAX_BYTES = 16 * KIB;
+const RUN_MIN_COUNT = 8;
 
 /**
  * Lets a small batch that makes its segment longer bring zeros. The next batches overwrite these, so their sync

@@ -8,7 +8,9 @@ import { ByteReader } from "./byte-reader.ts";
 import { Cursor } from "./cursor.ts";
 import type { XlVersion } from "./xl-meta.ts";
 
-const [HEAD_BYTES, TAG_BYTES, PAYLOAD_BYTES] = [16, 16, 65_536];
+const HEAD_BYTES = 16;
+const TAG_BYTES = 16;
+const PAYLOAD_BYTES = 65_536;
 const SEALED_KEY_BYTES = 76;
 const SEAL = "DAREv2-HMAC-SHA256";
 

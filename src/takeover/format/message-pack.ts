@@ -9,7 +9,8 @@ const VALUES_MAX_COUNT = 500_000;
 
 /** Strings, floats and extensions stay bytes. Integers of 64 bits become a bigint. Throws for invalid input. */
 export function unpackAll(bytes: Buffer): unknown[] {
-  const [unpacker, values] = [new Unpacker(bytes), [] as unknown[]];
+  const unpacker = new Unpacker(bytes);
+  const values: unknown[] = [];
   while (unpacker.hasMore) values.push(unpacker.value(0));
   return values;
 }

@@ -5,7 +5,9 @@ import { Cursor } from "./cursor.ts";
 import type { Hashes } from "./hashes.ts";
 
 const BLOCK_MAX_BYTES = 4 * MIB;
-const [COMPRESSED, UNCOMPRESSED, FIRST_SKIPPABLE] = [0, 1, 0x80];
+const COMPRESSED = 0;
+const UNCOMPRESSED = 1;
+const FIRST_SKIPPABLE = 0x80;
 
 /** What the length codes 5, 6 and 7 of a repeat add to their one, two and three further bytes. */
 const REPEAT_BASES = [8, 260, 65_540];
@@ -15,7 +17,8 @@ export async function* decompressed(chunks: AsyncIterable<Buffer>, hashes: Hashe
   try {
     while (await reader.hasMore()) {
       const head = new Cursor(await reader.take(4));
-      const [kind, frame] = [head.byte(), await reader.take(head.littleEndian(3))];
+      const kind = head.byte();
+      const frame = await reader.take(head.littleEndian(3));
       if (kind >= FIRST_SKIPPABLE) continue;
       if (kind > UNCOMPRESSED || frame.length < 4) throw damaged();
       const block = kind === COMPRESSED ? decodeBlock(new Cursor(frame.subarray(4))) : frame.subarray(4);
@@ -32,14 +35,17 @@ function decodeBlock(input: Cursor): Buffer {
   const sizeBytes = input.varint();
   if (sizeBytes > BLOCK_MAX_BYTES) throw damaged();
   const output = Buffer.alloc(sizeBytes);
-  let [at, offset] = [0, 0];
+  let at = 0;
+  let offset = 0;
   while (input.hasMore) {
     const tag = input.byte();
-    const [kind, code] = [tag & 3, tag >> 2];
+    const kind = tag & 3;
+    const code = tag >> 2;
     let length = code + 1;
     if (kind === 0 && code >= 60) length = input.littleEndian(code - 59) + 1;
     else if (kind === 1) {
-      const [near, short] = [((code >> 3) << 8) | input.byte(), code & 7];
+      const near = ((code >> 3) << 8) | input.byte();
+      const short = code & 7;
       length =
         near === 0 && short > 4 ? input.littleEndian(short - 4) + (REPEAT_BASES[short - 5] as number) : short + 4;
       offset = near || offset;

@@ -119,15 +119,14 @@ it("answers a question about 1,000 artifacts", async () => {
 });
 
 it("counts a result and its blobs as used by GET only, and links them if the cache has a size", async () => {
-  const [path, note, noteNeeded] = [
-    `ac/${hashOf(newBlob())}`,
-    jest.spyOn(AccessTimes.prototype, "note"),
-    jest.spyOn(AccessTimes.prototype, "noteNeeded"),
-  ];
+  const path = `ac/${hashOf(newBlob())}`;
+  const note = jest.spyOn(AccessTimes.prototype, "note");
+  const noteNeeded = jest.spyOn(AccessTimes.prototype, "noteNeeded");
   await put(file);
   jest.spyOn(AccessTimes.prototype, "hasLimit").mockReturnValue(true);
   await send("PUT", path, field(2, named(file)));
-  const [entry, blob] = [{ name: path }, { name: `cas/${hashOf(file)}` }];
+  const entry = { name: path };
+  const blob = { name: `cas/${hashOf(file)}` };
   expect(noteNeeded.mock.calls).toMatchObject([[entry, [blob]]]);
   note.mockClear();
   await send("HEAD", path);

@@ -78,7 +78,8 @@ it("stores no names of a member that responds from another cluster", async () =>
       CASK_BASE_URL: `http://127.0.0.1:${port}`,
       CASK_NEIGHBORS: `http://127.0.0.1:${neighbor}`,
     });
-  const [first, second] = [await start(a, gossipA, b), await start(b, gossipB, a)];
+  const first = await start(a, gossipA, b);
+  const second = await start(b, gossipB, a);
   const put = async () => (await fetch(`${first.url}/files/docs/a`, { method: "PUT", body: "a" })).ok;
   await until("both nodes store names", put);
   jest.spyOn(IncomingChanges.prototype, "storeCarried").mockResolvedValue(); // as from a start that has not answered yet

@@ -104,7 +104,8 @@ test("digests and key lists are unknown, not empty, until the key index is loade
 });
 
 test("stores the intact blobs of a batch and rejects one whose bytes do not match its key", async () => {
-  const [good, bad] = [Buffer.from("right"), Buffer.from("other bytes than the key's")];
+  const good = Buffer.from("right");
+  const bad = Buffer.from("other bytes than the key's");
   const items = [
     { key: keyOfBytes(good), bytes: good },
     { key: keyOfBytes(Buffer.from("right, too")), bytes: bad },
@@ -183,7 +184,8 @@ test.each([
   [{}, "FORBIDDEN", {}],
   [{ "x-cask-cluster-secret": SECRET, "x-cask-node": "other" }, "WRONG_NODE", { "x-cask-node": "self" }],
 ])("refuses a caller with %j", (headers, code, sent) => {
-  const [context, res] = [{ secrets: new SecretCheck([SECRET]), cluster: { uuid: "self" } }, new FakeResponse()];
+  const context = { secrets: new SecretCheck([SECRET]), cluster: { uuid: "self" } };
+  const res = new FakeResponse();
   expect([outcomeOf(() => guard(stub(context), stub({ headers }), stub(res))), res.headers]).toEqual([code, sent]);
 });
 
@@ -220,7 +222,8 @@ test.each([
   [true, "true"],
   [false, undefined],
 ])("a range says whether its replica belongs to a file (%s), and is closed", async (isOfFile, header) => {
-  const [close, res] = [jest.fn(), new FakeResponse()];
+  const close = jest.fn();
+  const res = new FakeResponse();
   const get = jest
     .spyOn(store, "get")
     .mockResolvedValue(stub({ chunks: streamOf(Buffer.from("b")), close, isOfFile: async () => isOfFile }));

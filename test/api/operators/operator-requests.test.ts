@@ -177,7 +177,10 @@ test.each([
 
 describe("the source of the fast path", () => {
   function setUp({ isPublic = true, closedBecause = null as string | null, isDeleted = false }) {
-    const [pool, ended, observe, note] = [new BufferPool(1, 2), jest.fn(), jest.fn(), jest.fn()];
+    const pool = new BufferPool(1, 2);
+    const ended = jest.fn();
+    const observe = jest.fn();
+    const note = jest.fn();
     const open = () => ({ kind: "whole", bytes: pooledBytes(pool, "a") });
     const access = { isPublic: true, closedBecause };
     const context = {

@@ -35,7 +35,8 @@ test("removes a machine that is down, but risks data only with force", async () 
 
 test("removes the dead nodes of a running machine, and ends when all nodes know that the rest is drained", async () => {
   expect(await retire(surveyOf("aAbcd", 2, true))).toBe("draining 1");
-  const [draining, drain] = [changed(surveyOf("abcd", 2), "0", { isDraining: true }), { state: "done" }];
+  const draining = changed(surveyOf("abcd", 2), "0", { isDraining: true });
+  const drain = { state: "done" };
   expect(await retire(draining, { drain, removable: [] })).toBe("draining");
   expect(await retire(draining, { drain, removable: ["0"] })).toBe("done");
 });

@@ -71,7 +71,8 @@ test("sends all sections at first, then those that changed", async () => {
 });
 
 test("sends all sections to each viewer, also after all others have left", async () => {
-  const [first, second] = [await watch(), await watch()];
+  const first = await watch();
+  const second = await watch();
   const sections = Object.keys(await nextEvent(first));
   expect(Object.keys(await nextEvent(second))).toEqual(sections);
   for (const answer of [first, second]) answer.destroy();

@@ -82,7 +82,8 @@ test("shows each share of the total, by replicas while a size is unknown", () =>
     storageSection(stub({ status, nodes, survey: surveyOf(), buckets }))
       .text.match(/(?<="part" width=")\w+/g)
       ?.join();
-  const [one, three] = [{ overview: { replicas: 1, storedBytes: 9 } }, { overview: { replicas: 3 } }];
+  const one = { overview: { replicas: 1, storedBytes: 9 } };
+  const three = { overview: { replicas: 3 } };
   expect([widths([one, { overview: null }, three]), widths([one]), widths([], [{ files: 1, bytes: 0 }])]).toEqual([
     "75,25",
     "100",
@@ -92,7 +93,9 @@ test("shows each share of the total, by replicas while a size is unknown", () =>
 });
 
 test("the dashboard asks the live members, and waits a second for them", async () => {
-  const [clock, log, none] = [new ManualClock(), spyLog(), () => null];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const none = () => null;
   const members = ["suspect", "alive", "dead", "left"].map((state) => ({
     state,
     stateSinceMs: -1_500,

@@ -25,7 +25,8 @@ function add(viewers: Viewers): FakeResponse {
 
 test("disconnects a viewer that does not read, and no other", () => {
   const viewers = new Viewers();
-  const [slow, fast] = [add(viewers), add(viewers)];
+  const slow = add(viewers);
+  const fast = add(viewers);
   slow.writableLength = BUFFERED_MAX_BYTES + 1;
   viewers.send("event");
   expect([slow.written, fast.written, viewers.count]).toEqual([[], ["event"], 1]);
@@ -40,10 +41,8 @@ test("refuses more viewers than it has room for, until one leaves", () => {
 });
 
 test("sends the headers at once, and keeps a viewer that is 256 KiB behind", () => {
-  const [viewers, res] = [
-    new Viewers(),
-    Object.assign(new FakeResponse(), { writableLength: 262_144, flushHeaders: jest.fn() }),
-  ];
+  const viewers = new Viewers();
+  const res = Object.assign(new FakeResponse(), { writableLength: 262_144, flushHeaders: jest.fn() });
   viewers.add(res as unknown as ServerResponse);
   viewers.send("event");
   expect([res.flushHeaders.mock.calls.length, res.written]).toEqual([1, ["event"]]);

@@ -49,7 +49,8 @@ async function store(bucket: string, files: Record<string, string | Buffer>): Pr
 function pretendFiles(count: number): void {
   const details = { modifiedMs: 0, type: null };
   jest.spyOn(Lookup.prototype, "list").mockImplementation(async (_bucket, { from, limit }) => {
-    const [first, end] = [Number(from), Math.min(count, Number(from) + limit)];
+    const first = Number(from);
+    const end = Math.min(count, Number(from) + limit);
     const files: ObjectVersion[] = [];
     for (let i = first; i < end; i++) files.push({ name: `${i}`, sizeBytes: i, details } as ObjectVersion);
     return { files, folders: [], next: end < count ? `${end}` : null, last: `${end - 1}` };

@@ -45,8 +45,11 @@ test("no node serves a removed key: not when it is cut off, with a new disk, or 
     CASK_ACCESS_KEYS: `boss:${BOSS}:admin`,
   });
   const { nodes } = cluster;
-  const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
-  const [own, old] = [join(a.root, "../secret"), join(a.root, "../secret-old")];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
+  const c = cluster.node(2);
+  const own = join(a.root, "../secret");
+  const old = join(a.root, "../secret-old");
   const files = { CASK_CLUSTER_SECRET: "", CASK_CLUSTER_SECRET_FILE: own, CASK_CLUSTER_SECRET_OLD_FILE: old };
   const key = async (...args: string[]) => (await runCask(a.url, "--token", BOSS, "key", ...args)).result;
   const rotate = async (first: string, second: string) => {

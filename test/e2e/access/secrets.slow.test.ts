@@ -6,11 +6,13 @@ import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-const [FIRST, SECOND] = ["the first secret", "the second secret"];
+const FIRST = "the first secret";
+const SECOND = "the second secret";
 
 test("the cluster secret can be changed in a running cluster without a failed upload", async () => {
   const folder = await folders.make();
-  const [file, old] = [join(folder, "secret"), join(folder, "secret-old")];
+  const file = join(folder, "secret");
+  const old = join(folder, "secret-old");
   writeFileSync(file, FIRST);
   const cluster = await ProcessCluster.start(3, {
     CASK_CLUSTER_SECRET: "",

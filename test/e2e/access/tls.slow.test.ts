@@ -65,7 +65,8 @@ testWithOpenssl(
   "certificates, and then the certificate authority, can be changed in a running cluster without a failed upload",
   async () => {
     const folder = await folders.make();
-    const [first, second] = [new Authority(folder, "first"), new Authority(folder, "second")];
+    const first = new Authority(folder, "first");
+    const second = new Authority(folder, "second");
     const cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_MAX_REPLICATION: "3" });
     const ca = join(folder, "trusted.pem");
     copyFileSync(first.cert, ca);
@@ -187,7 +188,8 @@ testWithOpenssl(
   "an unknown authority and an expired certificate are reported in clear words",
   async () => {
     const folder = await folders.make();
-    const [own, other] = [new Authority(folder, "own"), new Authority(folder, "other")];
+    const own = new Authority(folder, "own");
+    const other = new Authority(folder, "other");
     const cluster = await ProcessCluster.prepare(3);
     const [good, stranger, expired] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
     try {

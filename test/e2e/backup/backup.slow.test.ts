@@ -22,7 +22,8 @@ function commands(data: string, backup: string): string[] {
   async () => {
     const [old, next] = await Promise.all([ProcessCluster.start(1), ProcessCluster.start(3)]);
     try {
-      const [from, to] = [old.node(0), next.node(0)];
+      const from = old.node(0);
+      const to = next.node(0);
       const put = (name: string, body: string) => fetch(`${from.url}/files/docs/${name}`, { method: "PUT", body });
       for (const [name, body] of [
         ["small", "a small file"],

@@ -71,7 +71,8 @@ for (const version of new Set(firstOrAll(1, [oldest, lowestPin]))) {
       const sizes: number[] = [];
       const server = createServer(async (req, res) => {
         if (req.url === "/files/") return void res.end(JSON.stringify({ buckets: ["docs"] }));
-        const [size, hash] = [Number(req.headers["content-length"]), createHash("sha1")];
+        const size = Number(req.headers["content-length"]);
+        const hash = createHash("sha1");
         sizes.push(size);
         if (size > 2 ** 32) return void res.writeHead(403, { connection: "close" }).end();
         for await (const chunk of req) hash.update(chunk);
@@ -96,7 +97,9 @@ for (const version of new Set(firstOrAll(1, [oldest, lowestPin]))) {
 }
 
 async function storeAndFetch(cluster: ProcessCluster, program: string): Promise<void> {
-  const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  const first = cluster.node(0);
+  const second = cluster.node(1);
+  const third = cluster.node(2);
   const docsAt = ({ url }: { readonly url: string }) => new Cask(url).bucket("docs");
   await docsAt(first).put("a.txt", "old", { ifAbsent: true });
   // A new node counts for the quorum only after it has compared its metadata with all others.

@@ -9,7 +9,8 @@ afterAll(() => folders.removeAll());
 
 /** A small project with the real script. Its `docker` only prints its arguments. */
 async function project(tests: string) {
-  const [cwd, bin] = [await folders.make(), await folders.make()];
+  const cwd = await folders.make();
+  const bin = await folders.make();
   for (const file of ["deploy/release.sh", "src/core/version.ts", ".gitignore", ".npmrc"])
     cpSync(file, join(cwd, file));
   const scripts = { "test:all": tests };

@@ -17,14 +17,16 @@ const body = MARKER.repeat(100_000);
 const newKey = () => ({ CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
 
 test("no folder, bucket or backup has plaintext after all APIs, a kill, a new disk and a rollback", async () => {
-  const [backend, [s3Port, cockatielPort]] = [await FakeS3.start(BUCKET), await freePorts(2)];
+  const backend = await FakeS3.start(BUCKET);
+  const [s3Port, cockatielPort] = await freePorts(2);
   const cluster = await ProcessCluster.prepare(3, {
     ...newKey(),
     CASK_RECONCILE_INTERVAL: "1",
     CASK_WRITE_QUORUM: "2",
   });
   const [first, second, inS3] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  const [folder, s3Url] = [dirname(first.root), `http://127.0.0.1:${s3Port}`];
+  const folder = dirname(first.root);
+  const s3Url = `http://127.0.0.1:${s3Port}`;
   const put = async (url: string, text = body) =>
     expect((await fetch(url, { method: "PUT", body: text })).ok).toBe(true);
   const get = async ({ url }: NodeProcess, name: string) => (await fetch(`${url}/files/docs/${name}`)).text();
@@ -88,7 +90,8 @@ test("after SIGHUP, the status shows the new key in use without an upload", asyn
   const cluster = await ProcessCluster.prepare(1, { CASK_REPLICATION: "1" });
   const node = cluster.node(0);
   const file = join(dirname(node.root), "keys");
-  const [former, next] = [newKey().CASK_ENCRYPTION_KEYS, newKey().CASK_ENCRYPTION_KEYS];
+  const former = newKey().CASK_ENCRYPTION_KEYS;
+  const next = newKey().CASK_ENCRYPTION_KEYS;
   const shows = (pattern: RegExp) => async () => pattern.test(JSON.stringify(await node.status()));
   try {
     await writeFile(file, former);

@@ -14,7 +14,8 @@ afterEach(() => fleet.remove());
   "a backup with one machine down saves every object, names the missing nodes, and can be restored",
   async () => {
     fleet = new Fleet();
-    const [judge, target] = [new Judge(fleet), join(fleet.folder, "backup")];
+    const judge = new Judge(fleet);
+    const target = join(fleet.folder, "backup");
     const [first, , down] = [fleet.add(2), fleet.add(2), fleet.add(2)];
     for (const machine of fleet.machines) machine.start(withVariables(machine, fleet.machines));
     await judge.expectMembers();

@@ -75,8 +75,10 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
 (whyNoMounts ? test.skip : test)(
   "a machine's only drive is rebuilt below its mount point only if the operator says so",
   async () => {
-    const [first, second] = [fleet.add(1), fleet.add(1)];
-    const [command, folder] = [withUrls(fleet.machines), `${second.mountPoint(1)}/data`];
+    const first = fleet.add(1);
+    const second = fleet.add(1);
+    const command = withUrls(fleet.machines);
+    const folder = `${second.mountPoint(1)}/data`;
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=200m", "none", folder]);
     try {
       for (const machine of fleet.machines) machine.start(command);
@@ -97,7 +99,8 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
 );
 
 (reason ? test.skip : test)("a stored access key survives growth into a cluster, and a new root password", async () => {
-  const [first, app] = [fleet.add(1), { name: "app", secret: "the-secret-of-app" }];
+  const first = fleet.add(1);
+  const app = { name: "app", secret: "the-secret-of-app" };
   const statusAt = async (machine: Machine, key = app) =>
     (await machine.s3({ method: "GET", path: "/docs/a" }, key)).status;
   first.start(alone(first));

@@ -20,7 +20,8 @@ test("a node stays ready if its uploads fail only because another one is down, b
 
 test("cask wait ends only when a node that was down has its replicas", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
-  const [first, last] = [cluster.node(0), cluster.node(2)];
+  const first = cluster.node(0);
+  const last = cluster.node(2);
   await runCask(first.url, "wait");
   await last.stop();
   for (let i = 0; i < 50; i++) expect((await post(`blob ${i}`)).status).toBe(200);

@@ -8,7 +8,9 @@ import { sendSigned } from "../../support/s3/signed-request.ts";
 
 const KEY = { name: "ops@example.com", secret: "p:a,s s-word" };
 const folders = new TemporaryFolders();
-let [folder, s3, pages] = ["", "", ""];
+let folder = "";
+let s3 = "";
+let pages = "";
 let output = "";
 let child: ChildProcess;
 let ended: Promise<unknown[]>;

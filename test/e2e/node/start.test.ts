@@ -17,7 +17,9 @@ async function freePair(): Promise<number> {
 
 test("cask start runs nodes until Ctrl-C, and reports one that ends", async () => {
   const cwd = await folders.make();
-  const [port, s3, gossip] = [await freePair(), await freePair(), await freePair()];
+  const port = await freePair();
+  const s3 = await freePair();
+  const gossip = await freePair();
   const [first, second] = [port, port + 1].map((each) => `http://127.0.0.1:${each}`);
   const env = {
     ...INHERITED,

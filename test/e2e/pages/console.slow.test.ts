@@ -44,7 +44,8 @@ async function storedNames(): Promise<string[]> {
 
 /** Lets the test decide when requests go on. */
 async function hold(url: RegExp) {
-  const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const reached = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
   await page.route(url, async (route) => {
     reached.resolve();
     await released.promise;

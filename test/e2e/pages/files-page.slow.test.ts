@@ -78,7 +78,8 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
 
   test("uploads thousands of files with few requests at a time", async () => {
     const page = await openBucket("many");
-    let [active, most] = [0, 0];
+    let active = 0;
+    let most = 0;
     page.on("request", () => {
       most = Math.max(most, ++active);
     });
@@ -141,12 +142,11 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
         const mayUpload = (await page.getByLabel("Upload files").count()) === 1;
         return { menu, buckets, buttons, mayUpload };
       };
-      const [all, one] = [["Buckets", "Status", "Node", "Log"], ["Buckets"]];
+      const all = ["Buckets", "Status", "Node", "Log"];
+      const one = ["Buckets"];
       const every = ["letters", "paintings", "public"];
-      const [read, write] = [
-        ["Search", "Download selected", "Share"],
-        ["Search", "New folder", "Download selected", "Delete selected", "Share", "Delete"],
-      ];
+      const read = ["Search", "Download selected", "Share"];
+      const write = ["Search", "New folder", "Download selected", "Delete selected", "Share", "Delete"];
       expect([await shown("boss"), await shown("reader"), await shown("painter"), await shown("visitor")]).toEqual([
         { menu: all.toSpliced(1, 0, "Access keys"), buckets: every, buttons: write, mayUpload: true },
         { menu: all, buckets: every, buttons: read, mayUpload: false },

@@ -89,7 +89,9 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
   }, 60_000);
 
   it("shows versions, locks, rules and their space, and restores a version of a deleted file", async () => {
-    const [s3, Bucket, Key] = [s3ClientFor(node.s3Url), "locked", "a.txt"];
+    const s3 = s3ClientFor(node.s3Url);
+    const Bucket = "locked";
+    const Key = "a.txt";
     await s3.send(new S3.CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: true }));
     const Rules = [
       {

@@ -15,7 +15,8 @@ afterAll(async () => {
 });
 
 test("one address serves the files of three disks, also without the first, and uses it again when it is replaced", async () => {
-  const [folder, [port]] = [await folders.make(), await freePorts(1)];
+  const folder = await folders.make();
+  const [port] = await freePorts(1);
   const url = `http://127.0.0.1:${port}`;
   const send = (method: string, path: string, body = "") =>
     sendSigned(url, { method, path, body, headers: { connection: "close" } }, KEY);

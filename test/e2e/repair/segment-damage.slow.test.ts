@@ -73,7 +73,8 @@ test.each([1, 2])(
 );
 
 test("a damaged record is repaired within 10 s after a GET, and one with a damaged header is written again", async () => {
-  const [key, other] = [await store(2_000), await store(2_000)];
+  const key = await store(2_000);
+  const other = await store(2_000);
   const [node] = (await holders(key)) as [NodeProcess];
   await DAMAGES_OF_RECORDS["flipped in the middle"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
   expect((await fetchFile(node, key)).status).toBe(200);
@@ -89,7 +90,8 @@ test("a damaged record is repaired within 10 s after a GET, and one with a damag
 }, 60_000);
 
 test("a blob without an intact record is answered with a 5xx status and its key, while other blobs stay available", async () => {
-  const [key, other] = [await store(900), await store(900)];
+  const key = await store(900);
+  const other = await store(900);
   for (const node of await holders(key)) {
     await DAMAGES_OF_RECORDS["flipped in the last byte"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
   }

@@ -26,7 +26,8 @@ async function fill(file: string): Promise<void> {
   "a node starts on a full disk after a %s, and serves its blobs and files",
   async (end) => {
     const folder = await folders.make();
-    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    const image = join(folder, "image");
+    const mounted = join(folder, "mounted");
     await makeImage(image, 100 * 2 ** 20);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);
@@ -61,7 +62,8 @@ async function fill(file: string): Promise<void> {
   "a node whose disk has free bytes but no free inodes says so, and recovers",
   async () => {
     const folder = await folders.make();
-    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    const image = join(folder, "image");
+    const mounted = join(folder, "mounted");
     await makeImage(image, 500 * 2 ** 20, ["-N", "2000"]);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);
@@ -93,7 +95,8 @@ async function fill(file: string): Promise<void> {
   "an operator frees the space of deleted files at once, as the refusal of an upload advises",
   async () => {
     const folder = await folders.make();
-    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    const image = join(folder, "image");
+    const mounted = join(folder, "mounted");
     await makeImage(image, 200 * 2 ** 20);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);
@@ -129,7 +132,8 @@ async function fill(file: string): Promise<void> {
   "concurrent uploads fill the disk up to CASK_KEEP_FREE, and the others get 507",
   async () => {
     const folder = await folders.make();
-    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    const image = join(folder, "image");
+    const mounted = join(folder, "mounted");
     await makeImage(image, 500 * 2 ** 20);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);

@@ -15,7 +15,8 @@ afterAll(() => folders.removeAll());
   "a node whose filesystem hangs or becomes read-only reports it, and accepts uploads again once writes succeed",
   async () => {
     const folder = await folders.make();
-    const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+    const image = join(folder, "image");
+    const mounted = join(folder, "mounted");
     await makeImage(image, 200 * 2 ** 20);
     await whileMounted(image, mounted, async () => {
       await chmod(mounted, 0o755);

@@ -31,7 +31,8 @@ const SECRET = { CASK_CLUSTER_SECRET: "a secret for tests" };
 
 const folders = new TemporaryFolders();
 const newFolder = async () => join(await folders.make(), "data");
-let [original, volume] = ["", ""];
+let original = "";
+let volume = "";
 let sample: Awaited<ReturnType<typeof writeSample>>;
 
 beforeAll(async () => {
@@ -103,7 +104,9 @@ check("clients see what MinIO showed, and MinIO's files stay unchanged", async (
 });
 
 check("a backup restores version ids and MinIO's behaviour, and exports the uploaded bytes", async () => {
-  const [first, backup, exported] = [await Server.start(CASK, volume), await newFolder(), await newFolder()];
+  const first = await Server.start(CASK, volume);
+  const backup = await newFolder();
+  const exported = await newFolder();
   await first.cask("backup", backup);
   await first.stop();
   await first.cask("restore", backup, "--to", exported);

@@ -31,7 +31,8 @@ test("a frequent warning is counted, and leaves room for others", async () => {
 });
 
 test("passes on each repetition of a warning, until 60 other lines have used up the next minute", async () => {
-  const [inner, clock] = [spyLog(), new ManualClock()];
+  const inner = spyLog();
+  const clock = new ManualClock();
   const log = requestLog(inner, clock);
   const count = () => inner.warn.mock.calls.filter(([, message]) => message === "frequent").length;
   for (let i = 0; i < 300; i++) log.warn({}, "frequent");
@@ -73,7 +74,8 @@ test("says why clients get 503, without their paths, so that the log counts equa
 });
 
 test("each level has 60 lines in each minute, and debug lines have no limit", async () => {
-  const [inner, clock] = [spyLog(), new ManualClock()];
+  const inner = spyLog();
+  const clock = new ManualClock();
   const log = requestLog(inner, clock);
   const write = (count: number) => {
     jest.clearAllMocks();
@@ -91,7 +93,8 @@ test("each level has 60 lines in each minute, and debug lines have no limit", as
 });
 
 test("keeps the first 500 characters of a text", () => {
-  const [inner, longest] = [spyLog(), "x".repeat(500)];
+  const inner = spyLog();
+  const longest = "x".repeat(500);
   requestLog(inner, new ManualClock()).info({ path: `${longest}y`, count: 1 }, longest);
   expect(inner.info.mock.calls).toEqual([[{ path: `${longest}…`, count: 1 }, longest]]);
 });

@@ -133,7 +133,9 @@ describe("a server with a manual clock", () => {
   const GET = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 
   async function started(more: Partial<ServerOptions> = {}) {
-    const [clock, onStop, responses] = [new ManualClock(), jest.fn(), [] as ServerResponse[]];
+    const clock = new ManualClock();
+    const onStop = jest.fn();
+    const responses: ServerResponse[] = [];
     const handler: RequestListener = (_req, res) => void responses.push(res);
     const server = new HttpServer({
       handler,

@@ -62,7 +62,8 @@ async function stalledAndAsking(hasFastPath: boolean, requestFor: (server: FastP
     stallMs: STALL_MS,
     handler: (req, res) => (req.url === "/small" ? void res.end("small") : fastPath.answer(req, res)),
   });
-  const [{ key }, text] = [pooled(fastPath), requestFor(fastPath)];
+  const { key } = pooled(fastPath);
+  const text = requestFor(fastPath);
   const client = await fastPath.activeClient();
   client.socket.pause();
   await fastPath.sendPiece(client, fetchOf(key));

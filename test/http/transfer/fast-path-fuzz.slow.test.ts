@@ -40,7 +40,8 @@ async function serving(hasFastPath: boolean): Promise<FastPathServer> {
   // A client that disconnected needs no response.
   const handler: RequestListener = (req, res) => void answer(req, res).catch(() => res.destroy());
   const fastPath = new FastPathServer({ hasFastPath, handler });
-  const [disk, onDisk] = [DISK, new FastPathServer({ hasFastPath: false })];
+  const disk = DISK;
+  const onDisk = new FastPathServer({ hasFastPath: false });
   for (const bytes of IN_MEMORY) fastPath.add(bytes);
   for (const bytes of ON_DISK) onDisk.add(bytes);
   fastPath.read = async (key) => {
@@ -73,7 +74,8 @@ async function hold(server: FastPathServer, { pieces, last, answersCount }: Conv
 }
 
 test(`${CONVERSATIONS_COUNT} random conversations, split anywhere, get the same responses with and without the fast path`, async () => {
-  const [withFastPath, without] = [await serving(true), await serving(false)];
+  const withFastPath = await serving(true);
+  const without = await serving(false);
   let fetchesCount = 0;
   const holdBoth = async (index: number) => {
     const held = conversation(new SeededRandom(seed + index * 0x9e3779b1), KEYS);

@@ -120,10 +120,8 @@ describe("the response to an error", () => {
   });
 
   test.each([true, false])("discards the rest of an upload for 2 s at most (the client closes: %s)", async (closes) => {
-    const [socket, resume] = [
-      Object.assign(new EventEmitter(), { end: jest.fn(), destroy: jest.fn(), destroySoon: jest.fn() }),
-      jest.fn(),
-    ];
+    const socket = Object.assign(new EventEmitter(), { end: jest.fn(), destroy: jest.fn(), destroySoon: jest.fn() });
+    const resume = jest.fn();
     const { res, clock } = send(new CaskError("TOO_LARGE", ""), { complete: false, socket, resume });
     socket.destroySoon(); // as node:http does
     await clock.advance(1_999);

@@ -130,7 +130,8 @@ test("a blob that turns out to be damaged while it is sent is never complete", a
 
 describe("a streamed blob", () => {
   function serve(res: FakeResponse) {
-    const [pool, close] = [new BufferPool(1, 2), jest.fn()];
+    const pool = new BufferPool(1, 2);
+    const close = jest.fn();
     const chunks = streamOf(...["a", "b"].map((text) => pooledBytes(pool, text)));
     const content = stub<Content>({ open: async () => ({ kind: "stream", sizeBytes: 2, chunks, close }) });
     return {
@@ -160,7 +161,8 @@ describe("a streamed blob", () => {
 });
 
 test("the work for a request is canceled only if its response is incomplete", () => {
-  const [cut, complete] = [new FakeResponse(), new FakeResponse().end()];
+  const cut = new FakeResponse();
+  const complete = new FakeResponse().end();
   const signals = [closeSignal(stub(cut)), closeSignal(stub(complete))];
   cut.destroy();
   complete.destroy();

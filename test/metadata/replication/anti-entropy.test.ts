@@ -10,7 +10,8 @@ import { addObject } from "../../support/metadata/rows.ts";
 
 /** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
 async function setUp(names: readonly string[]) {
-  const [own, other] = [await openMetadataStore(":memory:"), await openMetadataStore(":memory:")];
+  const own = await openMetadataStore(":memory:");
+  const other = await openMetadataStore(":memory:");
   for (const name of names) await addObject(other, "docs", name);
   await own.apply(changesOf(other));
   const log = silentLogger();

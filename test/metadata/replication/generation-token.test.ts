@@ -60,7 +60,10 @@ it("recognises a backup that was made before the latest change", async () => {
 });
 
 it("renews the token at once after a change, then every second while metadata changes, and at the stop", async () => {
-  const [clock, log, write, setNamesToken] = [new ManualClock(), spyLog(), jest.fn(), jest.fn()];
+  const clock = new ManualClock();
+  const log = spyLog();
+  const write = jest.fn();
+  const setNamesToken = jest.fn();
   const metastore = { write, onChange: (): void => undefined };
   let count = 0;
   const token = new GenerationToken(

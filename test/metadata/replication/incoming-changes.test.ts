@@ -34,7 +34,8 @@ test("forgets it only when its member has failed, and it has all changes of anot
 });
 
 function receiving(failure?: Error) {
-  const [clock, onRemoval] = [new ManualClock(), jest.fn()];
+  const clock = new ManualClock();
+  const onRemoval = jest.fn();
   const apply = (parts: AsyncIterable<unknown>) => listOf(parts).then(() => failure && Promise.reject(failure));
   const incoming = new IncomingChanges(stub({ metastore: { apply, table: {} as never }, onRemoval, clock }));
   const receive = (versions: object[]) =>

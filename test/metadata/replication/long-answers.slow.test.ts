@@ -17,7 +17,8 @@ async function setUp() {
   for (let i = 0; i < FILES_COUNT; i++) await addObject(metastores.b, "docs", `file ${i}`);
   await replicators.c.pull("all");
   await clock.advance(5_000);
-  const [metastore, replicator] = [metastores.a, replicators.a];
+  const metastore = metastores.a;
+  const replicator = replicators.a;
   const objects = new Objects(stub({ metastore, replicator, buckets: new Buckets(metastore), clock }));
   /** The last part of each answer waits until the result is called. */
   const holdBack = () => {
@@ -72,7 +73,8 @@ test("requests that no other node answers wait for the catch-up, for 20 seconds"
   const early = change().catch((error) => error.code);
   await clock.advance(23_000);
   expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
-  const [late, found] = [change(), objects.find("docs", "file 1999")];
+  const late = change();
+  const found = objects.find("docs", "file 1999");
   await objects.deletedBlobs.assertAllowed(KEY); // blobs don't wait for names
   release();
   await clock.advance(3_000);

@@ -6,7 +6,8 @@ import { isPending, stub } from "../../support/fakes/stub.ts";
 const QUERY = { kind: "file", bucket: "docs", prefix: "a", delimiter: "", from: "", limit: 1 } as const;
 
 test("asks three other live nodes from a random one on, each for two seconds", async () => {
-  const [clock, asked] = [new ManualClock(), [] as string[]];
+  const clock = new ManualClock();
+  const asked: string[] = [];
   const nodes = ["a", "b", "c", "self", "dead", "d"].map((uuid) => {
     const queryMetadata = ({ lacksNames }: { lacksNames: boolean }) =>
       new Promise(() => asked.push(`${uuid} ${lacksNames}`));

@@ -36,7 +36,8 @@ function contentOf({ table }: RecordNode) {
 async function violationsAfterFlip(bit: number): Promise<string[]> {
   const damaged = Buffer.from(image);
   damaged[bit >> 3]! ^= 1 << (bit & 7);
-  const [node, newcomer] = [openNode("restarted", damaged, healthy.antiEntropy), openNode("new")];
+  const node = openNode("restarted", damaged, healthy.antiEntropy);
+  const newcomer = openNode("new");
   const isSame = () => isDeepStrictEqual(contentOf(node), contentOf(healthy));
   const isHarmless = isSame(); // such as a flip in the time at which the node received the row
   // If SQLite itself reports corruption, a node logs that and copies the whole database from its peers.
@@ -82,7 +83,8 @@ test.each(["payload", "address"] as const)(
     const bits = offsetsOfRecords(healthy, image)[part].flatMap((offset) =>
       [0, 1, 2, 3, 4, 5, 6, 7].map((bit) => 8 * offset + bit),
     );
-    const [random, violations] = [new SeededRandom(70), [] as string[]];
+    const random = new SeededRandom(70);
+    const violations: string[] = [];
     for (let i = 0; i < FLIPS && bits.length > 0; i++) {
       const [bit] = bits.splice(Math.floor(random.next() * bits.length), 1);
       violations.push(...(await violationsAfterFlip(bit!)));

@@ -10,7 +10,8 @@ import { stub } from "../../support/fakes/stub.ts";
 import { matchesChecksum } from "../../support/metadata/rows.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
-const [A, B] = [idOf(1), idOf(2)];
+const A = idOf(1);
+const B = idOf(2);
 const exec = (table: MetadataTable, sql: string) => (table as unknown as { db: DatabaseSync }).db.exec(sql);
 const shown = (table: MetadataTable) => table.list("docs", { limit: 9 }).files.map(({ id }) => id);
 
@@ -168,7 +169,8 @@ describe("a row with a wrong checksum", () => {
           stub({ path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
           table,
         );
-        const [view, random] = [() => ({ self: "own", nodes }), { next: () => 0 }];
+        const view = () => ({ self: "own", nodes });
+        const random = { next: () => 0 };
         return new MetadataAntiEntropy(
           stub({ metastore, replicator: { isReady: true }, view, random, log: silentLogger() }),
         );

@@ -100,7 +100,8 @@ test.each(["buckets/docs", "bucket-ttl/docs", "bucket-max-bytes/docs"])(
   "applies no rule that deletes files while the row %s is damaged",
   async (name) => {
     const { metastore } = await expiredFiles();
-    const [buckets, rules] = [new Buckets(metastore), { ttlSeconds: 9_000, maxBytes: 9_000 }];
+    const buckets = new Buckets(metastore);
+    const rules = { ttlSeconds: 9_000, maxBytes: 9_000 };
     await buckets.set("docs", rules);
     const intact = [...metastore.table.changes({})].filter((row) => row.name === name && row.state === "live");
     damage(metastore, name, ":9000", ":1000");
@@ -137,7 +138,8 @@ test.each([
 
 test("keeps the parts of an aborted upload until no member can have completed it", () => {
   const table = openTable(":memory:", "own");
-  const [id, key] = ["1".repeat(32), `sha1:${"a".repeat(40)}`];
+  const id = "1".repeat(32);
+  const key = `sha1:${"a".repeat(40)}`;
   table.begin({
     id,
     bucket: "docs",

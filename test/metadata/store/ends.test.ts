@@ -44,7 +44,8 @@ test("metadata that looks like a lock protects nothing", () => {
 });
 
 test("a version that is destroyed while its second completion arrives ends on both nodes", () => {
-  const [a, b] = [tableAt("a", 100), tableAt("b", 200)];
+  const a = tableAt("a", 100);
+  const b = tableAt("b", 200);
   for (const table of [a, b]) publish(table, { isFromBackup: true });
   const proposed = amended(a, ID, { kind: "destroy", mayBypass: false }, 100) as NewVersion;
   send(b, a);
@@ -54,7 +55,9 @@ test("a version that is destroyed while its second completion arrives ends on bo
 });
 
 test("of two nodes that end a row, the earlier time counts everywhere, also on a new disk", () => {
-  const [a, b, fresh] = [tableAt("a", 100), tableAt("b", 200), tableAt("c", 900)];
+  const a = tableAt("a", 100);
+  const b = tableAt("b", 200);
+  const fresh = tableAt("c", 900);
   publish(a);
   send(a, b);
   for (const table of [a, b]) table.end(ID);
@@ -65,7 +68,8 @@ test("of two nodes that end a row, the earlier time counts everywhere, also on a
 });
 
 test("what version 0.3 noted of its removals reaches other nodes, and removes nothing there", () => {
-  const [a, b] = [tableAt("a", 100), tableAt("b", 900)];
+  const a = tableAt("a", 100);
+  const b = tableAt("b", 900);
   a.noteBirth();
   a.remember("removed/docs", 500);
   a.nowMs = 900;
@@ -76,7 +80,8 @@ test("what version 0.3 noted of its removals reaches other nodes, and removes no
 });
 
 test("a database of release 0.3 is as old as its first row, and the earliest birth counts", () => {
-  const [a, b] = [tableAt("a", 100), tableAt("b", 700)];
+  const a = tableAt("a", 100);
+  const b = tableAt("b", 700);
   publish(a);
   a.nowMs = 900;
   for (const table of [a, b]) table.noteBirth();

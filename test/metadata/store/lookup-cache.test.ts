@@ -30,7 +30,8 @@ test.each([
   [99, 2_000],
   [100, 1_000],
 ])("remembers objects with %i parts up to a number of %i", (parts, count) => {
-  const [recent, details] = [new LookupCache(), { parts: Array(parts) }];
+  const recent = new LookupCache();
+  const details = { parts: Array(parts) };
   const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
   expect([find(1) === second, find(0) === first]).toEqual([true, false]);

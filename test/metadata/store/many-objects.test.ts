@@ -81,13 +81,15 @@ describe("a long answer", () => {
   }
 
   test("leaves one version of each object that both nodes have written", () => {
-    const [own, other] = [tableWith("own", 1_300), tableWith("other", 1_300)];
+    const own = tableWith("own", 1_300);
+    const other = tableWith("other", 1_300);
     fetch(other, own);
     expect(own.liveIds("", 9_999)).toEqual(other.liveIds("", 9_999));
   });
 
   test("drops exactly the rows that the other node has purged", () => {
-    const [own, other] = [tableWith("own", 0), tableWith("other", 2_400)];
+    const own = tableWith("own", 0);
+    const other = tableWith("other", 2_400);
     fetch(other, own);
     const ended = other.liveIds("", 9_999).filter((_id, i) => i % 2 === 0);
     other.endAll(ended);
@@ -100,7 +102,8 @@ describe("a long answer", () => {
   });
 
   test("makes a database that is about as large as that of its sender", () => {
-    const [own, other] = [tableWith("own", 0), tableWith("other", 2_000)];
+    const own = tableWith("own", 0);
+    const other = tableWith("other", 2_000);
     fetch(other, own);
     expect(own.serialize().length).toBeLessThan(1.1 * other.serialize().length);
   });

@@ -11,7 +11,8 @@ test.each([1, 2, 3])("RANK and compareOrders order any two versions alike (seed 
   const table = openTable(":memory:", "a");
   const versions = Array.from({ length: 300 }, () => {
     const order = [pick(times), pick(["", ...ids]), pick([0, 1, 9, 16, 2 ** 32 - 1])] as const;
-    const [id, shownMs] = [pick(ids), pick(times)];
+    const id = pick(ids);
+    const shownMs = pick(times);
     const details = pick<Ordered["details"]>([{}, { shownMs }, { shownMs, order }]);
     const row = table.get(`SELECT ${RANK} AS rank FROM (SELECT ? AS id, ? AS details)`, id, JSON.stringify(details));
     return { id, details, rank: Buffer.from(row?.["rank"] as string) };

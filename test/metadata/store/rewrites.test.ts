@@ -29,7 +29,9 @@ function send(from: MetadataTable, to: MetadataTable): number {
 
 function cluster() {
   const open = (series: string) => Object.assign(openTable(":memory:", series), { nowMs: 100 });
-  const [a, b, c] = [open("a"), open("b"), open("c")];
+  const a = open("a");
+  const b = open("b");
+  const c = open("c");
   a.begin({ ...ROW, details: JSON.stringify(PLAIN) });
   a.publish(ID);
   for (const other of [b, c]) send(a, other);
@@ -48,7 +50,9 @@ function change(table: MetadataTable, how: VersionChange): void {
 
 test("in any order of rewrites, tags, locks and deletions, nodes keep the last content and collect all others", () => {
   for (let seed = 1; seed <= 40; seed++) {
-    const [tables, random, texts] = [cluster(), new SeededRandom(seed), ["plain"]];
+    const tables = cluster();
+    const random = new SeededRandom(seed);
+    const texts = ["plain"];
     const any = <T>(all: readonly T[]) => all[Math.floor(random.next() * all.length)] as T;
     let tags: Record<string, string> | undefined;
     for (let ms = 101; ms < 130; ms++) {

@@ -22,7 +22,8 @@ const callOf = (name: TableCall["name"], ...args: unknown[]) => ({ name, args, n
 
 test("up to 1,000 calls share a sync, one that fails takes no other with it, and all end before the thread", async () => {
   const writer = await WriterThread.start(":memory:", "series");
-  const [ask, close] = [jest.spyOn(Thread.prototype, "ask"), jest.spyOn(Thread.prototype, "close")];
+  const ask = jest.spyOn(Thread.prototype, "ask");
+  const close = jest.spyOn(Thread.prototype, "close");
   ask.mockRejectedValueOnce(new Error("crashed"));
   await expect(writer.call(callOf("end", "a"))).rejects.toMatchObject({
     code: "STORAGE_FAILED",

@@ -121,7 +121,8 @@ test("the parts of an upload end in steps of 1,000", () => {
 });
 
 test("the blob of a part is kept while its upload is open, or uses it", () => {
-  const [id, other] = ["a".repeat(32), keyOfBytes(Buffer.from("b"))];
+  const id = "a".repeat(32);
+  const other = keyOfBytes(Buffer.from("b"));
   table.begin(versionFor(id));
   put("used", { bucket: "", name: `parts/${id}/00001` });
   put("unused", { bucket: "", name: `parts/${id}/00002`, details: JSON.stringify({ parts: [{ key: other }] }) });

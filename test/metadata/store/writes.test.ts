@@ -19,7 +19,8 @@ describe("a metadata store", () => {
   const END = { seen: {}, purged: {}, isComplete: false };
 
   function withWriter(call: TableWriter["call"], path = ":memory:") {
-    const [options, close] = [optionsFor(path), jest.fn()];
+    const options = optionsFor(path);
+    const close = jest.fn();
     return { ...options, close, metastore: new MetadataStore(options, openTable(path, "own"), { call, close }) };
   }
 

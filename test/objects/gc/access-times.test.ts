@@ -71,12 +71,10 @@ describe("in a bucket that covers 10 s", () => {
     stub<ObjectVersion>({ id, bucket: "cache", details: { modifiedMs } });
 
   function covering() {
-    const [clock, log, write, leastUsedMs] = [
-      new ManualClock(20_000),
-      spyLog(),
-      jest.fn().mockRejectedValue(new Error("full")),
-      jest.fn(() => 10_000),
-    ];
+    const clock = new ManualClock(20_000);
+    const log = spyLog();
+    const write = jest.fn().mockRejectedValue(new Error("full"));
+    const leastUsedMs = jest.fn(() => 10_000);
     const accessTimes = new AccessTimes(
       stub({
         metastore: { clock, write, table: { leastUsedMs } },

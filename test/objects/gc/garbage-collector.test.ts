@@ -131,7 +131,8 @@ it("knows after a purge which keys were deleted, so that late uploads do not bri
 it("ends parts that a crash left after their upload was complete", async () => {
   const { clock, metastores, removal } = await openPair();
   const { a } = metastores;
-  const [complete, open] = [a.newId(), a.newId()];
+  const complete = a.newId();
+  const open = a.newId();
   await a.write("begin", { id: complete, ...upload });
   await a.write("begin", { id: open, ...upload, name: "b" });
   const parts: string[] = [];
@@ -197,7 +198,9 @@ it("ends no object while too few nodes respond to say which rules are in force",
 it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
   const removed: Key[] = [];
   const { clock, metastores, removal } = await openPair(async (key) => void removed.push(key));
-  const [backups, id, key] = [new Backups(metastores.a), metastores.a.newId(), `sha1:${"1".repeat(40)}`];
+  const backups = new Backups(metastores.a);
+  const id = metastores.a.newId();
+  const key = `sha1:${"1".repeat(40)}`;
   await backups.hold("one");
   const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }] });
   await metastores.a.write("begin", { ...upload, id, sizeBytes: 1, details });
@@ -278,10 +281,12 @@ it("keeps deleted data for a backup that only a peer knows of", async () => {
 });
 
 describe("a step of the removal", () => {
-  const [DAY_MS, NOW_MS] = [86_400_000, 1e12];
+  const DAY_MS = 86_400_000;
+  const NOW_MS = 1e12;
 
   function setUp(self = "b") {
-    const [steps, log] = [new Steps().answer("beginRemoval", []), spyLog()];
+    const steps = new Steps().answer("beginRemoval", []);
+    const log = spyLog();
     const table = {
       versionVector: jest.fn(() => ({ a: 1 })),
       hasEnded: () => true,
@@ -402,7 +407,8 @@ describe("a step of the removal", () => {
   });
 
   it("logs once each time that the clock becomes wrong", async () => {
-    const [{ clock, log, step }, counts] = [setUp(), [] as number[]];
+    const { clock, log, step } = setUp();
+    const counts: number[] = [];
     for (const isWrong of [true, true, false, true]) {
       clock.isOwnWrong = isWrong;
       await step();

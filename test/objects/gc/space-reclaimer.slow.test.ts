@@ -5,7 +5,8 @@ import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import { SetClock } from "../../support/fakes/set-clock.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
-const [MIB, DAY_MS] = [2 ** 20, 86_400_000];
+const MIB = 2 ** 20;
+const DAY_MS = 86_400_000;
 const folders = new TemporaryFolders();
 let node: StartedNode;
 afterEach(async () => {
@@ -26,14 +27,16 @@ const send = async (method: string, path: string, body: Buffer | string | null =
 
 /** Deletes a file of 8 MiB on each of four days, and then restarts the node with 1 MiB of room. */
 async function fullNode(CASK_HISTORY_GIVES_WAY: string) {
-  const [root, clock] = [await folders.make(), new SetClock()];
+  const root = await folders.make();
+  const clock = new SetClock();
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
   const start = () => startNode({ ...disk, CASK_HISTORY_GIVES_WAY }, { clock });
   const sizeOf = (name: string) => {
     const found = statSync(join(root, name), { throwIfNoEntry: false });
     return found?.isFile() && name.startsWith("sha1") ? found.size : 0;
   };
-  let [roomBytes, names] = [1_000 * MIB, [] as string[]];
+  let roomBytes = 1_000 * MIB;
+  let names: string[] = [];
   jest.spyOn(DiskBackend.prototype, "space").mockImplementation(async () => ({
     totalBytes: MIB,
     freeBytes: names.reduce((free, name) => free - sizeOf(name), roomBytes),

@@ -208,7 +208,8 @@ test("an abort fails, and the object stays, if the node has missed a completion"
 test("a completion that has waited too long for an earlier one is not made, and the next one is", async () => {
   const clock = new ManualClock();
   const uploads = new MultipartUploads(stub({ clock }));
-  const [first, later] = [Promise.withResolvers<string>(), jest.fn(async () => "later")];
+  const first = Promise.withResolvers<string>();
+  const later = jest.fn(async () => "later");
   const results = [() => first.promise, later].map((complete) =>
     uploads.inTurn("1", complete).catch(({ code }) => code),
   );

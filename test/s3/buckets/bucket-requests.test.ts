@@ -43,7 +43,8 @@ const policy = (more = {}) =>
       ...more,
     },
   });
-const [ORIGIN, METHOD] = [tag("AllowedOrigin", "*"), tag("AllowedMethod", "GET")];
+const ORIGIN = tag("AllowedOrigin", "*");
+const METHOD = tag("AllowedMethod", "GET");
 
 describe.each([
   ["lifecycle", lifecycle(rule(1)), 200],

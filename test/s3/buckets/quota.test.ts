@@ -35,7 +35,8 @@ test("refuses what exceeds the quota, and counts neither replaced nor deleted ob
 });
 
 test("refuses copies and multipart uploads, also in a bucket that was deleted and made again", async () => {
-  const [client, Bucket] = [s3ClientFor(node.s3Url), "parts"];
+  const client = s3ClientFor(node.s3Url);
+  const Bucket = "parts";
   await client.send(new CreateBucketCommand({ Bucket }));
   await set(Bucket, { quota_bytes: 6e6 });
   await client.send(new DeleteBucketCommand({ Bucket }));

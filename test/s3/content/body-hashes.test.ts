@@ -49,7 +49,8 @@ function slowPool() {
 test.each([1, 0])(
   "hashes several bodies at the same time with %i threads, also when buffers run out",
   async (count) => {
-    const [threads, buffers] = [new HashPool(count, () => thread), new BufferPool(MIB / 2, 2)];
+    const threads = new HashPool(count, () => thread);
+    const buffers = new BufferPool(MIB / 2, 2);
     const bodies = [MIB, 3 * MIB + 1, 2 * MIB + 7].map((size) => randomBytes(size));
     const found = bodies.map((bytes, i) => {
       const chunks = streamOf(bytes.subarray(0, 9), bytes.subarray(9));
@@ -65,7 +66,8 @@ test("cuts give the digest of each message, wherever the buffers end", async () 
     fc.array(fc.stringMatching(/^[a|b]{1,9}$/)),
     fc.constantFrom(0, MIB),
     async (pieces, size) => {
-      const [running, found] = [pool.open("sha256", size), [] as string[]];
+      const running = pool.open("sha256", size);
+      const found: string[] = [];
       for (const piece of pieces) {
         const cuts = [...piece.matchAll(/\|/g)].map(({ index }, i) => index - i);
         found.push(...(await running.update(pooled(piece.replaceAll("|", "")), cuts)));
@@ -82,7 +84,8 @@ test("cuts give the digest of each message, wherever the buffers end", async () 
 });
 
 test("passes a chunk on while the threads hash it, and the next one only afterwards", async () => {
-  const [{ threads, answers }, seen] = [slowPool(), [] as string[]];
+  const { threads, answers } = slowPool();
+  const seen: string[] = [];
   const chunks = chunksOf(hashedBody({ chunks: streamOf(pooled("a"), pooled("b")), sizeBytes: MIB }, WANTED, threads));
   const reading = (async () => {
     for await (const chunk of chunks) seen.push(String(chunk));
@@ -95,7 +98,8 @@ test("passes a chunk on while the threads hash it, and the next one only afterwa
 });
 
 test("a buffer stays borrowed until every thread has answered, also after an abort", async () => {
-  const [{ threads, answers }, buffers] = [slowPool(), new BufferPool(1, 1)];
+  const { threads, answers } = slowPool();
+  const buffers = new BufferPool(1, 1);
   for await (const chunk of chunksOf(
     hashedBody({ chunks: streamOf(pooled("a", buffers)), sizeBytes: MIB }, WANTED, threads),
   )) {

@@ -210,7 +210,8 @@ describe("a large body, which other threads hash", () => {
 
 describe("chunks that arrive byte by byte", () => {
   async function decode(text: string, sizeBytes: number) {
-    const [received, trailers] = [streamOf(...[...text].map((char) => Buffer.from(char))), new Map<string, string>()];
+    const received = streamOf(...[...text].map((char) => Buffer.from(char)));
+    const trailers = new Map<string, string>();
     const chunks = await Readable.from(
       decodeChunked(received, { signer: null, isSigned: false, sizeBytes, announced: ["b", "a"], trailers }),
     ).toArray();

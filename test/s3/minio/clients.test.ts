@@ -14,7 +14,8 @@ const { boss, newBucket, started } = nodeWithKeys({
   CASK_ADMIN_KEY: '"the ops: a,b":pässwör',
 });
 const ROOT = { name: "the ops: a,b", secret: "pässwör" };
-const [SSE, CLASS] = ["x-amz-server-side-encryption", "x-amz-storage-class"];
+const SSE = "x-amz-server-side-encryption";
+const CLASS = "x-amz-storage-class";
 const KEY_ID = `${SSE}-aws-kms-key-id`;
 
 async function labelsOf(path: string) {
@@ -23,7 +24,8 @@ async function labelsOf(path: string) {
 }
 
 test("an error has Amazon's message, and names the missing object", async () => {
-  const [bucket, other] = [await newBucket(), await newBucket()];
+  const bucket = await newBucket();
+  const other = await newBucket();
   const copy = await boss.s3(`PUT /${other}/b`, "", { "x-amz-copy-source": `${bucket}/a` });
   for (const answer of [await boss.s3(`GET /${bucket}/a`), copy]) {
     const texts = ["Message", "BucketName", "Key"].flatMap((name) => textsIn(answer, name));
@@ -51,7 +53,9 @@ test.each([
 });
 
 test("the signed headers of a presigned URL may arrive as parameters, and take effect", async () => {
-  const [path, date, { s3Url }] = [`/${await newBucket()}/a`, dateOf(Date.now()), started()];
+  const path = `/${await newBucket()}/a`;
+  const date = dateOf(Date.now());
+  const { s3Url } = started();
   const names = "cache-control;host;x-amz-meta-a";
   const query = `Cache-Control=private&Content-Type=a%2Fb&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=${encodeURIComponent(`boss/${scopeOf(date)}`)}&X-Amz-Date=${date}&X-Amz-Expires=900&X-Amz-SignedHeaders=${encodeURIComponent(names)}&x-amz-meta-a=b`;
   const canonical = `PUT\n${path}\n${query}\ncache-control:private\nhost:${new URL(s3Url).host}\nx-amz-meta-a:b\n\n${names}\nUNSIGNED-PAYLOAD`;
@@ -79,7 +83,8 @@ test.each([
 });
 
 test("aws:kms and REDUCED_REDUNDANCY are reported back, and a copy takes them from its own request", async () => {
-  const [bucket, asked] = [await newBucket(), { [SSE]: "aws:kms", [KEY_ID]: "old", [CLASS]: "REDUCED_REDUNDANCY" }];
+  const bucket = await newBucket();
+  const asked = { [SSE]: "aws:kms", [KEY_ID]: "old", [CLASS]: "REDUCED_REDUNDANCY" };
   await boss.s3(`PUT /${bucket}/a`, "x", asked);
   await boss.s3(`PUT /${bucket}/b`, "", { "x-amz-copy-source": `${bucket}/a` });
   await boss.s3(`PUT /${bucket}/c`, "", { "x-amz-copy-source": `${bucket}/b`, ...asked });

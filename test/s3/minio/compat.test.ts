@@ -52,7 +52,8 @@ test("a leading slash evades no Deny", async () => {
 });
 
 test("ACLs of uploads and new buckets need no permission and publish nothing, but PutObjectAcl does", async () => {
-  const [bucket, { s3 }] = [await newBucket(PUBLIC), clientOf(null)];
+  const bucket = await newBucket(PUBLIC);
+  const { s3 } = clientOf(null);
   await setPolicy(bucket, ["Allow", "s3:PutObject", "*"]);
   await s3(`PUT /${bucket}/put`, "x", PUBLIC);
   await boss.s3(`PUT /${bucket}/copy`, "", { ...PUBLIC, "x-amz-copy-source": `${bucket}/put` });

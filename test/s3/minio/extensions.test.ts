@@ -124,7 +124,8 @@ describe("a snowball upload", () => {
   });
 
   test("stores nothing if it is damaged, too large, or has a denied key", async () => {
-    const [bucket, bytes] = [await newBucket(), await archive()];
+    const bucket = await newBucket();
+    const bytes = await archive();
     expect((await upload(bucket, bytes, { "x-amz-content-sha256": sha256("other") })).status).toBe(400);
     expect((await upload(bucket, bytes.subarray(0, 700))).status).toBe(400);
     expect((await upload(bucket, Buffer.from(bytes).fill(0, 512, 1024))).status).toBe(400);

@@ -70,7 +70,8 @@ it("joins parts that arrived in any order, above the limit for one upload", asyn
   const { part, complete, target } = await begin("joined", { ContentType: "text/x-parts", Metadata: { a: "1" } });
   const last = await part(7, SECOND);
   const replaced = await part(2, randomBytes(10));
-  const [middle, first] = [await part(2, FIRST), await part(1, FIRST)];
+  const middle = await part(2, FIRST);
+  const first = await part(1, FIRST);
   expect(await codeOf(complete([first, replaced, last]))).toBe("InvalidPart");
   const { ETag } = await complete([first, middle, last]);
   expect(ETag).toMatch(/^"[0-9a-f]{32}-3"$/);
@@ -104,7 +105,8 @@ it("reads single parts, and ranges over several", async () => {
 
 it("rejects parts that are missing, small, or in the wrong order", async () => {
   const { part, complete } = await begin("wrong");
-  const [first, second] = [await part(1, SECOND), await part(2, SECOND)];
+  const first = await part(1, SECOND);
+  const second = await part(2, SECOND);
   expect(await codeOf(complete([second, first]))).toBe("InvalidPartOrder");
   expect(await codeOf(complete([first, second]))).toBe("EntityTooSmall");
   expect(await codeOf(complete([first, { ...second, PartNumber: 3 }]))).toBe("InvalidPart");

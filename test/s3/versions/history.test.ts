@@ -49,7 +49,8 @@ function http(method: string, path: string, body?: object, key = "boss") {
 describe("versions", () => {
   test("the latest remaining version is current, unless it is a delete marker", async () => {
     const { Bucket, put, get, destroy } = await bucket();
-    const [one, two] = [await put("one"), await put("two")];
+    const one = await put("one");
+    const two = await put("two");
     const { DeleteMarker, VersionId: marker = "" } = await writer.deleteObject({ Bucket, Key });
     expect([DeleteMarker, await get(), await get(one), await get(marker)]).toEqual([
       true,

@@ -51,7 +51,8 @@ test("in random clusters, safe means that every possible set of holders keeps a 
   let safeCount = 0;
   for (let run = 0; run < 1_000; run++) {
     const zones = Array.from({ length: 3 + below(4) }, () => "abcd"[below(4)]).join("");
-    const [spread, isCaughtUp] = [Math.min(1 + below(3), new Set(zones).size), below(2) === 0];
+    const spread = Math.min(1 + below(3), new Set(zones).size);
+    const isCaughtUp = below(2) === 0;
     const atRest = changed(surveyOf(zones, 1 + below(3), below(2) === 0), ALL, { spread, isCaughtUp });
     const cluster = changed(atRest, String(below(10)), { isRebuilding: true, hasMetadata: false });
     const without = [0, 1, 2].slice(below(3)).map(() => String(below(zones.length)));

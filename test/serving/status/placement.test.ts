@@ -47,7 +47,8 @@ test("a node with a table shows it, makes the next one, and takes an earlier one
 });
 
 test("changes need the secret, a valid table, and a node that uses tables", async () => {
-  const [node, ring] = [await start({ CASK_PLACEMENT: "table" }), await start({})];
+  const node = await start({ CASK_PLACEMENT: "table" });
+  const ring = await start({});
   expect((await send(node, {})).status).toBe(403);
   expect((await send(node, { secret: SECRET, table: { version: 1 } })).status).toBe(400);
   const refused = await send(ring, { secret: SECRET });

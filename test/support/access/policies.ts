@@ -8,7 +8,8 @@ const statement = (Effect: string) => (actions: string, resources: string, Condi
   Resource: resources.split(" ").map((path) => `arn:aws:s3:::${path}`),
   Condition,
 });
-export const [allow, deny] = [statement("Allow"), statement("Deny")];
+export const allow = statement("Allow");
+export const deny = statement("Deny");
 export const policy = (...Statement: object[]) => JSON.stringify({ Version: "2012-10-17", Statement });
 export const forEverybody = (...all: object[]) => policy(...all.map((each) => ({ ...each, Principal: "*" })));
 

@@ -48,7 +48,8 @@ export class FilledCluster {
     for (const [i, node] of this.processes.nodes.entries())
       node.start(i === 0 ? { CASK_S3_API_PORT: String(port) } : {});
     await this.processes.untilMet();
-    [this.url, this.s3Url] = [this.processes.node(0).url, `http://127.0.0.1:${port}`];
+    this.url = this.processes.node(0).url;
+    this.s3Url = `http://127.0.0.1:${port}`;
     await until("it lists files", async () => (await fetch(`${this.url}/files/`)).ok);
   }
 
@@ -70,7 +71,9 @@ export class FilledCluster {
   }
 
   private async addFile(i: number): Promise<void> {
-    const [place, bytes, kind] = [`docs/${i % 97}/${i}`, bytesOf(`file ${i}`, 100 + ((i * 7_919) % 8_000)), i % 100];
+    const place = `docs/${i % 97}/${i}`;
+    const bytes = bytesOf(`file ${i}`, 100 + ((i * 7_919) % 8_000));
+    const kind = i % 100;
     if (kind === 1) await this.put(place, bytesOf(`replaced ${i}`, 100));
     if (kind === 2)
       for (const method of ["PUT", "DELETE"]) await send(method, `${this.url}/files/${place}-deleted`, "x");

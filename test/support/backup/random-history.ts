@@ -66,7 +66,7 @@ class History {
       await this.add(cluster, 4);
     }
     const isEventful = (day: number) => day < EVENTFUL_DAYS || this.lacking().length > 0;
-    for (let [day, calmDays] = [0, 0]; calmDays < WEEK; day++) {
+    for (let day = 0, calmDays = 0; calmDays < WEEK; day++) {
       assert(day < DAYS_MAX_COUNT, `no loss ${this.lacking().join(" or ")} in ${day} days`);
       calmDays = isEventful(day) ? 0 : calmDays + 1;
       for (const cluster of this.clusters) await this.live(cluster, calmDays === 0);

@@ -109,7 +109,8 @@ export async function assertSame(folder: string, other: string): Promise<void> {
 }
 
 export function mustEqual(found: unknown, expected: unknown): void {
-  const [one, two] = [JSON.stringify(found), JSON.stringify(expected)];
+  const one = JSON.stringify(found);
+  const two = JSON.stringify(expected);
   if (one !== two) throw new Error(`found ${one?.slice(0, 1_000)}, not ${two?.slice(0, 1_000)}`);
 }
 

@@ -32,7 +32,8 @@ async function move(run: ClientRun, minioUrl: string): Promise<void> {
   const { key, secret } = run;
   const credentials = { accessKeyId: key, secretAccessKey: secret };
   const at = (endpoint: string) => new S3({ endpoint, region: "us-east-1", forcePathStyle: true, credentials });
-  const [minio, cask] = [at(minioUrl), at(run.s3[1])];
+  const minio = at(minioUrl);
+  const cask = at(run.s3[1]);
   await minio.createBucket({ Bucket: "photos" });
   for (const Key of NAMES) {
     const file = { Key, Body: await readFile(join(run.files, Key)), Metadata: { owner: "Ann" }, Tagging: "a=1" };

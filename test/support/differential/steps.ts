@@ -18,7 +18,9 @@ export interface Step {
 }
 
 const identity = (name: string) => ({ name, secret: `secret-of-${name}` });
-const [ANN, BOB, JOB] = [identity("ann"), identity("bob"), identity("job")];
+const ANN = identity("ann");
+const BOB = identity("bob");
+const JOB = identity("job");
 
 const KEYS = [
   "a",
@@ -135,7 +137,8 @@ export class Steps {
   }
 
   private onObject(): Step {
-    const [key, old] = [this.pick(this.keys), this.earlier(false)];
+    const key = this.pick(this.keys);
+    const old = this.earlier(false);
     const target = old && this.chance(0.3) ? { key: old.key, query: { versionId: old.label } } : { key, query: {} };
     const tagging = { ...target, query: { ...target.query, tagging: "" } };
     const put = () =>
@@ -228,7 +231,8 @@ export class Steps {
   }
 
   private ofAdmin(): Step {
-    const [user, { bucket }] = [this.pick([ANN, BOB]), this];
+    const user = this.pick([ANN, BOB]);
+    const { bucket } = this;
     const step = this.pick([
       () => this.putUserPolicy(user),
       () => this.putUserPolicy(user),

@@ -46,7 +46,8 @@ class MemoryTransport implements GossipTransport {
     signal.throwIfAborted();
     const target = this.reach(to, "stream");
     if (!target) throw new CaskError("PEER_FAILED", `${formatEndpoint(to)} cannot reach`);
-    const [mine, theirs] = [new Half(), new Half()];
+    const mine = new Half();
+    const theirs = new Half();
     mine.other = theirs;
     theirs.other = mine;
     signal.addEventListener("abort", () => mine.destroy(), { once: true });
@@ -59,7 +60,8 @@ class MemoryTransport implements GossipTransport {
   }
 
   private reach(to: Endpoint, how: "packet" | "stream"): TransportHandlers | undefined {
-    const [from, target] = [formatEndpoint(this.endpoint), formatEndpoint(to)];
+    const from = formatEndpoint(this.endpoint);
+    const target = formatEndpoint(to);
     if (!this.network.connected(from, target, how)) return undefined;
     return this.network.listening.get(target)?.handlers;
   }

@@ -129,12 +129,14 @@ export async function allowedRequests({ access, buckets, parts }: RecordNode): P
 }
 
 /** The bytes of SQLite's header for a row of the table, and for an entry of the index by name. */
-const [ROW_HEADER_BYTES, INDEX_HEADER_BYTES] = [15, 6];
+const ROW_HEADER_BYTES = 15;
+const INDEX_HEADER_BYTES = 6;
 
 /** Returns the offsets in the file of each record's payload, and of all that locates it: header, id, name, index entry. */
 export function offsetsOfRecords({ table }: RecordNode, image: Buffer): Record<"payload" | "address", number[]> {
   const range = (from: number, end: number) => Array.from({ length: end - from }, (_, i) => from + i);
-  const [payload, address]: [number[], number[]] = [[], []];
+  const payload: number[] = [];
+  const address: number[] = [];
   for (const { id, name, details } of table.page({ bucket: "", name: "" }, 999).versions) {
     // Free space may hold stale copies, which look the same as the live one.
     const texts = offsetsOf(image, details);

@@ -15,7 +15,8 @@ export async function eventsUnderFaults(downMs: number) {
   const hook = new WebhookReceiver();
   await hook.start();
   const cluster = await clusterWithRule(3, hook.url);
-  const [writing, reading] = [new AbortController(), new AbortController()];
+  const writing = new AbortController();
+  const reading = new AbortController();
   try {
     const bucket = new Cask({ nodes: cluster.nodes.map(({ url }) => url) }).bucket(WATCHED);
     const copy = keepCopy(bucket, await bucket.cursor(), reading.signal);
@@ -56,7 +57,8 @@ export async function eventsUnderFaults(downMs: number) {
 async function write(cluster: ProcessCluster, writer: number, signal: AbortSignal): Promise<string[]> {
   const acknowledged: string[] = [];
   for (let i = 0; !signal.aborted; i++) {
-    const [name, body] = [`${writer}-${Math.floor(i / 3)}`, i % 6 === 2 ? null : `${i}`];
+    const name = `${writer}-${Math.floor(i / 3)}`;
+    const body = i % 6 === 2 ? null : `${i}`;
     const request = { method: body ? "PUT" : "DELETE", body, headers: i % 9 === 0 ? { "if-none-match": "*" } : {} };
     const answer = await fetch(`${cluster.node((writer + i) % 3).url}/files/${WATCHED}/${name}`, request).catch(
       () => null,

@@ -70,7 +70,8 @@ export async function untilIndexed(cluster: ProcessCluster, query: RunQuery, tim
   const ofIndex = async () =>
     (await query("SELECT node, key, bytes FROM cask_replicas")).map((row) => Object.values(row).join(" ")).sort();
   const isEqual = async () => {
-    const [expected, found] = [await ofDisks(), await ofIndex()];
+    const expected = await ofDisks();
+    const found = await ofIndex();
     if (expected.length > 0 && expected.join() === found.join()) return true;
     const missing = expected.filter((row) => !found.includes(row)).length;
     throw new Error(`${missing} rows are missing, and ${found.length - expected.length + missing} are wrong`);

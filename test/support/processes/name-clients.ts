@@ -6,7 +6,8 @@ import { type NodeProcess, until } from "./processes.ts";
 const VERBS = ["get", "get", "get", "put", "delete", "create", "replace", "replace"] as const;
 
 /** After so many requests, or so many changes without an answer, clients use another name. */
-const [REQUESTS_MAX_COUNT, UNKNOWN_MAX_COUNT] = [60, 4];
+const REQUESTS_MAX_COUNT = 60;
+const UNKNOWN_MAX_COUNT = 4;
 
 /** Clients that race for one name at a time through `/files/`, and write down each answer. */
 export class NameClients {
@@ -76,7 +77,8 @@ export class NameClients {
   }
 
   private async send(node: NodeProcess, verb: string, name = this.currentName()): Promise<void> {
-    const [history, begin] = [this.histories[name] as Operation[], ++this.moment];
+    const history = this.histories[name] as Operation[];
+    const begin = ++this.moment;
     const body = verb === "get" || verb === "delete" ? null : `content ${begin}`;
     const expected = verb === "create" ? "absent" : verb === "replace" ? (this.known ?? "absent") : undefined;
     const headers = expected === "absent" ? { "if-none-match": "*" } : expected ? { "if-match": `"${expected}"` } : {};

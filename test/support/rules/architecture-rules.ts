@@ -74,7 +74,8 @@ function violation({ from, to }: Import): string[] {
   }
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
-  const [own, other] = [layerOf(from, parent), layerOf(to, parent)];
+  const own = layerOf(from, parent);
+  const other = layerOf(to, parent);
   if (own < other) return [];
   return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
 }

@@ -147,7 +147,8 @@ export class FakeS3 {
     };
     const range = /^bytes=(\d+)-(\d+)$/.exec(headers.range ?? "");
     if (!range || method === "HEAD") return { status: 200, headers: about, bytes: object.bytes };
-    const [start, end] = [Number(range[1]), Math.min(Number(range[2]), object.bytes.length - 1)];
+    const start = Number(range[1]);
+    const end = Math.min(Number(range[2]), object.bytes.length - 1);
     if (start >= object.bytes.length) return failure(416, "InvalidRange");
     const contentRange = `bytes ${start}-${end}/${object.bytes.length}`;
     return {
@@ -190,7 +191,8 @@ export class FakeS3 {
   }
 
   private list(query: URLSearchParams): FakeAnswer {
-    const [prefix, after] = [query.get("prefix") ?? "", query.get("start-after") ?? ""];
+    const prefix = query.get("prefix") ?? "";
+    const after = query.get("start-after") ?? "";
     const max = Math.min(1000, Number(query.get("max-keys") ?? 1000));
     const names = [...this.objects.keys()].filter((name) => name.startsWith(prefix) && name > after).sort();
     const shown = names.slice(0, max).map((name) => {

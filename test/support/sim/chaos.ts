@@ -228,7 +228,8 @@ export class Chaos {
 
   private oneWay(): void {
     const { cluster } = this;
-    const [a, b] = [this.pick(cluster.hosts), this.pick(cluster.hosts)];
+    const a = this.pick(cluster.hosts);
+    const b = this.pick(cluster.hosts);
     if (!a || !b || a === b) return;
     cluster.count("fault: one-way link");
     cluster.say(`nothing passes from ${a.uuid} to ${b.uuid}`);
@@ -499,7 +500,8 @@ export class Chaos {
   /** Starts two nodes with the same data folder. */
   private sharedRoot(): void {
     const { cluster } = this;
-    const [host, owner] = [this.running(), this.running()];
+    const host = this.running();
+    const owner = this.running();
     if (!host || !owner || host === owner || cluster.hosts.some(({ borrows }) => borrows)) return;
     cluster.count("fault: one root for two");
     cluster.kill(host, `restart on the root of ${owner.uuid}`, 500);

@@ -194,7 +194,8 @@ function actions({
     const key = keyOfBytes(bytes);
     if (busy.has(key)) return Promise.resolve();
     busy.add(key);
-    const [before, kind] = [certain.get(key), repeated ? 0.5 : random.next()];
+    const before = certain.get(key);
+    const kind = repeated ? 0.5 : random.next();
     certain.set(key, "unknown");
     if (kind < 0.65) {
       if (kind < 0.1 && !spoilt.has(key) && (await storage.spoil(disk, backend, key))) spoilt.add(key);
@@ -274,7 +275,8 @@ function lastStep(storage: CrashedStorage, random: SeededRandom, isRestart: bool
     let stepsLeft = Math.floor(random.next() * CALLS_OF_WORK) + (random.next() < 0.8 ? CALLS_OF_OPENING : 0);
     return () => stepsLeft-- <= 0;
   }
-  let [timesLeft, stepsLeft] = [aim.time, AIMED_STEPS_MAX_COUNT];
+  let timesLeft = aim.time;
+  let stepsLeft = AIMED_STEPS_MAX_COUNT;
   return (step) => {
     if (step === aim.step) timesLeft--;
     return timesLeft <= 0 || stepsLeft-- <= 0;

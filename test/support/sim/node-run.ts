@@ -249,9 +249,11 @@ export class NodeRun implements ServingNode {
       onEvent("refused: its UUID is in use");
       this.die();
     };
-    const [config, log] = [configOf(this.options), silentLogger()];
+    const config = configOf(this.options);
+    const log = silentLogger();
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
-    const [disk, metastore] = [await this.openDisk(), this.openMetadataStore()];
+    const disk = await this.openDisk();
+    const metastore = this.openMetadataStore();
     this.clusterClock = metastore.clock;
     const parts = await buildParts(dependencies, disk, metastore);
     const { cluster, placements, heartbeat } = parts.members;

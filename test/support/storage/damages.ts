@@ -14,7 +14,8 @@ export const DAMAGES_OF_REPLICAS: Record<string, Damage> = {
   emptied: changed(() => Buffer.alloc(0)),
   grown: changed((bytes) => Buffer.concat([bytes, Buffer.from("more")])),
   "swapped with another blob": async (copy, other) => {
-    const [one, two] = [await present(copy), await present(other)];
+    const one = await present(copy);
+    const two = await present(other);
     await copy.write(two);
     await other.write(one);
   },

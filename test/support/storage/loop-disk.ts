@@ -13,7 +13,8 @@ const MAKE_EXT4 = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0"];
 export function whyNoLoopDisk(): string | null {
   if (process.platform !== "linux" || process.getuid?.() !== 0) return "needs Linux and root, to mount a disk image";
   const folder = mkdtempSync(join(tmpdir(), "cask-probe-"));
-  const [image, mounted] = [join(folder, "image"), join(folder, "mounted")];
+  const image = join(folder, "image");
+  const mounted = join(folder, "mounted");
   try {
     mkdirSync(mounted);
     writeFileSync(image, "");

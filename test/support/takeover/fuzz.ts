@@ -84,11 +84,13 @@ export async function fuzzVolume(folder: string, firstSeed: number, count: numbe
       /^(\w|\.minio\.sys\/(config\/iam\/\w.*\/|buckets\/\w+\/\.metadata)).*\/(xl\.meta|part\.\d+)$/.test(name),
     )
     .sort();
-  const [originals, counts] = [new Map<string, string>(), { errors: 0, unchanged: 0, otherValid: 0 }];
+  const originals = new Map<string, string>();
+  const counts = { errors: 0, unchanged: 0, otherValid: 0 };
   for (let seed = firstSeed; seed < firstSeed + count; seed++) {
     const random = new SeededRandom(seed);
     const file = files[Math.floor(random.next() * files.length)] as string;
-    const [mode, isSetup] = [(["raw", "data", "metadata"] as const)[seed % 3] as Mode, file.startsWith(".")];
+    const mode = (["raw", "data", "metadata"] as const)[seed % 3] as Mode;
+    const isSetup = file.startsWith(".");
     const object = dirname(file.endsWith("xl.meta") ? file : dirname(file));
     const read = async (problems: Problems) => {
       if (!isSetup) return readObject(volume, buckets, object, problems);
@@ -96,7 +98,8 @@ export async function fuzzVolume(folder: string, firstSeed: number, count: numbe
       return JSON.stringify([setup.buckets, setup.iam.keys, [...setup.iam.policies]]);
     };
     if (!originals.has(object)) originals.set(object, await read(new Problems(assert.fail)));
-    const [bytes, lines] = [readFileSync(join(folder, file)), [] as string[]];
+    const bytes = readFileSync(join(folder, file));
+    const lines: string[] = [];
     writeFileSync(join(folder, file), mutate(bytes, mode, random, volume.hashes));
     const isSame = (await read(new Problems((line) => lines.push(line)))) === originals.get(object);
     writeFileSync(join(folder, file), bytes);

@@ -216,7 +216,8 @@ export async function versionsOf({ s3 }: Server, Bucket: string) {
 }
 
 export async function record(server: Server): Promise<Record<string, unknown>> {
-  const [{ s3 }, seen] = [server, {} as Record<string, unknown>];
+  const { s3 } = server;
+  const seen = {} as Record<string, unknown>;
   const none = () => undefined;
   for (const { Name: Bucket = "", CreationDate } of (await s3.listBuckets()).Buckets ?? []) {
     const versions = await versionsOf(server, Bucket);

@@ -55,7 +55,9 @@ export class Server {
   }
 
   private constructor(child: ChildProcess, url: string, consoleUrl: string) {
-    [this.child, this.url, this.consoleUrl] = [child, url, consoleUrl];
+    this.child = child;
+    this.url = url;
+    this.consoleUrl = consoleUrl;
     this.exited = once(child, "close").then(([code]) => code);
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on("data", (chunk) => {

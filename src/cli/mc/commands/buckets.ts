@@ -25,7 +25,8 @@ export const make = forEachTarget(async (call, target) => {
 });
 
 export const remove = forEachTarget(async (call, target) => {
-  const [remote, isForced] = [await remoteAt(call, target), call.has("force")];
+  const remote = await remoteAt(call, target);
+  const isForced = call.has("force");
   if (remote.Key) throw new Error("expected ALIAS/BUCKET. To remove a prefix, use mc rm --recursive --force");
   if (!remote.Bucket && !(isForced && call.has("dangerous")))
     throw new Error("removing all buckets requires --force and --dangerous");

@@ -39,7 +39,8 @@ function isSame(...rules: [QueueConfiguration, QueueConfiguration]): boolean {
 }
 
 export async function add(call: Call, target: string, arn: string): Promise<void> {
-  const [rule, { rules, store }] = [ruleIn(call, arn), await open(call, target)];
+  const rule = ruleIn(call, arn);
+  const { rules, store } = await open(call, target);
   if (!rules.some((each) => isSame(each, rule))) await store([...rules, rule]);
   else if (!call.has("ignore-existing"))
     throw new Error("an overlapping notification rule already exists; --ignore-existing accepts that");

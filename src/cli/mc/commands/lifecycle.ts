@@ -53,7 +53,8 @@ export async function add(call: Call, target: string): Promise<void> {
     if (given !== undefined && !/^\d{1,9}$/.test(given)) throw new Error(`--${flag} ${given}: expected a whole number`);
     return given && Number(given);
   };
-  const [remote, id] = [await bucketAt(call, target), call.value("id") || new SystemRandom().hex(10)];
+  const remote = await bucketAt(call, target);
+  const id = call.value("id") || new SystemRandom().hex(10);
   const Prefix = call.value("prefix") || remote.Key || undefined;
   const Tags = (call.value("tags")?.match(/[^&]+/g) ?? [])
     .map((pair) => pair.split(/=(.*)/))

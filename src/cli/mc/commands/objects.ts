@@ -16,12 +16,14 @@ import {
 } from "../remote.ts";
 
 export const list = forEachTarget(async (call, target) => {
-  let [totalObjects, totalSize] = [0, 0];
+  let totalObjects = 0;
+  let totalSize = 0;
   for await (const entry of entriesOf(await remoteAt(call, target), call.has("recursive"))) {
     const { Key: key, Size: size = 0, ETag = "", StorageClass: storageClass } = entry;
     const lastModified = entry.LastModified ?? new Date(call.io.clock.wallMs());
     const columns = [`[${timeOf(lastModified)}]`, sizeOf(size).replace(" ", "").padStart(6), storageClass, key];
-    const [type, etag] = [key.endsWith("/") ? "folder" : "file", ETag.replaceAll('"', "")];
+    const type = key.endsWith("/") ? "folder" : "file";
+    const etag = ETag.replaceAll('"', "");
     await call.print({ type, lastModified, size, key, etag, storageClass }, columns.filter(Boolean).join(" "));
     totalObjects++;
     totalSize += size;
@@ -94,7 +96,8 @@ export const cat = forEachTarget(async (call, target) => {
 });
 
 export const remove = forEachTarget(async (call, target) => {
-  const [remote, ageMs] = [await remoteAt(call, target), durationMsOf(call, "older-than")];
+  const remote = await remoteAt(call, target);
+  const ageMs = durationMsOf(call, "older-than");
   if ((call.has("recursive") || call.has("versions")) && !call.has("force"))
     throw new Error("Removal requires --force");
   if (!remote.Key && !call.has("recursive")) throw new Error("Removal requires --recursive");

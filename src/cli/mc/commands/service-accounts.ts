@@ -10,7 +10,8 @@ type Account = Partial<
 > & { readonly impliedPolicy?: boolean };
 
 async function fieldsIn(call: Call) {
-  const [file, durationMs] = [call.value("policy"), durationMsOf(call, "expiry-duration")];
+  const file = call.value("policy");
+  const durationMs = durationMsOf(call, "expiry-duration");
   const policy = file ? JSON.parse(await readText(call, file)) : undefined;
   // The server takes an empty policy for all permissions of the user.
   if (file && [policy?.Statement ?? []].flat().length === 0) throw new Error(`the policy in ${file} has no statements`);

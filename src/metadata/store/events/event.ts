@@ -49,7 +49,8 @@ export interface EventRule extends EventFilter {
 
 export function eventOf(version: ObjectVersion, stamp: string): ObjectEvent {
   const { id, details } = version;
-  const [isEnd, shownMs] = [stamp === details.ended, publishedMsOf(version)];
+  const isEnd = stamp === details.ended;
+  const shownMs = publishedMsOf(version);
   const sequencer = `${idAt(shownMs)}${id}${Number(isEnd)}`.toUpperCase();
   if (isEnd) {
     const timeMs = details.endTimesMs?.at(-1) ?? details.endedMs ?? shownMs;

@@ -34,7 +34,8 @@ const NEXT = `${STAMPS.map((name) => `SELECT ${stampIn(name)} AS stamp, id ${inR
 const COUNT = `SELECT count(*) AS count FROM (${STAMPS.map((name) => `SELECT 1 ${inRange(name)}`).join(" UNION ALL ")} LIMIT ?4)`;
 
 function rangesOf(db: SqliteFile, bucket: string, cursor: Vector, end: Vector): Range[] {
-  const [from, to] = [expanded(db, cursor), expanded(db, end)];
+  const from = expanded(db, cursor);
+  const to = expanded(db, end);
   return Object.entries(below(to, from)).map(([series, number]) => [
     bucket,
     stampAt(series, number),

@@ -21,7 +21,8 @@ const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series
 
 /** Returns rows that ended by `untilMs`, whose data is removed, and that no queue needs. `name` is their series. */
 export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Row[] {
-  const [cursors, own] = [cursorsByBucket(db), expanded(db, versionVector(db))];
+  const cursors = cursorsByBucket(db);
+  const own = expanded(db, versionVector(db));
   const isNeeded = ({ bucket, born, ended }: Row) => {
     // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
     const stamps = [born, ended].filter((stamp) => typeof stamp === "string" && hasStamp(own, stamp)) as string[];

@@ -98,7 +98,8 @@ export function isSpent(db: SqliteFile, { until }: Span, cursor: Vector): boolea
 
 /** An unchanged rule keeps its position, and a removed one stays until its backlog is sent. `id` is the new row's. */
 export function setEventRules(db: SqliteFile, bucket: string, rules: readonly EventRule[], id: string): void {
-  const [queues, now] = [queuesOf(db, bucket), versionVector(db)];
+  const queues = queuesOf(db, bucket);
+  const now = versionVector(db);
   if (queues && eventRules(db, bucket).map(textOfRule).join() === rules.map(textOfRule).join()) return;
   const added = new Map(rules.map((rule) => [textOfRule(rule), rule]));
   const former = (queues ?? []).flatMap(({ spans, cursor }) => spans.filter((span) => !isSpent(db, span, cursor)));

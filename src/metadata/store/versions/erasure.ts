@@ -9,7 +9,8 @@ import { lastPurgeMs } from "./horizons.ts";
 import { NEEDS_VACUUM } from "./rewrites.ts";
 
 /** Local state: how often this node has removed purged data, and the last task that it has finished. */
-const [REMOVALS, FINISHED] = ["purge-removals", "purge-finished"];
+const REMOVALS = "purge-removals";
+const FINISHED = "purge-finished";
 
 /** A register for each node: the time of the last purge that it has finished. */
 const ERASED = "erased/";

@@ -110,7 +110,8 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
 /** Release 0.3 noted what it had removed only on its own disk, and by its own period for keeping. */
 function shareOwnHorizons(db: SqliteFile): void {
   for (const { name } of db.all("SELECT name FROM agreement WHERE name >= ? AND name < ?", HORIZON, after(HORIZON))) {
-    const [bucket, ms] = [(name as string).slice(HORIZON.length), recall<number>(db, name as string) ?? db.nowMs];
+    const bucket = (name as string).slice(HORIZON.length);
+    const ms = recall<number>(db, name as string) ?? db.nowMs;
     if (bucket !== SYSTEM_BUCKET) raise(db, KNOWN + bucket, Math.min(ms, db.nowMs));
     db.run("DELETE FROM agreement WHERE name = ?", name as string);
   }

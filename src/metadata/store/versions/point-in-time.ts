@@ -45,7 +45,8 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   const origin = ({ id, details }: ObjectVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
   const changeOf = (name: string, parse: Parse): ChangedObject | null => {
-    const [then, found] = [past.objectOf(name, parse), find(db, bucket, name)];
+    const then = past.objectOf(name, parse);
+    const found = find(db, bucket, name);
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
     if (then?.isUncertain) return { ...then, etag, change: "unknown" };

@@ -3,7 +3,8 @@ import { GONE } from "../schema.ts";
 import type { LogSize, Row, SqliteFile } from "../sqlite-file.ts";
 
 /** The sample size for all buckets together, and the minimum per bucket. */
-const [SAMPLE_COUNT, SAMPLE_MIN_COUNT] = [5_000, 20];
+const SAMPLE_COUNT = 5_000;
+const SAMPLE_MIN_COUNT = 20;
 
 /** Requests wait while rows are counted. */
 const COUNTED_MAX_COUNT = 200_000;

@@ -17,7 +17,8 @@ export type Named = Pick<ObjectVersion, "bucket" | "name">;
 export const TOP = "~";
 
 /** Sets of rows, each with its index. */
-export const [CURRENT, OLD] = [`INDEXED BY live WHERE state = ${LIVE}`, `INDEXED BY kept WHERE state = ${NONCURRENT}`];
+export const CURRENT = `INDEXED BY live WHERE state = ${LIVE}`;
+export const OLD = `INDEXED BY kept WHERE state = ${NONCURRENT}`;
 export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
 
 /**

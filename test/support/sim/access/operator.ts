@@ -28,7 +28,8 @@ export class Operator {
 
   async upload(bucket: string): Promise<void> {
     const { site } = this;
-    const [name, acl] = [site.machines.pick(NAMES), site.machines.chance(0.4) ? ("public-read" as const) : undefined];
+    const name = site.machines.pick(NAMES);
+    const acl = site.machines.chance(0.4) ? ("public-read" as const) : undefined;
     const content = site.ledger.upload(bucket, name, acl !== undefined);
     site.note("upload", `${content} as ${bucket}/${name} ${acl ?? ""}`);
     const object = { bucket, name, acl, type: null, headers: {}, metadata: { content }, expiresMs: null };
@@ -37,7 +38,8 @@ export class Operator {
   }
 
   async setPolicy(bucket: string): Promise<void> {
-    const [isPublic, deniesPay] = [this.site.machines.chance(0.4), this.site.machines.chance(0.6)];
+    const isPublic = this.site.machines.chance(0.4);
+    const deniesPay = this.site.machines.chance(0.6);
     const statements = [
       ...(isPublic ? [allow("GetObject", `${bucket}/*`)] : []),
       ...(deniesPay ? [deny("GetObject DeleteObject", `${bucket}/pay/*`)] : []),
@@ -120,7 +122,9 @@ export class Operator {
 
   /** Runs the code of `cask restore`, for a whole bucket or a prefix. */
   async restore(bucket: string): Promise<void> {
-    const [{ site }, saved, lines] = [this, this.backups.get(bucket), await this.linesOf(bucket)];
+    const { site } = this;
+    const saved = this.backups.get(bucket);
+    const lines = await this.linesOf(bucket);
     if (!saved) return;
     const prefix = site.machines.pick(["", "", "pay/", "logo"]);
     site.note("restore", `${bucket}/${prefix}`);

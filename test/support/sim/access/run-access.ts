@@ -5,7 +5,8 @@ import { Operator } from "./operator.ts";
 import { BUCKETS, NAMES, Site } from "./site.ts";
 import { type Credential, Users } from "./users.ts";
 
-const [STEPS_COUNT, PROBES_COUNT] = [40, 12];
+const STEPS_COUNT = 40;
+const PROBES_COUNT = 12;
 
 /** Unless all of these happen in a campaign, it proves too little. */
 export const EXPECTED_EVENTS = [
@@ -23,7 +24,9 @@ export const EXPECTED_EVENTS = [
  */
 export async function runAccess(seed: number) {
   const site = new Site(seed);
-  const [{ machines, events }, operator, users] = [site, new Operator(site), new Users(site)];
+  const { machines, events } = site;
+  const operator = new Operator(site);
+  const users = new Users(site);
   const found = async () => {
     for (const bucket of BUCKETS) await operator.create(bucket);
   };
@@ -148,7 +151,9 @@ async function probeListing(site: Site, { uploads }: Operator, { credentials }: 
 
 async function probeDeletion(site: Site, credential: Credential): Promise<void> {
   const { machines } = site;
-  const [bucket, name, host] = [machines.pick(BUCKETS), machines.pick(NAMES), machines.pick(machines.hosts)];
+  const bucket = machines.pick(BUCKETS);
+  const name = machines.pick(NAMES);
+  const host = machines.pick(machines.hosts);
   const find = () => site.operate(({ objects }) => objects.findLatest(bucket, name));
   const before = await find();
   if (before instanceof CaskError) return;

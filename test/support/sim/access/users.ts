@@ -73,7 +73,8 @@ export class Users {
 
   /** Two administrators act at the same moment. */
   async denyDuringPasswordChange(): Promise<void> {
-    const [{ site }, principal] = [this, this.named("bob")];
+    const { site } = this;
+    const principal = this.named("bob");
     if (!principal) return;
     await site.must(({ policies }) => policies.put("nothing", policy(deny("*", "*"))));
     await site.must(({ policies }) =>
@@ -115,7 +116,8 @@ export class Users {
 
   /** Narrows the built-in policy `readwrite` for a web identity, or removes the narrow one. */
   async toggleWebPolicy(): Promise<void> {
-    const [{ site }, former] = [this, this.named("pod")];
+    const { site } = this;
+    const former = this.named("pod");
     site.note(former ? "policy removed" : "policy narrowed");
     if (former) {
       const result = await site.operate(({ policies }) => policies.remove("readwrite"));

@@ -10,7 +10,8 @@ import { contradictionIn, type Operation, type Shown } from "./linearizable.ts";
 export type Verb = "get" | "list" | "put" | "delete" | "create" | "replace" | "erase";
 
 /** After so many requests, or so many changes without an answer, clients use another name. */
-const [REQUESTS_MAX_COUNT, UNKNOWN_MAX_COUNT] = [40, 6];
+const REQUESTS_MAX_COUNT = 40;
+const UNKNOWN_MAX_COUNT = 6;
 
 /** Operations that a breach shows. */
 const SHOWN_COUNT = 6;

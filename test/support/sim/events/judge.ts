@@ -55,7 +55,8 @@ export class Judge {
   checkArrived(hadFaults: boolean): void {
     const seen = new Set<string>();
     for (const { target, id, event } of this.arrived) {
-      const [change, text] = [this.changes.get(id), `${id} at ${target}`];
+      const change = this.changes.get(id);
+      const text = `${id} at ${target}`;
       const isTrue = change?.name === event.version.name && (change.kind === "put") === event.kind.includes("Created:");
       if (!isTrue || change.outcome === "nothing") throw new Breach(`invented: ${event.kind} for ${text}`);
       if (!this.wants(target, change).some(Boolean)) throw new Breach(`no rule asked for ${text}`);

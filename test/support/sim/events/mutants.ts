@@ -1,10 +1,8 @@
 type Edit = readonly [file: string, from: string, to: string];
 
-const [PAGES, PURGING, QUEUES] = [
-  "metadata/store/events/pages.ts",
-  "metadata/store/events/purging.ts",
-  "metadata/store/events/queues.ts",
-];
+const PAGES = "metadata/store/events/pages.ts";
+const PURGING = "metadata/store/events/purging.ts";
+const QUEUES = "metadata/store/events/queues.ts";
 
 /** Returns a placeholder as a template in the source has it. */
 const inTemplate = (code: string) => `$\{${code}}`;

@@ -69,7 +69,8 @@ class Run {
   }
 
   async all(): Promise<void> {
-    const [{ site, faults }, { world }] = [this, this.site];
+    const { site, faults } = this;
+    const { world } = this.site;
     await site.untilComplete();
     await site.finish(this.setUp());
     for (let count = 0; count < STEPS_COUNT; count++) {
@@ -123,7 +124,8 @@ class Run {
   }
 
   private destroy(): Promise<unknown> | undefined {
-    const [version, how] = [this.site.versions.pop(), { kind: "destroy", mayBypass: false } as const];
+    const version = this.site.versions.pop();
+    const how = { kind: "destroy", mayBypass: false } as const;
     return (
       version &&
       this.site.change("destroy", version.name, ({ objects }, by) => objects.history.change(version, how, by))

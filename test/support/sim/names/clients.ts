@@ -65,7 +65,8 @@ export class NameClients {
 
   /** Like `SimCluster.aloneSince`, but null while the node may still have leases. */
   private aloneWithoutLease(run: NodeRun): string | null {
-    const [alone, nowMs] = [this.cluster.aloneSince(run), this.cluster.time.nowMs];
+    const alone = this.cluster.aloneSince(run);
+    const nowMs = this.cluster.time.nowMs;
     if (this.alone.get(run)?.how !== alone) this.alone.set(run, { how: alone, sinceMs: nowMs });
     return nowMs >= (this.alone.get(run)?.sinceMs as number) + LEASE_MS ? alone : null;
   }

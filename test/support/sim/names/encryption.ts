@@ -10,7 +10,8 @@ export const keyOf = (text: string) => hash("sha256", text, "base64");
 /** Each node gets a newer key at another moment of the next faults, by SIGHUP or with its next start. */
 export function addKey(cluster: SimCluster): void {
   const { time } = cluster;
-  const [key, random] = [keyOf(`${time.nowMs}`), cluster.stream(`key ${time.nowMs}`)];
+  const key = keyOf(`${time.nowMs}`);
+  const random = cluster.stream(`key ${time.nowMs}`);
   for (const host of cluster.hosts) {
     time.at(time.nowMs + random.next() * 20_000, () => {
       const encryptionKeys = [key, ...(host.settings.encryptionKeys ?? [])];

@@ -22,7 +22,8 @@ export class Judge {
     const { machines } = this;
     const found = await machines.ask(host, ({ objects }) => objects.find(name.bucket, name.name, "s3"));
     if (found instanceof CaskError && found.code !== "NOT_FOUND") return this.mayFail(`a read of ${name}`, found);
-    const [shown, value] = [found instanceof CaskError ? null : etagOf(found), name.valueAt(machines.nowMs)];
+    const shown = found instanceof CaskError ? null : etagOf(found);
+    const value = name.valueAt(machines.nowMs);
     const hasExpired = value === null && name.live.at(-1)?.value;
     if (name.expiresNear(machines.nowMs)) return;
     // A file expires only when most clocks certainly say so.

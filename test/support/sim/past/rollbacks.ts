@@ -20,7 +20,8 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   const { machines } = parts;
   await machines.skip(2 * MINUTE_MS);
   const host = machines.pick(machines.running);
-  const [beforeMs, printedMs] = [machines.nowMs, (host.node as NamesNode).objects.backups.wallMs()];
+  const beforeMs = machines.nowMs;
+  const printedMs = (host.node as NamesNode).objects.backups.wallMs();
   await machines.world.pass(10);
   const changed = await rollBack(parts, host, bucket, toMs);
   if (!changed?.length) return;
@@ -30,7 +31,8 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   const undoing = machines.pick(machines.running);
   if (!(await rollBack(parts, undoing, bucket, printedMs)) || !parts.judge.isKept(undoing, bucket, beforeMs)) return;
   for (const name of changed.filter((each) => !each.expiresNear(beforeMs))) {
-    const [before, now] = [name.valueAt(beforeMs), name.valueAt(machines.nowMs)];
+    const before = name.valueAt(beforeMs);
+    const now = name.valueAt(machines.nowMs);
     if (now !== before) throw new Breach(`the undo of a rollback leaves ${now} in ${name}, instead of ${before}`);
     machines.events.note("undo changed a file");
   }
@@ -52,7 +54,8 @@ async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number):
   for (const name of truth.judged(bucket)) {
     if (name.expiresNear(toMs) || name.expiresNear(machines.nowMs)) continue;
     const entry = listing.files.find((file) => file.name === name.name);
-    const [then, now] = [name.valueAt(toMs), name.valueAt(machines.nowMs)];
+    const then = name.valueAt(toMs);
+    const now = name.valueAt(machines.nowMs);
     const what = `a rollback to ${timeOf(toMs)} on node ${host.uuid}`;
     if (entry?.change === "unknown") {
       if (isKept) judge.mayBeUnknown(host, name, toMs);

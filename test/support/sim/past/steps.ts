@@ -221,7 +221,8 @@ export class Steps implements Parts {
     const others = machines.shuffled(machines.hosts.filter((each) => each !== host));
     const behind = others.slice(0, machines.chance(0.7) ? machines.hosts.length - host.quorum : 0);
     machines.stop(behind);
-    const [name, held] = [this.name, this.versionIn(["locked"])];
+    const name = this.name;
+    const held = this.versionIn(["locked"]);
     await this.put(name);
     if (held?.[0].isJudged) await this.clients.hold(this.host, ...held, true);
     machines.stop(behind.length > 0 ? machines.running : [host]);

@@ -3,7 +3,8 @@ import { type Host, World } from "./world.ts";
 
 /** All but three of 4 to 8 nodes drain under faults. Each is destroyed as soon as it has handed over its vote. */
 export function runWithDrains(seed: number): Promise<Outcome> {
-  const [nodes, needsMajority] = [4 + (seed % 5), seed % 2 === 0];
+  const nodes = 4 + (seed % 5);
+  const needsMajority = seed % 2 === 0;
   const quorum = seed % 3 === 0 ? 3 : 2;
   const staleReads = needsMajority || 2 * quorum > nodes ? "auto" : "never";
   const world = new World({ seed, nodes, quorum, needsMajority, staleReads, removeEveryMs: 5_000 });

@@ -35,7 +35,8 @@ export class NamesNode {
     this.host = host;
     this.process = new SimClock(world.time, 0);
     const { process } = this;
-    const [{ keepMs }, { purgeAfterMs = 500 }] = [host, world.options];
+    const { keepMs } = host;
+    const { purgeAfterMs = 500 } = world.options;
     const clock: Clock = {
       nowMs: () => process.nowMs() * host.rate,
       wallMs: () => process.wallMs() + host.wallErrorMs,

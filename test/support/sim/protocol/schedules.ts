@@ -135,7 +135,8 @@ export class Schedule {
   async disturb(): Promise<readonly Sent[]> {
     const { world } = this;
     await world.pass(this.pick([0, 400, 1_000, 3_000]));
-    const [gapMs, faultGapMs] = [this.pick([100, 200, 400]), this.pick([700, 2_000, 6_000])];
+    const gapMs = this.pick([100, 200, 400]);
+    const faultGapMs = this.pick([700, 2_000, 6_000]);
     for (let at = 0; at < RUN_MS; at += world.between(0, this.chance(0.3) ? 5 : 2 * gapMs)) {
       world.later(at, () => this.act());
     }
@@ -147,7 +148,8 @@ export class Schedule {
   }
 
   protected act(): void {
-    const [place, host] = [this.pick(this.names), this.pick(this.world.hosts)];
+    const place = this.pick(this.names);
+    const host = this.pick(this.world.hosts);
     if (!host.node) return;
     if (place.changes.filter((sent) => !isAnswered(sent)).length >= OPEN_MAX_COUNT) {
       Object.assign(place, { name: `n${this.used.length + 1}`, sent: [], changes: [] });
@@ -170,7 +172,8 @@ export class Schedule {
 
   protected strike(host: Host): void {
     const { world } = this;
-    const [fault, ms] = [this.pick(this.faults), world.between(0, this.pick([300, 3_000, 6_000]))];
+    const fault = this.pick(this.faults);
+    const ms = world.between(0, this.pick([300, 3_000, 6_000]));
     if (!fault || this.isHealed || !world.hosts.includes(host)) return;
     world.say(`fault ${fault}, node ${host.uuid}, ${ms.toFixed(0)} ms`);
     const side = world.hosts.filter(() => this.chance(0.5));

@@ -56,7 +56,8 @@ export const WITH_LEARNERS = {
       await put(1, "a", null);
       await wait(2_000);
       await purgeOn(1);
-      const [stable, seen] = [node(1).replicator.stable(), node(6).table.versionVector()];
+      const stable = node(1).replicator.stable();
+      const seen = node(6).table.versionVector();
       expect(
         Object.entries(stable).every(([series, number]) => number <= (seen[series] ?? 0)),
         "a learner is overlooked",
@@ -119,7 +120,8 @@ export const WITH_LEARNERS = {
       await wait(15_000);
       for (const id of [1, 4, 7]) host(id).wallErrorMs = 86_400_000;
       await wait(15_000);
-      const [{ clock }, right] = [node(7).metastore, node(2).metastore.clock];
+      const { clock } = node(7).metastore;
+      const right = node(2).metastore.clock;
       expect(clock.isOwnWrong && Math.abs(clock.wallMs() - right.wallMs()) < 1_000, "the wrong clock is not outvoted");
     },
     ZONED,

@@ -241,7 +241,8 @@ export class World {
     const { name, value, expected } = request;
     const history = this.histories.get(name) ?? [];
     this.histories.set(name, history);
-    const [begin, begunMs] = [++this.moment, this.time.nowMs];
+    const begin = ++this.moment;
+    const begunMs = this.time.nowMs;
     const text = `${begunMs.toFixed(0)} at ${uuid}: ${JSON.stringify(request)}`;
     const change = { kind: "change", value: value ?? null, expected, begin, text } as const;
     const at = value === undefined ? -1 : history.push({ ...change, outcome: "unknown", end: Infinity }) - 1;

@@ -55,7 +55,7 @@ class ZoneSchedule extends Schedule {
     }
     const problem = await super.recover();
     if (problem !== null) return problem;
-    for (let [seconds, calmCount, last] = [0, 0, ""]; calmCount < 3; seconds++) {
+    for (let seconds = 0, calmCount = 0, last = ""; calmCount < 3; seconds++) {
       if (seconds === 90) return `the voters don't come to rest: ${last}`;
       await world.pass(1_000);
       const now = world.voters.map(({ uuid }) => uuid).join();
