@@ -126,11 +126,9 @@ test("a node sends its secret as a header or as a field, and a refusal is logged
     outcomeOf(() =>
       authorizeNode(stub(context), stub({ url: "/join/?a", headers, socket: { remoteAddress: "::1" } }), fields),
     );
-  expect([ask({ "x-cask-cluster-secret": "s" }), ask({}, { secret: "s" }), ask({})]).toEqual([
-    undefined,
-    undefined,
-    "FORBIDDEN",
-  ]);
+  expect(ask({ "x-cask-cluster-secret": "s" })).toBeUndefined();
+  expect(ask({}, { secret: "s" })).toBeUndefined();
+  expect(ask({})).toBe("FORBIDDEN");
   expect(context.log.warn.mock.calls).toEqual([[{ path: "/join/", from: "::1" }, expect.stringContaining("refused")]]);
 });
 

@@ -22,7 +22,8 @@ beforeAll(async () => {
 });
 test("the placement of blobs is shown to readers only, and changed by administrators", async () => {
   const ask = (method: string) => fetch(`${node.url}/placement/`, { method });
-  expect([(await ask("GET")).status, (await ask("POST")).status]).toEqual([401, 403]);
+  expect((await ask("GET")).status).toBe(401);
+  expect((await ask("POST")).status).toBe(403);
 });
 
 afterAll(() => node.stop());
@@ -120,7 +121,8 @@ it("lists the buckets that a key may read, and those that everybody may read", a
   expect(await ask("GET", "/files/")).toBe(401);
   const headers = { ...basic("cache", "secret-of-cache"), accept: "text/html" };
   const opened = await fetch(node.url, { headers, redirect: "manual" });
-  expect([opened.status, opened.headers.get("location")]).toEqual([303, "/files/"]);
+  expect(opened.status).toBe(303);
+  expect(opened.headers.get("location")).toBe("/files/");
 });
 
 it("lets a cache space's access key change its settings only if it may administer it", async () => {
@@ -129,7 +131,8 @@ it("lets a cache space's access key change its settings only if it may administe
     const body = '{"ttl":null,"max_bytes":null}';
     return (await fetch(`${node.url}/files/cache-forks/`, { method: "PUT", headers, body })).status;
   };
-  expect([await change("forks"), await change("writer")]).toEqual([403, 200]);
+  expect(await change("forks")).toBe(403);
+  expect(await change("writer")).toBe(200);
 });
 
 it("writes no secret that was sent in a URL into its log", async () => {

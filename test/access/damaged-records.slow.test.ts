@@ -80,7 +80,8 @@ test("a single node reports several malformed records in its status, and each ca
   const damagedCount = async () => JSON.parse((await node.http(BOSS, "GET /status/")).body).names.damaged_records;
   expect(await damagedCount()).toBe(6);
   expect((await putBucketPolicy()).status).toBe(204);
-  expect([await damagedCount(), await downloads()]).toEqual([5, [503, 503, 503]]);
+  expect(await damagedCount()).toBe(5);
+  expect(await downloads()).toEqual([503, 503, 503]);
 });
 
 test("a cluster repairs a damaged policy and a damaged row id, and denies meanwhile", async () => {

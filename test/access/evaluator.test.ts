@@ -124,7 +124,8 @@ test("100,000 requests get the answer of version 0.3, except for one correction"
     }
   }
   expect(differing.slice(0, 3)).toEqual([]);
-  expect([counts.true + counts.false, Math.min(counts.true, counts.false) > 10_000]).toEqual([100_000, true]);
+  expect(counts.true + counts.false).toBe(100_000);
+  expect(Math.min(counts.true, counts.false) > 10_000).toBe(true);
 });
 
 test("no session exceeds its parent or its policy, and a Deny also covers versions", () => {

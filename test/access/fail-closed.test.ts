@@ -114,7 +114,8 @@ test("an upload that outlasts its bucket does not create it again", async () => 
   await must("HEAD /docs");
   await must("DELETE /docs");
   const [response] = await once(upload.end("x"), "response");
-  expect([response.resume().statusCode, (await node.s3(BOSS, "HEAD /docs")).status]).toEqual([503, 404]);
+  expect(response.resume().statusCode).toBe(503);
+  expect((await node.s3(BOSS, "HEAD /docs")).status).toBe(404);
 });
 
 describe("a restore", () => {
@@ -225,7 +226,8 @@ describe("a restore", () => {
     const run = await backup();
     await loseDisk();
     await run({ keys: true });
-    expect([await status(null, `GET ${revoked}`), await status(null, `GET ${valid}`)]).toEqual([403, 200]);
+    expect(await status(null, `GET ${revoked}`)).toBe(403);
+    expect(await status(null, `GET ${valid}`)).toBe(200);
   });
 
   test("without the master key names the objects that need one, and restores the rest", async () => {
@@ -253,7 +255,8 @@ test("a link in the form of release 0.4 works until its key is removed, and does
   expect(await status(null, link)).toBe(200);
   await node.operate("/keys/remove/", { name: "app" });
   const { path } = JSON.parse((await node.http(await node.keyWith("app", ALL), "GET /files/docs/?share=logo")).body);
-  expect([await status(null, link), await status(null, `GET ${path}`)]).toEqual([403, 200]);
+  expect(await status(null, link)).toBe(403);
+  expect(await status(null, `GET ${path}`)).toBe(200);
 });
 
 test("a write to /files/ neither creates a bucket nor schedules a deletion against a Deny", async () => {

@@ -43,7 +43,9 @@ test("anonymous brings back no deleted object, and a cache space's access key se
   expect((await anybody.http("POST /files/dropbox/k?undelete")).status).toBe(401);
   expect((await anybody.s3(`DELETE /dropbox/k?versionId=${marker}`)).status).toBe(403);
   const create = async (headers = {}) => (await clientOf("forks").s3("PUT /cache-forks", "", headers)).status;
-  expect([await create(LOCK), await create({ "x-amz-acl": "public-read" }), await create()]).toEqual([403, 403, 200]);
+  expect(await create(LOCK)).toBe(403);
+  expect(await create({ "x-amz-acl": "public-read" })).toBe(403);
+  expect(await create()).toBe(200);
 });
 
 test("a prefix-scoped access key lists no object keys with dots", async () => {

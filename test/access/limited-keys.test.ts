@@ -155,11 +155,9 @@ test("point-in-time reads need the same permissions as current reads", async () 
     expect(await statusOf(s3("part", `GET /docs/uploads/a?versionId=${id}`))).toBe(404);
   }
   const restore = (who: Who, name: string) => statusOf(http(who, `POST /files/docs/${name}?restore=${ids.get(name)}`));
-  expect([
-    await restore("part", "public/a"),
-    await restore("adder", "hidden"),
-    await restore("part", "uploads/a"),
-  ]).toEqual([403, 403, 200]);
+  expect(await restore("part", "public/a")).toBe(403);
+  expect(await restore("adder", "hidden")).toBe(403);
+  expect(await restore("part", "uploads/a")).toBe(200);
 });
 
 test("a public list shows no noncurrent versions, and equal bytes don't pass for a lock", async () => {
@@ -171,7 +169,8 @@ test("a public list shows no noncurrent versions, and equal bytes don't pass for
   for (const name of ["mine/a", "other"]) await s3("boss", `PUT /vault/${name}`, "a");
   expect(textsIn((await s3("locker" as Who, "GET /vault?versions")).body, "Key")).toEqual(["mine/a"]);
   const put = (headers = {}) => statusOf(s3("locker" as Who, "PUT /vault/mine/a", "a", headers));
-  expect([await put(), await put({ "x-amz-object-lock-legal-hold": "ON" })]).toEqual([200, 403]);
+  expect(await put()).toBe(200);
+  expect(await put({ "x-amz-object-lock-legal-hold": "ON" })).toBe(403);
 });
 
 describe("a key for prefixes", () => {

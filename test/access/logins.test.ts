@@ -55,7 +55,9 @@ test.each(["name=boss&secret=secret-of-reader", "name=anonymous&secret=", "name=
   "refuses the login %s",
   async (fields) => {
     const { status, headers, body } = await send("POST /login/", BROWSER, fields);
-    expect([status, headers["set-cookie"], body.includes("<i>")]).toEqual([401, undefined, false]);
+    expect(status).toBe(401);
+    expect(headers["set-cookie"]).toBeUndefined();
+    expect(body.includes("<i>")).toBe(false);
   },
 );
 
@@ -105,7 +107,8 @@ test("a login ends with its logout, or with its key", async () => {
   const first = await logIn("guest", secret);
   const second = await logIn("guest", secret);
   await send("POST /logout/", first);
-  expect([await statusOf("GET /files/docs/a", first), await statusOf("GET /files/docs/a", second)]).toEqual([401, 200]);
+  expect(await statusOf("GET /files/docs/a", first)).toBe(401);
+  expect(await statusOf("GET /files/docs/a", second)).toBe(200);
   await send("POST /keys/remove/", BOSS, '{"name":"guest"}');
   expect(await statusOf("GET /files/docs/a", second)).toBe(401);
 });

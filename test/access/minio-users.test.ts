@@ -74,7 +74,9 @@ describe("a user policy", () => {
     const purge = async (key: string) =>
       (await node.s3(ANN, `DELETE /docs/${key}`, "", { "x-minio-force-delete": "true" })).status;
     await giveAnn(allow("DeleteObject", "docs/*"));
-    expect([await purge("bob/"), await purge("ann/a"), await reads(BOSS)]).toEqual([403, 204, [404, 200]]);
+    expect(await purge("bob/")).toBe(403);
+    expect(await purge("ann/a")).toBe(204);
+    expect(await reads(BOSS)).toEqual([404, 200]);
   });
 
   test.each([
@@ -111,7 +113,8 @@ describe("a user policy", () => {
     const id = /<UploadId>(.*?)</.exec((await node.s3(ANN, "POST /docs/copy?uploads")).body)?.[1];
     const copy = async (source: string) =>
       (await node.s3(ANN, `PUT /docs/copy?partNumber=1&uploadId=${id}`, "", { "x-amz-copy-source": source })).status;
-    expect([await copy("docs/ann/a"), await copy("docs/bob/a")]).toEqual([200, 403]);
+    expect(await copy("docs/ann/a")).toBe(200);
+    expect(await copy("docs/bob/a")).toBe(403);
   });
 
   test("tests S3's headers only in the API that carries them out", async () => {
@@ -179,11 +182,9 @@ describe("a bucket policy", () => {
 
   test("admits by the referer, and share links are signed then", async () => {
     await set(allow("GetObject", "docs/*", { StringLike: { "aws:Referer": "https://shop.example/*" } }));
-    expect([
-      await servedTo({ referer: "https://shop.example/a" }),
-      await servedTo({ referer: "https://other.example/" }),
-      await servedTo({}),
-    ]).toEqual([2, 0, 0]);
+    expect(await servedTo({ referer: "https://shop.example/a" })).toBe(2);
+    expect(await servedTo({ referer: "https://other.example/" })).toBe(0);
+    expect(await servedTo({})).toBe(0);
     expect((await node.http(BOSS, "GET /files/docs/?share=ann/a")).body).toContain("signature=");
   });
 
@@ -201,7 +202,8 @@ describe("a bucket policy", () => {
     await node.s3(BOSS, "PUT /docs/bob/a?acl", "", { "x-amz-acl": "private" });
     const copy = async (name: string) =>
       (await node.s3(null, "PUT /docs/copy", "", { "x-amz-copy-source": `docs/${name}` })).status;
-    expect([await copy("ann/a"), await copy("bob/a")]).toEqual([200, 403]);
+    expect(await copy("ann/a")).toBe(200);
+    expect(await copy("bob/a")).toBe(403);
     expect(await statuses(null, "GET /docs", "DELETE /docs?policy", "GET /docs?versions")).toEqual([200, 403, 403]);
   });
 });
@@ -264,7 +266,8 @@ describe("a service account", () => {
   test("needs a parent with an identity, or an administrator", async () => {
     await node.stop();
     await start({ CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,app:secret-of-app:read" });
-    expect([await add({ targetUser: "app" }), await add({ targetUser: "nobody" })]).toEqual([400, 404]);
+    expect(await add({ targetUser: "app" })).toBe(400);
+    expect(await add({ targetUser: "nobody" })).toBe(404);
   });
 
   test("is restored only together with its parent", async () => {

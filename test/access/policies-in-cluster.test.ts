@@ -103,7 +103,8 @@ test("older nodes can't decrypt a key that gets a policy, and keep buckets from 
     a.stored.seals.decrypt((await a.stored.current())[1]?.sealed ?? {}, '["old","read",null]');
   expect(await asOlder()).toBe(secret);
   await a.policies.attach("old", ["reader"], "attach");
-  expect([await asOlder(), a.access.keyOf("old")?.secret]).toEqual([null, secret]);
+  expect(await asOlder()).toBeNull();
+  expect(a.access.keyOf("old")?.secret).toEqual(secret);
   await expect(new BucketRequests(stub(a)).set("docs", DENYING)).rejects.toThrow("upgrade them first");
 });
 

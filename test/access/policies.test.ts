@@ -274,10 +274,8 @@ test("a backup keeps keys with their policies, and can't be changed to allow mor
   const restore = async (line: string) => (await other.http(BOSS, "POST /backup/", `${line}\n`)).status;
   const writes = () => statuses(other.s3(key, "PUT /docs/a"), other.s3(key, "PUT /docs/no/a"));
   try {
-    expect([
-      await restore(ofKey.replace('"policies":["limit"],', "")),
-      await restore(ofPolicy.replace("limit", "readonly")),
-    ]).toEqual([400, 400]);
+    expect(await restore(ofKey.replace('"policies":["limit"],', ""))).toBe(400);
+    expect(await restore(ofPolicy.replace("limit", "readonly"))).toBe(400);
     expect([await restore(ofKey), ...(await writes())]).toEqual([200, 403, 403]);
     expect([await restore(ofPolicy), ...(await writes())]).toEqual([200, 200, 403]);
   } finally {

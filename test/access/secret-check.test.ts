@@ -18,11 +18,9 @@ test("accepts the current secret, the old one, and values derived from either, b
 test("accepts only the new secrets after they were renewed", () => {
   const check = new SecretCheck([OLD]);
   check.renew([SECRET]);
-  expect([check.accepts(OLD), check.accepts(deriveNodeSecret(OLD)), check.accepts(SECRET)]).toEqual([
-    false,
-    false,
-    true,
-  ]);
+  expect(check.accepts(OLD)).toBe(false);
+  expect(check.accepts(deriveNodeSecret(OLD))).toBe(false);
+  expect(check.accepts(SECRET)).toBe(true);
 });
 
 test("accepts nothing if no secret is configured, not even an empty one", () => {

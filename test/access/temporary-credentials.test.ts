@@ -51,10 +51,8 @@ describe("AssumeRole", () => {
     await node.operate("/keys/", { name: "part", right: "add", buckets: "docs/a/", key_secret: parent.secret });
     const session = await node.session(parent, ALL);
     expect((await node.s3(session, "GET /docs")).body.match(/(?<=<Key>)[^<]+/g)).toEqual(["a/1"]);
-    expect([await outcome(session, "PUT /docs/a/2"), await outcome(session, "PUT /docs/a/1")]).toEqual([
-      "ok",
-      "AccessDenied",
-    ]);
+    expect(await outcome(session, "PUT /docs/a/2")).toBe("ok");
+    expect(await outcome(session, "PUT /docs/a/1")).toBe("AccessDenied");
   });
 
   test("makes credentials that need their own token, and expire", async () => {
@@ -66,9 +64,11 @@ describe("AssumeRole", () => {
       { ...BOSS, token: "a" },
     ];
     for (const who of wrong) expect(await outcome(who)).toBe("InvalidToken");
-    expect([await outcome(session), (await node.assume(session)).code]).toEqual(["ok", "AccessDenied"]);
+    expect(await outcome(session)).toBe("ok");
+    expect((await node.assume(session)).code).toBe("AccessDenied");
     jest.spyOn(SystemClock.prototype, "wallMs").mockReturnValue(Date.now() + 301_000);
-    expect([await outcome(session), await outcome(other)]).toEqual(["ExpiredToken", "ok"]);
+    expect(await outcome(session)).toBe("ExpiredToken");
+    expect(await outcome(other)).toBe("ok");
   });
 
   test("limits URLs of version 2", async () => {
@@ -82,7 +82,8 @@ describe("AssumeRole", () => {
         `GET ${path}?${new URLSearchParams({ AWSAccessKeyId: name, Expires: "9999999999", Signature, "x-amz-security-token": token })}`,
       );
     };
-    expect([await get("/docs/a/1"), await get("/docs/b/1")]).toEqual(["ok", "AccessDenied"]);
+    expect(await get("/docs/a/1")).toBe("ok");
+    expect(await get("/docs/b/1")).toBe("AccessDenied");
   });
 
   test.each([
@@ -120,11 +121,9 @@ describe("AssumeRoleWithWebIdentity", () => {
     await node.operate("/policies/", { name: "web", policy: policy(ALL) });
     const byRule = credentialsIn(await exchange({}));
     const byClaim = credentialsIn(await exchange({ policy: ["other", "web"] }));
-    expect([
-      await outcome(byRule),
-      await outcome(byRule, "PUT /docs/c"),
-      await outcome(byClaim, "PUT /docs/c"),
-    ]).toEqual(["ok", "AccessDenied", "ok"]);
+    expect(await outcome(byRule)).toBe("ok");
+    expect(await outcome(byRule, "PUT /docs/c")).toBe("AccessDenied");
+    expect(await outcome(byClaim, "PUT /docs/c")).toBe("ok");
     await node.operate("/policies/remove/", { name: "web" });
     expect(await outcome(byClaim)).toBe("AccessDenied");
   });
@@ -193,11 +192,9 @@ describe("mc admin", () => {
     await admin("PUT set-user-or-group-policy?policyName=readonly&userOrGroup=shop");
     const session = await node.session(user);
     const asBearer = await node.http(null, "GET /files/docs/a/1", "", { authorization: `Bearer ${user.secret}` });
-    expect([await outcome(session), (await node.http(user, "GET /files/docs/a/1")).status, asBearer.status]).toEqual([
-      "ok",
-      200,
-      401,
-    ]);
+    expect(await outcome(session)).toBe("ok");
+    expect((await node.http(user, "GET /files/docs/a/1")).status).toBe(200);
+    expect(asBearer.status).toBe(401);
     await admin("PUT set-user-status?accessKey=shop&status=disabled");
     expect(JSON.parse((await admin("GET user-info?accessKey=shop")).body)).toMatchObject({
       policyName: "readonly",

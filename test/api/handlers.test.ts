@@ -78,7 +78,8 @@ describe.each([
   test("closes what it opens", async () => {
     const { done, sent, close, open } = ask(false);
     await done;
-    expect([sent.status, close.mock.calls.length]).toEqual([status, 1]);
+    expect(sent.status).toEqual(status);
+    expect(close.mock.calls.length).toBe(1);
     expect(open.mock.calls.flat().at(-1)).toBeInstanceOf(AbortSignal);
   });
 
@@ -135,10 +136,8 @@ test.each([
   )(request(method, {}, path), res);
   await settle();
   expect(sent).toMatchObject({ status, headers });
-  expect([check.mock.calls[0][1].action, begin.mock.calls.length]).toEqual([
-    method === "DELETE" ? "s3:DeleteObject" : "s3:PutObject",
-    1,
-  ]);
+  expect(check.mock.calls[0][1].action).toEqual(method === "DELETE" ? "s3:DeleteObject" : "s3:PutObject");
+  expect(begin.mock.calls.length).toBe(1);
   expect(inc.mock.calls).toEqual(method === "PUT" ? [[{ result: "success" }]] : []);
 });
 
@@ -223,7 +222,9 @@ test.each([
   await answerShare({ context, req: request("GET"), res }, "docs", new URLSearchParams({ for: time }));
   const { path, expires } = JSON.parse(sent.body);
   const { pathname, searchParams } = new URL(path, "http://node");
-  expect([sent.status, pathname, Date.parse(expires)]).toEqual([200, "/files/docs/a%2F..%2Fb", ms]);
+  expect(sent.status).toBe(200);
+  expect(pathname).toBe("/files/docs/a%2F..%2Fb");
+  expect(Date.parse(expires)).toEqual(ms);
   await clock.advance(ms - 1);
   checkLink({ context, req: request("GET") }, file, searchParams);
   await clock.advance(1);
@@ -294,7 +295,8 @@ test("a line and its bytes may be cut anywhere, but must have the announced leng
     for await (const chunk of body.take(count)) text += chunk;
     return text;
   };
-  expect([await body.line(), await take(2)]).toEqual(["ab", "cd"]);
+  expect(await body.line()).toBe("ab");
+  expect(await take(2)).toBe("cd");
   await expect(body.end()).rejects.toThrow("more bytes");
   await expect(take(3)).rejects.toThrow("2 bytes early");
   await body.end();

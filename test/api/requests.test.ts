@@ -116,7 +116,8 @@ test.each(["/files/docs/a", "/cache/a", "/cache/v8/artifacts/status", "/metrics"
   "names the methods of %s",
   async (path) => {
     const { status, headers } = await send("PATCH", path);
-    expect([status, headers["allow"]]).toEqual([405, expect.stringContaining("GET, HEAD")]);
+    expect(status).toBe(405);
+    expect(headers["allow"]).toEqual(expect.stringContaining("GET, HEAD"));
   },
 );
 
@@ -181,11 +182,9 @@ describe("the conditions of a request", () => {
   test("compare times in whole seconds", () => {
     const since = "Thu, 01 Jan 1970 00:00:03 GMT";
     const ask = (header: string, modifiedMs: number) => isWanted({ [header]: since }, { etag: "a", modifiedMs }, 3_000);
-    expect([
-      ask("if-modified-since", 3_999),
-      ask("if-modified-since", 4_000),
-      ask("if-unmodified-since", 3_999),
-    ]).toEqual([false, true, true]);
+    expect(ask("if-modified-since", 3_999)).toBe(false);
+    expect(ask("if-modified-since", 4_000)).toBe(true);
+    expect(ask("if-unmodified-since", 3_999)).toBe(true);
     expect(() => ask("if-unmodified-since", 4_000)).toThrow("does not fulfil");
   });
 });

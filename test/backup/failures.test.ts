@@ -49,7 +49,8 @@ describe("the announcement of a backup", () => {
     expect(states).toEqual(["running", "running"]);
     slow.resolve();
     await expect(done).rejects.toThrow("broken");
-    expect([states.at(-1), clock.pendingTimers]).toEqual(["failed", 0]);
+    expect(states.at(-1)).toBe("failed");
+    expect(clock.pendingTimers).toBe(0);
   });
 
   test("may fail on full disks", async () => {
@@ -216,10 +217,8 @@ describe("with a file and a blob", () => {
     await expect(backUp(stub({ cask: cluster([], [], jest.fn()), target, clock, onNote }))).rejects.toMatchObject({
       code: "PRECONDITION_FAILED",
     });
-    expect([clock.jumpedMs, onNote.mock.calls]).toEqual([
-      902_000,
-      [[expect.stringContaining("waiting, because a removal")]],
-    ]);
+    expect(clock.jumpedMs).toBe(902_000);
+    expect(onNote.mock.calls).toEqual([[expect.stringContaining("waiting, because a removal")]]);
   });
 
   test("a damaged or unknown snapshot is reported", async () => {

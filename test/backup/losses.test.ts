@@ -170,10 +170,8 @@ test("two clusters in one target remove and restore only their own snapshots", a
   const fresh = await siteWith();
   await expect(fresh.restore()).rejects.toThrow("several clusters use this target");
   await fresh.restore({ snapshot: ofA[0] });
-  expect([await placesIn(fresh), fresh.notes]).toEqual([
-    ["docs/a", "docs/b"],
-    [expect.stringContaining("another cluster")],
-  ]);
+  expect(await placesIn(fresh)).toEqual(["docs/a", "docs/b"]);
+  expect(fresh.notes).toEqual([expect.stringContaining("another cluster")]);
 });
 
 test("a copy of a cluster removes no snapshot of the original", async () => {

@@ -25,7 +25,8 @@ test.each([
   const clock = { sleep: jest.fn(), timer: () => jest.fn(), nowMs: () => 0 };
   const onUnverified = jest.fn();
   const blobs = await ClusterLists.use(stub({ requests: { send, clock } }), (lists) => lists.blobs(onUnverified));
-  expect([[...blobs.keys()], onUnverified.mock.calls]).toEqual([[key], reported]);
+  expect([...blobs.keys()]).toEqual([key]);
+  expect(onUnverified.mock.calls).toEqual(reported);
 });
 
 describe("a partial snapshot", () => {

@@ -152,7 +152,8 @@ test("a content that can't be read costs its file, and a target that has failed 
     const check = () => checkBackup({ target, bytesPerSecond: 1e9, deletesDamaged: true, onProblem: jest.fn() });
     expect(await site.restore()).toMatchObject({ restored: 1, problems: 1 });
     expect(site.notes.at(-1)).toBe(`docs/a: ${bad} can't be read: EIO`);
-    expect([(await check()).problems, target.files.has(bad)]).toEqual([1, true]);
+    expect((await check()).problems).toBe(1);
+    expect(target.files.has(bad)).toBe(true);
     spy.mockImplementation((path) => {
       if (path !== bad) return get(path);
       jest.spyOn(target, "list").mockImplementation(() => streamOf());

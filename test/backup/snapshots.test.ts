@@ -55,7 +55,8 @@ test("a snapshot has a format, a time, and lines that can be read again", async 
   const lines = gunzipSync(await bytesOf(snapshotPath(NAME)))
     .toString()
     .split("\n");
-  expect([lines[0], lines.at(-2)]).toEqual(['{"format":2,"time":"2026-12-23T09:30:00.000Z"}', '{"end":2}']);
+  expect(lines[0]).toBe('{"format":2,"time":"2026-12-23T09:30:00.000Z"}');
+  expect(lines.at(-2)).toBe('{"end":2}');
 });
 
 test("a snapshot does not exist if its source fails", async () => {
@@ -151,7 +152,8 @@ test("stores no content whose hash is wrong", async () => {
   const contents = new Contents(target, new RateLimit(1e9, clock));
   const sha1 = "a".repeat(40);
   await expect(contents.add(sha1, 1, async () => each([Buffer.from("b")]))).rejects.toMatchObject({ code: "CORRUPT" });
-  expect([contents.has(sha1), await target.exists(contentPath(sha1))]).toEqual([false, false]);
+  expect(contents.has(sha1)).toBe(false);
+  expect(await target.exists(contentPath(sha1))).toBe(false);
 });
 
 test("reads a snapshot of the first format", async () => {
@@ -198,7 +200,8 @@ test("removes nothing after the backup of an empty cluster", async () => {
   await writeSnapshot(target, "2026-12-20T03-00-00.000Z", each([{ blob: sha1 }]));
   await writeSnapshot(target, NAME, each([]));
   await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("has no objects");
-  expect([await target.exists(contentPath(sha1)), (await listSnapshots(target)).length]).toEqual([true, 2]);
+  expect(await target.exists(contentPath(sha1))).toBe(true);
+  expect((await listSnapshots(target)).length).toBe(2);
 });
 
 test("ignores files of other programs among the locks", async () => {
@@ -212,7 +215,8 @@ test("names files of other programs among the snapshots, and ignores them", asyn
   await target.put(snapshotPath(`._${NAME}`), each([Buffer.alloc(4)]));
   const onNote = jest.fn();
   const checked = await checkBackup({ target, bytesPerSecond: 1e9, onNote, onProblem: onNote });
-  expect([checked.snapshots, checked.problems]).toEqual([[NAME], 0]);
+  expect(checked.snapshots).toEqual([NAME]);
+  expect(checked.problems).toBe(0);
   expect(onNote.mock.calls).toEqual([[`ignored snapshots/._${NAME}.jsonl.gz: it is no snapshot`]]);
   expect(await removeOld(target, [])).toEqual({ kept: 1, snapshots: 0, contents: 0 });
 });

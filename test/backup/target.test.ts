@@ -67,7 +67,8 @@ describe.each(KINDS)("%s", (_name, open) => {
     expect((await all(target.list("a/"))).sort()).toEqual(["a/b", "a/c/d"]);
     await target.delete("a/b");
     await target.delete("a/b");
-    expect([await target.exists("a/b"), await target.exists("a/c/d")]).toEqual([false, true]);
+    expect(await target.exists("a/b")).toBe(false);
+    expect(await target.exists("a/c/d")).toBe(true);
   });
 
   test("stores large files", async () => {

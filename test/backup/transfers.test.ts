@@ -110,7 +110,8 @@ describe("a backup", () => {
       state: "saved",
       problems: 0,
     });
-    expect([(await backUp(options)).sent, options.clock.pendingTimers]).toEqual([0, 0]);
+    expect((await backUp(options)).sent).toBe(0);
+    expect(options.clock.pendingTimers).toBe(0);
   });
 
   test("writes no snapshot after it has lost its lock", async () => {
@@ -161,7 +162,8 @@ test("a check reads four contents at a time, at its rate", async () => {
   for (const text of numbers(5)) options.files.set(contentPath(sha1Of(text)), Buffer.from(text));
   const take = jest.fn();
   jest.spyOn(RateLimit.prototype, "take").mockImplementation(take);
-  expect([await concurrencyOf(take, () => checkBackup(options)), take.mock.lastCall]).toEqual([4, [4]]);
+  expect(await concurrencyOf(take, () => checkBackup(options))).toBe(4);
+  expect(take.mock.lastCall).toEqual([4]);
 });
 
 describe("a restore", () => {
@@ -290,6 +292,7 @@ describe("a restore", () => {
       return response;
     });
     await restore(options);
-    expect([errors, response.bodyUsed]).toEqual([["stopped", null], true]);
+    expect(errors).toEqual(["stopped", null]);
+    expect(response.bodyUsed).toBe(true);
   });
 });

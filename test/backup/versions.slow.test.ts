@@ -145,7 +145,8 @@ test("adds a new version above later rows, once, and supersedes no null version"
   await own.remove("deleted");
   await own.put("replaced", "later");
   expect(await own.restore()).toMatchObject({ restored: 1, newer: 1 });
-  expect([await own.text("deleted"), await own.text("replaced")]).toEqual(["saved", "later"]);
+  expect(await own.text("deleted")).toBe("saved");
+  expect(await own.text("replaced")).toBe("later");
   for (const restored of [1, 0]) expect(await own.restore({ replace: true })).toMatchObject({ restored });
   expect((await own.all()).versions.map(({ text }) => text)).toEqual(["saved", "saved", "saved", "later", "saved"]);
 });
@@ -195,7 +196,8 @@ test("gives a bucket that was only created again its versions", async () => {
   await from.backUp();
   await to.create();
   expect(await to.restore()).toMatchObject({ restored: 2, problems: 0 });
-  expect([await to.text("a", first), await to.text("a")]).toEqual(["first", "second"]);
+  expect(await to.text("a", first)).toBe("first");
+  expect(await to.text("a")).toBe("second");
 });
 
 test("does not publish the files of a bucket that was created again", async () => {

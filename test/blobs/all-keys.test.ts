@@ -57,10 +57,8 @@ test("returns all reachable blobs before it reports that some may be missing", a
 test("asks a failed node only once, and does not blame it for an abort", async () => {
   const keysIn = jest.fn().mockRejectedValue(new Error("down"));
   const peers = [peer("a", [1, 2, 3, 4]), stub<Peer>({ uuid: "b", keysIn })];
-  expect([await listed({ peers }), keysIn.mock.calls]).toEqual([
-    [1, 2, 3, 4],
-    [[WHOLE_RANGE, expect.any(AbortSignal)]],
-  ]);
+  expect(await listed({ peers })).toEqual([1, 2, 3, 4]);
+  expect(keysIn.mock.calls).toEqual([[WHOLE_RANGE, expect.any(AbortSignal)]]);
   await expect(allKeys(viewOf({ peers }), AbortSignal.abort("gone")).next()).rejects.toBe("gone");
   expect(await listed({ peers: [peer("a", [])], leastReplicas: 0 })).toEqual([]);
 });

@@ -49,13 +49,15 @@ describe("a cache that is full of large blobs", () => {
 
 test("does not let one blob evict all others, and keeps nothing if its size limit is 0", () => {
   const cache = new BlobCache(16 * KIB);
-  expect([cache.takes(KIB), cache.takes(2 * KIB)]).toEqual([true, false]);
+  expect(cache.takes(KIB)).toBe(true);
+  expect(cache.takes(2 * KIB)).toBe(false);
   const large = blob(1, 2 * KIB);
   cache.put(large.key, large.bytes);
   const off = new BlobCache(0);
   const empty = blob(0, 0);
   off.put(empty.key, empty.bytes);
-  expect([cache.figures().blobs, off.figures().blobs]).toEqual([0, 0]);
+  expect(cache.figures().blobs).toBe(0);
+  expect(off.figures().blobs).toBe(0);
 });
 
 test("counts a blob that is added twice only once", () => {

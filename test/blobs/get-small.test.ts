@@ -62,7 +62,8 @@ test.each(["alone", "absent", "corrupt"] as const)(
     const { own, get, cache, fetched, peers } = setUp();
     peers[1].onGetTogether = behaviour;
     expect(await get.tryOpenSmall(KEY)).toBeNull();
-    expect([cache.get(KEY), fetched]).toEqual([undefined, []]);
+    expect(cache.get(KEY)).toBeUndefined();
+    expect(fetched).toEqual([]);
     expect(await get.open(KEY)).toMatchObject({ kind: "whole", bytes: SMALL });
     expect(own.reads).toBe(0);
     expect(peers.map(({ gets }) => gets)).toEqual([0, 1, 0]);
@@ -128,5 +129,6 @@ test("uses an unsuccessful lookup once, and asks no node for a client that has l
   own.known = true;
   await get.tryOpenSmall(KEY);
   for (let i = 0; i < 2; i++) await expect(get.open(KEY, AbortSignal.abort("left"))).rejects.toBe("left");
-  expect([own.reads, peers[0].gets]).toEqual([2, 0]);
+  expect(own.reads).toBe(2);
+  expect(peers[0].gets).toBe(0);
 });

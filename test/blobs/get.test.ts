@@ -370,9 +370,11 @@ test("opens a blob that only a Go node has to find out its size", async () => {
   const { peers, get } = setUp();
   peers[1].blobs.set(LARGE_KEY, LARGE);
   peers[1].has = async () => [{ state: "present", sizeBytes: null, verifiedAtMs: null, store: "go:n1" }];
-  expect([await get.size(LARGE_KEY), peers[1].gets]).toEqual([LARGE.length, 1]);
+  expect(await get.size(LARGE_KEY)).toEqual(LARGE.length);
+  expect(peers[1].gets).toBe(1);
   peers[2].blobs.set(LARGE_KEY, LARGE);
-  expect([await get.size(LARGE_KEY), peers[1].gets]).toEqual([LARGE.length, 1]);
+  expect(await get.size(LARGE_KEY)).toEqual(LARGE.length);
+  expect(peers[1].gets).toBe(1);
 });
 
 describe("the cache", () => {

@@ -115,5 +115,7 @@ test("trimming neither asks a Go node to vouch nor counts its replica", async ()
   trim.add(KEY);
   await trim.step(never);
   expect(trim.status()).toMatchObject({ deleted: 0, blockedBecause: null });
-  expect([go.vouchRequests, go.asks, marked]).toEqual([[], 0, []]);
+  expect(go.vouchRequests).toEqual([]);
+  expect(go.asks).toBe(0);
+  expect(marked).toEqual([]);
 });

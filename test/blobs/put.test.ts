@@ -90,7 +90,8 @@ describe("rejects an upload before it reads the body", () => {
     const { put, stages } = setUp(options);
     const given = upload(Buffer.alloc(10), { sizeBytes });
     await expect(put.put(given)).rejects.toMatchObject({ code });
-    expect([given.taken(), stages.open]).toEqual([0, 0]);
+    expect(given.taken()).toBe(0);
+    expect(stages.open).toBe(0);
   });
 });
 

@@ -44,7 +44,8 @@ describe("CASK_REPLICATION", () => {
     ],
   ])("is reached without waiting for silent nodes, which come last: %j", async (silent, expected) => {
     const { run, holders } = await setUp();
-    expect([(await run(undefined, undefined, undefined, silent)).success, holders()]).toEqual([true, expected]);
+    expect((await run(undefined, undefined, undefined, silent)).success).toBe(true);
+    expect(holders()).toEqual(expected);
   });
 
   test("cannot be reached with fewer nodes: the upload fails and reports the number of replicas", async () => {
@@ -78,7 +79,8 @@ test.each([
   for (const [i, agoMs] of [0, 1_999, 2_000, 0].entries()) {
     Object.assign(peers[i] as FakePeer, { lastHeardMs: clock.nowMs() - agoMs });
   }
-  expect([(await run()).success, holders()]).toEqual([true, expected]);
+  expect((await run()).success).toBe(true);
+  expect(holders()).toEqual(expected);
 });
 
 test("an upload that can be made again needs fewer replicas, and waits briefly for the others", async () => {
@@ -258,10 +260,8 @@ test("replaces only the replicas that are missing, and says why it ends the slow
   const { peers, clock, run } = await setUp();
   peers[0]!.onPut = "hanging";
   const [result] = await Promise.all([run(), clock.advance(1_500)]);
-  expect([peers.map(({ puts }) => puts), result.failures]).toEqual([
-    [1, 1, 1, 1, 0],
-    ["http://n0: enough replicas were stored"],
-  ]);
+  expect(peers.map(({ puts }) => puts)).toEqual([1, 1, 1, 1, 0]);
+  expect(result.failures).toEqual(["http://n0: enough replicas were stored"]);
 });
 
 test.each([

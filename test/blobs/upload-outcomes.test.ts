@@ -28,7 +28,8 @@ test("reports a node as not ready while uploads fail, and as ready after the nex
   fail(1);
   expect(readiness()).toBe("uploads fail: EROFS: read-only file system");
   outcomes.note(null);
-  expect([readiness(), outcomes.status()]).toEqual([null, null]);
+  expect(readiness()).toBeNull();
+  expect(outcomes.status()).toBeNull();
 });
 
 test("reports a node as ready after some time without uploads, but still lists the failed ones", async () => {
@@ -51,8 +52,6 @@ test("three failures count from the time of the last one, with 500 characters of
   await clock.advance(60_000);
   fail(2);
   outcomes.note("x".repeat(501));
-  expect([outcomes.areFailing, outcomes.status()]).toEqual([
-    true,
-    { failed_in_a_row: 3, last_error: "x".repeat(500), seconds_ago: 0 },
-  ]);
+  expect(outcomes.areFailing).toBe(true);
+  expect(outcomes.status()).toEqual({ failed_in_a_row: 3, last_error: "x".repeat(500), seconds_ago: 0 });
 });

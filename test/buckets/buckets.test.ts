@@ -23,7 +23,8 @@ test("changes of different settings through two nodes at the same moment both co
   const expected = { createdMs: 1, acl: "private", tags: { team: "web" }, ttlSeconds: 60 };
   expect(buckets.map((each) => each.settings("photos"))).toMatchObject([expected, expected]);
   await buckets[0].remove("photos");
-  expect([buckets[0].exists("photos"), buckets[0].settings("photos").tags]).toEqual([false, null]);
+  expect(buckets[0].exists("photos")).toBe(false);
+  expect(buckets[0].settings("photos").tags).toBeNull();
   for (const metastore of metastores) await metastore.close();
 });
 

@@ -148,7 +148,8 @@ test("frees the space of deleted files only with the secret", async () => {
   await cask(["rm", "purged/a.txt"]);
   expect(await cask(["purge"])).toMatchObject({ code: 1, error: expect.stringContaining("secret") });
   const { code, out } = await cask(["purge"], { env: { CASK_CLUSTER_SECRET: SECRET } });
-  expect([code, out]).toEqual([0, expect.stringContaining("1 node")]);
+  expect(code).toBe(0);
+  expect(out).toEqual(expect.stringContaining("1 node"));
 });
 
 test("checks settings", async () => {

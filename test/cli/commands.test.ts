@@ -261,7 +261,8 @@ describe("a command", () => {
       .spyOn(Terminal.prototype, "progress")
       .mockImplementation((_name, _total, work) => work(advance));
     await cask(line.replace("FILE", file)).finally(() => folders.removeAll());
-    expect([progress.mock.calls, advance.mock.calls]).toEqual([[["a", 1, expect.any(Function)]], [[1]]]);
+    expect(progress.mock.calls).toEqual([["a", 1, expect.any(Function)]]);
+    expect(advance.mock.calls).toEqual([[1]]);
   });
 
   test.each([

@@ -37,7 +37,8 @@ test("stores and fetches a folder with one bar, and names a new bucket once", as
     "photos/a/trip/  stored 3 files with 8 bytes",
     "made the new bucket photos",
   ]);
-  expect([bar.mock.calls, advance.mock.lastCall]).toEqual([[["photos/a/trip/", 8, expect.any(Function)]], [8]]);
+  expect(bar.mock.calls).toEqual([["photos/a/trip/", 8, expect.any(Function)]]);
+  expect(advance.mock.lastCall).toEqual([8]);
   expect(await cask("put ROOT/trip/day/. ROOT/trip/map photos/b/")).toHaveLength(2);
   expect(await namesIn("photos/b/")).toEqual(["b/map", "b/ü#?"]);
   expect(await cask("get photos/a/trip/ ROOT/copy")).toEqual(["photos/a/trip/  fetched 3 files with 8 bytes"]);

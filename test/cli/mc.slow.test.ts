@@ -129,7 +129,8 @@ test("the old forms of mc policy open and close a bucket, and keep its Deny", as
   for (const key of ["a", "b"]) await ok(`cp ~/a.txt B/${key}`);
   await ok("policy set-json /dev/stdin B", { input: JSON.stringify({ Version: "2012-10-17", Statement: [deny] }) });
   await ok("policy download B");
-  expect([await anonymous("a"), await anonymous("b")]).toEqual([200, 403]);
+  expect(await anonymous("a")).toBe(200);
+  expect(await anonymous("b")).toBe(403);
   expect(await ok("policy list B")).toBe(`${bucket}/* => readonly\n`);
   expect(await ok(`cat open/${bucket}/a`, { env: { MC_HOST_open: node.s3Url } })).toBe("a");
   await ok("policy set none B");

@@ -79,11 +79,13 @@ describe("drain", () => {
   test("returns at once, or waits until all replicas are elsewhere", async () => {
     const started = setUp([draining]);
     await drain(started.cask, started.terminal, {});
-    expect([started.printed, started.sent]).toEqual([["draining"], ["/drain/ {} false"]]);
+    expect(started.printed).toEqual(["draining"]);
+    expect(started.sent).toEqual(["/drain/ {} false"]);
     const done = { state: "done", vouched: 3, text: "can be shut down" };
     const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done)]);
     await drain(waited.cask, waited.terminal, { wait: true });
-    expect([waited.printed, waited.notes]).toEqual([["can be shut down"], ["draining"]]);
+    expect(waited.printed).toEqual(["can be shut down"]);
+    expect(waited.notes).toEqual(["draining"]);
   });
 
   test("says every ten seconds what it waits for, if that has changed", async () => {
@@ -98,7 +100,8 @@ describe("drain", () => {
     await expect(drain(cask, terminal, { wait: true })).rejects.toThrow("the drain was canceled");
     const canceled = setUp([{ state: "no", text: "not draining" }]);
     await drain(canceled.cask, canceled.terminal, { wait: true, cancel: true });
-    expect([canceled.printed, canceled.sent]).toEqual([["not draining"], ['/drain/ {"cancel":"true"} false']]);
+    expect(canceled.printed).toEqual(["not draining"]);
+    expect(canceled.sent).toEqual(['/drain/ {"cancel":"true"} false']);
   });
 });
 
@@ -120,7 +123,8 @@ test("a drain is watched once a second, and reported every tenth time", async ()
   }));
   const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } }))]);
   await drain(cask, terminal, { wait: true });
-  expect([notes, sleep.mock.calls]).toEqual([["0", "10", "20"], Array(21).fill([1_000])]);
+  expect(notes).toEqual(["0", "10", "20"]);
+  expect(sleep.mock.calls).toEqual(Array(21).fill([1_000]));
   sleep.mockRestore();
 });
 
@@ -140,7 +144,8 @@ test.each([
   ]);
   const isDone = await waitForRecovery(cask, terminal, "10m");
   for (const spy of [now, sleep]) spy.mockRestore();
-  expect([isDone, nowMs]).toEqual([true, 1_000 * seconds]);
+  expect(isDone).toBe(true);
+  expect(nowMs).toEqual(1_000 * seconds);
 });
 
 test("a command fails if its result can't be written", async () => {

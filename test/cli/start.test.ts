@@ -86,7 +86,8 @@ test("a node has its own settings, a log, and a file with its process id until i
   expect(await isPending(stopped)).toBe(true);
   child.exit();
   await stopped;
-  expect([existsSync(pid), cluster.running]).toEqual([false, []]);
+  expect(existsSync(pid)).toBe(false);
+  expect(cluster.running).toEqual([]);
 });
 
 test("nodes may need minutes to meet, which is reported once after 30 seconds", async () => {
@@ -98,7 +99,8 @@ test("nodes may need minutes to meet, which is reported once after 30 seconds", 
   });
   const slow: unknown[] = [];
   await (await clusterOf("a", "b", "c")).ready(({ url }) => slow.push([url, nowMs]));
-  expect([slow, nowMs]).toEqual([[["a", 30_000]], 300_000]);
+  expect(slow).toEqual([["a", 30_000]]);
+  expect(nowMs).toBe(300_000);
 });
 
 test("any node that ends while the nodes start is an error with the end of its log", async () => {
@@ -215,7 +217,8 @@ describe("cask start", () => {
       .mockImplementation(() => new Promise(() => listeners.get("SIGINT")!()));
     const { result, done } = begin();
     await done;
-    expect([result.mock.calls, sleep.mock.calls]).toEqual([[], [[100]]]);
+    expect(result.mock.calls).toEqual([]);
+    expect(sleep.mock.calls).toEqual([[100]]);
   });
 });
 
@@ -223,5 +226,6 @@ test("a node continues if its log can't be written", async () => {
   await clusterOf("a");
   const { stdout, stderr } = children[0]!;
   stdout.pipe.mock.lastCall![0].emit("error", new Error("ENOSPC"));
-  expect([stdout.resume.mock.calls, stderr.resume.mock.calls]).toEqual([[[]], [[]]]);
+  expect(stdout.resume.mock.calls).toEqual([[]]);
+  expect(stderr.resume.mock.calls).toEqual([[]]);
 });

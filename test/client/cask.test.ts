@@ -43,7 +43,8 @@ describe("blobs", () => {
     await writeFile(path, LARGE);
     for (const content of ["text", Buffer.from("bytes"), await openAsBlob(path), pieces(LARGE)]) {
       const { key, copies, wanted } = await cask.store(content);
-      expect([copies, wanted]).toEqual([1, 1]);
+      expect(copies).toBe(1);
+      expect(wanted).toBe(1);
       const response = await cask.fetch(key);
       expect(keyOfBytes(Buffer.from((await response?.arrayBuffer()) as ArrayBuffer))).toBe(key);
     }
@@ -140,11 +141,13 @@ test("a node that does not respond is given up, and only given nodes are asked",
   clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 200, then);
   const both = new NodeRequests({ nodes: [url, node.url], clock });
   expect((await both.send("/healthz"))?.status).toBe(200);
-  expect([asked, both.node]).toEqual([1, node.url]);
+  expect(asked).toBe(1);
+  expect(both.node).toEqual(node.url);
   clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 3_000, then);
   const more = Buffer.alloc(16 * 2 ** 20); // than fits into the buffers of a connection
   const { key } = await new Cask({ nodes: [url, node.url], clock }).store(more);
-  expect([asked, await cask.has(key)]).toEqual([2, true]);
+  expect(asked).toBe(2);
+  expect(await cask.has(key)).toBe(true);
   await new NodeRequests({ nodes: node.url }).send("/healthz", { first: [url] });
   expect(asked).toBe(2);
   silent.closeAllConnections();

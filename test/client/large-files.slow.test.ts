@@ -44,7 +44,8 @@ test("a file above the limit goes in parts, with its type, metadata and progress
   expect(stored).toEqual({ bucket: "docs", name: "large", size: LARGE.length, sha1: "" });
   expect(onProgress).toHaveBeenLastCalledWith(LARGE.length);
   const { headers } = await fetch(docs.url("large"), { method: "HEAD" });
-  expect([headers.get("content-type"), headers.get("x-cask-meta-owner")]).toEqual(["text/special", "Ann"]);
+  expect(headers.get("content-type")).toBe("text/special");
+  expect(headers.get("x-cask-meta-owner")).toBe("Ann");
   expect(await keyOf("large")).toBe(keyOfBytes(LARGE));
 });
 
@@ -72,7 +73,8 @@ test("a condition holds until the last part, and a failed upload leaves no parts
   }
   const put = docs.put("once", overtaken(), { ifAbsent: true, inParts: true });
   await expect(put).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
-  expect([await (await docs.get("once"))?.text(), await unfinishedCount()]).toEqual(["first", 0]);
+  expect(await (await docs.get("once"))?.text()).toBe("first");
+  expect(await unfinishedCount()).toBe(0);
 });
 
 test("a stream that fails after its first part changes nothing", async () => {
@@ -81,7 +83,8 @@ test("a stream that fails after its first part changes nothing", async () => {
     throw new Error("the camera was unplugged");
   }
   await expect(docs.put("broken", broken(), { inParts: true })).rejects.toThrow("the camera was unplugged");
-  expect([await docs.get("broken"), await unfinishedCount()]).toEqual([null, 0]);
+  expect(await docs.get("broken")).toBeNull();
+  expect(await unfinishedCount()).toBe(0);
 });
 
 test("each request of an upload in parts is repeated if its response is lost", async () => {
@@ -94,7 +97,8 @@ test("each request of an upload in parts is repeated if its response is lost", a
     throw new Error("lost");
   });
   await docs.put("repeated", pieces(MEDIUM), { inParts: true, ifAbsent: true });
-  expect([seen.size, await keyOf("repeated")]).toEqual([3, keyOfBytes(MEDIUM)]);
+  expect(seen.size).toBe(3);
+  expect(await keyOf("repeated")).toEqual(keyOfBytes(MEDIUM));
 });
 
 describe("content of another length than its size", () => {
@@ -127,7 +131,8 @@ describe("content of another length than its size", () => {
     await docs.put("shorter", "good");
     const content = { size, stream: () => pieces(LARGE.subarray(0, size - 1)) };
     await expect(docs.put("shorter", content, { inParts })).rejects.toThrow(`ended after ${size - 1} of ${size} bytes`);
-    expect([await (await docs.get("shorter"))?.text(), await unfinishedCount()]).toEqual(["good", 0]);
+    expect(await (await docs.get("shorter"))?.text()).toBe("good");
+    expect(await unfinishedCount()).toBe(0);
   });
 
   test.each([2 ** 32, 2 ** 32 + MIB])("never leaves the beginning of a file of %i bytes", async (size) => {
@@ -153,8 +158,6 @@ test("a file that needs more than 10,000 parts is refused", async () => {
     return { upload: "id", sha1: keyOfBytes(a).slice(5) };
   });
   await expect(docs.put("many", Buffer.alloc(10_001))).rejects.toThrow("more than 10,000 parts");
-  expect([json.mock.lastCall?.[0], sent.mock.lastCall?.[1]?.method]).toEqual([
-    "/files/docs/many?upload=id&part=10000",
-    "DELETE",
-  ]);
+  expect(json.mock.lastCall?.[0]).toBe("/files/docs/many?upload=id&part=10000");
+  expect(sent.mock.lastCall?.[1]?.method).toBe("DELETE");
 });

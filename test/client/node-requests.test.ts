@@ -45,7 +45,8 @@ test.each<[string, () => Response, string]>([
 ])("%s is not repeated", async (_what, answer, code) => {
   answers = { a: answer, b: answer };
   await expect(nodes().send("/x")).rejects.toMatchObject({ code });
-  expect([asked, clock.sleptMs]).toEqual([["a"], []]);
+  expect(asked).toEqual(["a"]);
+  expect(clock.sleptMs).toEqual([]);
 });
 
 test.each([
@@ -56,7 +57,8 @@ test.each([
 ])("after %s all nodes are asked four times, with longer and longer pauses", async (_what, answer) => {
   answers = { a: answer, b: answer };
   await expect(nodes().send("/x")).rejects.toMatchObject({ retry: true });
-  expect([asked.length, clock.sleptMs]).toEqual([8, [500, 1_000, 2_000]]);
+  expect(asked.length).toBe(8);
+  expect(clock.sleptMs).toEqual([500, 1_000, 2_000]);
 });
 
 test("the error for a certificate of an unknown authority names the setting that trusts it", async () => {
@@ -77,8 +79,10 @@ test("a node that did not respond is asked last for 30 seconds", async () => {
   answers["a"] = unreachable as () => Response;
   const requests = nodes();
   const text = async () => (await requests.send("/x", { first: ["http://a", "http://c"] }))?.text();
-  expect([await text(), await text()]).toEqual(["from b", "from b"]);
-  expect([asked, requests.node]).toEqual([["a", "b", "b"], "http://b"]);
+  expect(await text()).toBe("from b");
+  expect(await text()).toBe("from b");
+  expect(asked).toEqual(["a", "b", "b"]);
+  expect(requests.node).toBe("http://b");
   answers["a"] = () => new Response("from a");
   await clock.advance(29_999);
   expect(await text()).toBe("from b");
@@ -220,11 +224,13 @@ test("a list and a question about a blob can be aborted, also in a pause", async
   sleep.mockImplementation(async () => controller.abort(new Error("enough")));
   await expect(client().bucket("docs").list({ signal }).next()).rejects.toThrow("enough");
   await expect(client().has("key", { signal })).rejects.toThrow("enough");
-  expect([sleep.mock.calls, sent.mock.lastCall?.[1]?.method]).toEqual([[[500, signal]], "HEAD"]);
+  expect(sleep.mock.calls).toEqual([[500, signal]]);
+  expect(sent.mock.lastCall?.[1]?.method).toBe("HEAD");
 });
 
 test("a response leaves no time limit for its body, and a range starts at 0 or later", async () => {
   await client().fetch("key", { range: { start: 0 } });
-  expect([lastHeaders().get("range"), clock.pendingTimers]).toEqual(["bytes=0-", 0]);
+  expect(lastHeaders().get("range")).toBe("bytes=0-");
+  expect(clock.pendingTimers).toBe(0);
   await expect(client().fetch("key", { range: { start: -1 } })).rejects.toMatchObject({ code: "BAD_RANGE" });
 });

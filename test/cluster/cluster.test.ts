@@ -72,10 +72,12 @@ const known = (said: Partial<KnownMember> = {}): KnownMember => ({
 describe("the replication", () => {
   test("is 1 for a node without neighbors that has met no member, and 3 otherwise", async () => {
     const { cluster } = setUp();
-    expect([cluster.replication, cluster.maxReplication]).toEqual([1, 2]);
+    expect(cluster.replication).toBe(1);
+    expect(cluster.maxReplication).toBe(2);
     expect(setUp({ hasNeighbors: true }).cluster.replication).toBe(3);
     await cluster.observed(nodeInfoOf("b"), "alive");
-    expect([cluster.replication, cluster.maxReplication]).toEqual([3, 4]);
+    expect(cluster.replication).toBe(3);
+    expect(cluster.maxReplication).toBe(4);
     expect(cluster.view().replication).toBe(3);
   });
 
@@ -85,7 +87,8 @@ describe("the replication", () => {
 
   test("is the configured one if there is one", () => {
     const { cluster } = setUp({ settings: { replication: 2, maxReplication: 5 }, hasNeighbors: true });
-    expect([cluster.replication, cluster.maxReplication]).toEqual([2, 5]);
+    expect(cluster.replication).toBe(2);
+    expect(cluster.maxReplication).toBe(5);
     expect(cluster.nodeInfo()).toMatchObject({ replication: 2, max_replication: 5 });
   });
 });
@@ -153,10 +156,12 @@ describe("the number of replicas that every acknowledged blob has", () => {
     // The node restarts with neighbors, and needs three replicas from now on.
     const { cluster } = setUp({ known: disk, isNew: false, hasNeighbors: true, save });
     for (const uuid of ["b", "c"]) await cluster.observed(nodeInfoOf(uuid), "alive");
-    expect([cluster.replication, least(cluster)]).toEqual([3, 1]);
+    expect(cluster.replication).toBe(3);
+    expect(least(cluster)).toBe(1);
     expect(cluster.nodeInfo()).toMatchObject({ write_quorum: 3, least_replicas: 1 });
     await cluster.noteFullyReplicated();
-    expect([least(cluster), disk.leastReplicas]).toEqual([3, 3]);
+    expect(least(cluster)).toBe(3);
+    expect(disk.leastReplicas).toBe(3);
   });
 
   test("is what the members of an older version had, which did not record it", () => {
@@ -194,7 +199,8 @@ describe("the number of replicas that every acknowledged blob has", () => {
     const members = [known({ uuid: "self", store: "former-store", leastReplicas: 1 }), known()];
     const folderOfB = { ...noMembers, members, leastReplicas: 3 };
     const { cluster } = setUp({ settings, known: folderOfB, isNew: false });
-    expect([least(cluster), cluster.nodeInfo().least_replicas]).toEqual([1, 1]);
+    expect(least(cluster)).toBe(1);
+    expect(cluster.nodeInfo().least_replicas).toBe(1);
     await cluster.observed(nodeInfoOf("b"), "alive");
     await cluster.observed(nodeInfoOf("c"), "alive");
     await cluster.noteFullyReplicated();
@@ -274,11 +280,14 @@ describe("joining", () => {
   test("is complete from the start for a node without neighbors, and after the first response for one with neighbors", async () => {
     expect(setUp().cluster.joined).toBe(true);
     const { cluster } = setUp({ hasNeighbors: true });
-    expect([cluster.joined, cluster.view().joined]).toEqual([false, false]);
+    expect(cluster.joined).toBe(false);
+    expect(cluster.view().joined).toBe(false);
     await cluster.observed(nodeInfoOf("b"), "alive");
     expect(cluster.joined).toBe(false);
     cluster.noteMeeting();
-    expect([cluster.joined, cluster.view().joined, cluster.nodeInfo().joined]).toEqual([true, true, true]);
+    expect(cluster.joined).toBe(true);
+    expect(cluster.view().joined).toBe(true);
+    expect(cluster.nodeInfo().joined).toBe(true);
   });
 });
 
@@ -449,7 +458,8 @@ describe("members", () => {
     const save = () => Promise.reject(new Error("no space left"));
     await expect(setUp({ members: [known()], save }).cluster.forget("b")).rejects.toThrow("no space left");
     const { cluster, saved } = setUp({ members: [known()] });
-    expect([await cluster.forget("b"), await cluster.forget("b")]).toEqual([true, false]);
+    expect(await cluster.forget("b")).toBe(true);
+    expect(await cluster.forget("b")).toBe(false);
     expect([saved.at(-1), cluster.member("b")]).toEqual([[], undefined]);
   });
 });
@@ -524,7 +534,8 @@ describe("a removed member", () => {
     for (const each of [cluster, restarted]) {
       await each.learn([neighbor]);
       for (const state of ["suspect", "dead", "left"] as const) await each.observed(nodeInfoOf("b"), state);
-      expect([each.member("b"), each.hasForgotten("b")]).toEqual([undefined, true]);
+      expect(each.member("b")).toBeUndefined();
+      expect(each.hasForgotten("b")).toBe(true);
     }
   });
 
@@ -536,15 +547,18 @@ describe("a removed member", () => {
     const { cluster } = setUp({ members: [known()], save });
     await cluster.forget("b");
     await cluster.observed(nodeInfoOf("b"), "alive");
-    expect([cluster.member("b")?.state, cluster.hasForgotten("b")]).toEqual(["alive", false]);
+    expect(cluster.member("b")?.state).toBe("alive");
+    expect(cluster.hasForgotten("b")).toBe(false);
     const restarted = setUp({ known: disk }).cluster;
-    expect([restarted.member("b")?.state, restarted.hasForgotten("b")]).toEqual(["dead", false]);
+    expect(restarted.member("b")?.state).toBe("dead");
+    expect(restarted.hasForgotten("b")).toBe(false);
   });
 
   test("is remembered up to a limit, after which the oldest entries are dropped", async () => {
     const { cluster } = setUp();
     for (let i = 0; i <= MEMBERS_MAX_COUNT; i++) await cluster.forget(`n${i}`);
-    expect([cluster.hasForgotten("n0"), cluster.hasForgotten("n1")]).toEqual([false, true]);
+    expect(cluster.hasForgotten("n0")).toBe(false);
+    expect(cluster.hasForgotten("n1")).toBe(true);
   });
 });
 
@@ -580,7 +594,8 @@ describe("a removal", () => {
       await other.observed(returned, "dead");
       await tell(remover, other);
       await tell(other, remover);
-      expect([other.member("x")?.state, remover.member("x")?.state]).toEqual(["dead", "dead"]);
+      expect(other.member("x")?.state).toBe("dead");
+      expect(remover.member("x")?.state).toBe("dead");
     },
   );
 
@@ -590,7 +605,8 @@ describe("a removal", () => {
     await tell(remover, other);
     const { cluster } = setUp({ members: [known()] });
     await tell(setUp({ known: { ...noMembers, forgotten: ["b"] } }).cluster, cluster);
-    expect([other.members().length, cluster.members().length]).toEqual([1, 1]);
+    expect(other.members().length).toBe(1);
+    expect(cluster.members().length).toBe(1);
   });
 
   test.each([

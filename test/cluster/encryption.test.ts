@@ -71,13 +71,15 @@ describe("a change of the secret as described in the README", () => {
     const b = await network.node({ uuid: "b", seeds: [a.gossipAddress], ...after });
     await network.until("the nodes have joined", 5_000, () => aliveSeenBy(a) === 1 && aliveSeenBy(b) === 1);
     await network.pass(30_000);
-    expect([aliveSeenBy(a), aliveSeenBy(b)]).toEqual([1, 1]);
+    expect(aliveSeenBy(a)).toBe(1);
+    expect(aliveSeenBy(b)).toBe(1);
   });
 
   test("splits the cluster if the first step is left out", async () => {
     const a = await network.node({ uuid: "a", secret: former });
     const b = await network.node({ uuid: "b", seeds: [a.gossipAddress], secret: next, oldSecret: former });
     await network.pass(20_000);
-    expect([aliveSeenBy(a), aliveSeenBy(b)]).toEqual([0, 0]);
+    expect(aliveSeenBy(a)).toBe(0);
+    expect(aliveSeenBy(b)).toBe(0);
   });
 });

@@ -96,7 +96,8 @@ test("does not forward a removal that came from another node, and remembers it e
   const { forget, add, forgotten, calls } = setUp();
   add("b", "alive");
   expect(await forget.forget("gone", true)).toEqual({ told: ["http://self"], notTold: [] });
-  expect([forgotten, calls]).toEqual([["gone"], []]);
+  expect(forgotten).toEqual(["gone"]);
+  expect(calls).toEqual([]);
 });
 
 test.each([

@@ -53,7 +53,8 @@ test("a node of another cluster is asked as long as it lives, and added only whe
   await clock.advance(20 * INTRODUCTION_RETRY_MS);
   await notify("dead", {});
   await clock.advance(20 * INTRODUCTION_RETRY_MS);
-  expect([meet.mock.calls.length, observed.mock.calls]).toEqual([22, []]);
+  expect(meet.mock.calls.length).toBe(22);
+  expect(observed.mock.calls).toEqual([]);
   meet.mockResolvedValue(null);
   await notify("joined", { start_nonce: "2" });
   expect(observed.mock.calls).toMatchObject([[{ start_nonce: "2" }, "alive"]]);
@@ -64,13 +65,15 @@ test("a node with data that never responds is added after twelve attempts", asyn
   meet.mockRejectedValue(new Error("silent"));
   await notify("joined", { has_data: true });
   await clock.advance(11 * INTRODUCTION_RETRY_MS);
-  expect([meet.mock.calls.length, observed.mock.calls.length]).toEqual([12, 1]);
+  expect(meet.mock.calls.length).toBe(12);
+  expect(observed.mock.calls.length).toBe(1);
 });
 
 test("only nodes that started earlier are asked, and equal metadata is announced once", async () => {
   const { cluster, updateMeta, notify } = setUp();
   for (const started_ms of [3, 4, 6]) await notify("joined", { started_ms });
-  expect([cluster.noteMeeting.mock.calls.length, updateMeta.mock.calls.length]).toEqual([2, 1]);
+  expect(cluster.noteMeeting.mock.calls.length).toBe(2);
+  expect(updateMeta.mock.calls.length).toBe(1);
 });
 
 test("foreign members are logged once, and so are conflicts", async () => {
@@ -83,7 +86,9 @@ test("foreign members are logged once, and so are conflicts", async () => {
     "ignored gossip member other, because it has another secret",
     "two nodes have the UUID b, one of them at B",
   ]);
-  expect([meet.mock.calls, observed.mock.calls, log.error.mock.calls.length]).toEqual([[["B"]], [], 1]);
+  expect(meet.mock.calls).toEqual([["B"]]);
+  expect(observed.mock.calls).toEqual([]);
+  expect(log.error.mock.calls.length).toBe(1);
 });
 
 test.each([
@@ -103,7 +108,8 @@ test("a Go node need not respond, and is asked once at a time", async () => {
   const { clock, cluster, meet, notify } = setUp();
   meet.mockRejectedValue(new Error("404"));
   await Promise.all([4, 4].map((started_ms) => notify("joined", { started_ms, version: "unknown", start_nonce: "" })));
-  expect([cluster.noteMeeting.mock.calls.length, clock.pendingTimers]).toEqual([1, 0]);
+  expect(cluster.noteMeeting.mock.calls.length).toBe(1);
+  expect(clock.pendingTimers).toBe(0);
 });
 
 test("a silent node is not asked again once it is a member", async () => {

@@ -43,7 +43,8 @@ test("the cluster view follows gossip when a member becomes read-only, dies and 
   const again = await network.node({ uuid: "b", seeds: ["http://a"] });
   // With another gossip address, like a restarted container.
   await network.until("b is alive again", 5_000, () => statesSeenBy(a)["b"] === "alive");
-  expect([again.refusals, again.cluster.joined]).toEqual([[], true]);
+  expect(again.refusals).toEqual([]);
+  expect(again.cluster.joined).toBe(true);
 });
 
 test("a node that shuts down leaves the cluster within a second, and is not contacted again", async () => {
@@ -72,7 +73,8 @@ test("a node detects that it contacted itself", async () => {
   const a = await network.node({ uuid: "a", seeds: ["http://a"] });
   expect(await a.heartbeat.meet("http://a")).toBeNull();
   await network.pass(5_000);
-  expect([a.cluster.members(), a.refusals]).toEqual([[], []]);
+  expect(a.cluster.members()).toEqual([]);
+  expect(a.refusals).toEqual([]);
 });
 
 test("a node with another secret neither receives nor changes anything", async () => {
@@ -91,7 +93,8 @@ describe("of two processes with one UUID,", () => {
     await network.until("it is refused", 3_000, () => second.refusals.length > 0);
     expect(second.refusals[0]).toMatchObject({ code: "UUID_IN_USE", message: expect.stringContaining("http://b") });
     expect(second.cluster.joined).toBe(false);
-    expect([b.refusals, b.cluster.isWriteable]).toEqual([[], true]);
+    expect(b.refusals).toEqual([]);
+    expect(b.cluster.isWriteable).toBe(true);
     expect(a.cluster.member("b")?.nodeInfo.base_url).toBe("http://b");
   });
 
@@ -99,7 +102,8 @@ describe("of two processes with one UUID,", () => {
     const [a, b] = (await clusterOf("a", "b")) as [NetworkNode, NetworkNode];
     const second = await network.node({ uuid: "b", url: "http://b-again", seeds: [a.gossipAddress] });
     await network.until("it is refused", 5_000, () => second.refusals.length > 0);
-    expect([b.refusals, b.cluster.isWriteable]).toEqual([[], true]);
+    expect(b.refusals).toEqual([]);
+    expect(b.cluster.isWriteable).toBe(true);
   });
 
   test("the one that started later is refused, whichever contacts the other", async () => {
@@ -123,7 +127,8 @@ describe("of two processes with one UUID,", () => {
     const two = await network.node({ uuid: "x", url: "http://x2", seeds: ["http://c"] });
     network.partition([a, one], [c, two]);
     await network.until("each has joined", 5_000, () => one.cluster.joined && two.cluster.joined);
-    expect([one.cluster.isWriteable, two.cluster.isWriteable]).toEqual([true, true]);
+    expect(one.cluster.isWriteable).toBe(true);
+    expect(two.cluster.isWriteable).toBe(true);
     network.partition();
     await a.join.joinNow({ kind: "url", url: "http://c" });
     await network.until(

@@ -18,7 +18,8 @@ test("creates a UUID once and keeps it", async () => {
   expect(first.uuid).toMatch(/^[0-9a-f-]{36}$/);
   expect(first.incomplete).toBe(false);
   const second = await load(folder, "s1");
-  expect([second.uuid, second.incomplete]).toEqual([first.uuid, false]);
+  expect(second.uuid).toEqual(first.uuid);
+  expect(second.incomplete).toBe(false);
   expect((await load(await folders.make(), "s1")).uuid).not.toBe(first.uuid);
 });
 

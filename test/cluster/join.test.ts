@@ -82,7 +82,8 @@ test("reports whether former members were tried, which a node without neighbors 
   see("b", "http://b", "dead");
   expect(join.hasTried).toBe(false);
   await join.step(signal);
-  expect([join.hasTried, tried("http://b")]).toEqual([true, [0]]);
+  expect(join.hasTried).toBe(true);
+  expect(tried("http://b")).toEqual([0]);
 });
 
 const good = nodeInfoOf("b", { base_url: "http://b", gossip_address: "10.0.0.2:7946" });
@@ -102,7 +103,8 @@ describe("an unresponsive seed", () => {
   test("does not delay the other seeds", async () => {
     const { pass, tried } = setUp("http://b,10.0.0.3:1", (url) => (url === "http://b" ? down : good));
     await pass(SEED_RETRY_MS);
-    expect([tried("http://b").length, tried("10.0.0.3:1").length]).toEqual([1, 1]);
+    expect(tried("http://b").length).toBe(1);
+    expect(tried("10.0.0.3:1").length).toBe(1);
   });
 
   test("is logged once if it stays unreachable, but a wrong secret is logged each time", async () => {
@@ -139,7 +141,9 @@ describe("a gossip address as a seed", () => {
       addresses,
     );
     await pass(SEED_RETRY_MS);
-    expect([tried("10.0.0.1:7946").length, tried("10.0.0.2:7946").length, met.length]).toEqual([1, 1, 1]);
+    expect(tried("10.0.0.1:7946").length).toBe(1);
+    expect(tried("10.0.0.2:7946").length).toBe(1);
+    expect(met.length).toBe(1);
     gossipMembers.push(memberAt("10.0.0.2:7946"));
     await pass(60_000);
     expect(tried("10.0.0.2:7946")).toHaveLength(1);
@@ -152,7 +156,8 @@ describe("a gossip address as a seed", () => {
   test("is not retried if it belongs to this node", async () => {
     const { pass, tried, met } = setUp(OWN, () => good);
     await pass(100_000);
-    expect([tried(OWN), met[0]]).toEqual([[], "alone"]);
+    expect(tried(OWN)).toEqual([]);
+    expect(met[0]).toBe("alone");
   });
 });
 
@@ -164,7 +169,8 @@ describe("a host name that resolves to all nodes, such as a Kubernetes headless 
     const { pass, tried, met } = setUp("nodes.example:7946", (at) => (at === "10.0.0.2:7946" ? down : good), addresses);
     await pass(SEED_RETRY_MS);
     const times = ["10.0.0.1", "10.0.0.2", "10.0.0.3", own].map((ip) => tried(`${ip}:7946`).length);
-    expect([times, met.length]).toEqual([[1, 1, 1, 0], 1]);
+    expect(times).toEqual([1, 1, 1, 0]);
+    expect(met.length).toBe(1);
   });
 
   test("is resolved again if it only has the address of this node at first", async () => {
@@ -247,7 +253,8 @@ describe("after a network partition", () => {
     const b = await network.node({ uuid: "b", seeds: ["http://a"] });
     network.partition([a], [b]);
     await network.pass(60_000);
-    expect([a.cluster.joined, b.cluster.joined]).toEqual([false, false]);
+    expect(a.cluster.joined).toBe(false);
+    expect(b.cluster.joined).toBe(false);
     network.partition();
     await network.until("the nodes have joined", 15_000, () => a.cluster.joined && b.cluster.joined);
     expect([statesSeenBy(a), statesSeenBy(b)]).toEqual([{ b: "alive" }, { a: "alive" }]);
@@ -325,10 +332,12 @@ test.each(["seed", "dead member", "operator"])(
       }),
     );
     const joined = way === "operator" ? join.joinNow(address, signal) : join.step(signal);
-    expect([await isPending(joined), announce.mock.calls]).toEqual([true, []]);
+    expect(await isPending(joined)).toBe(true);
+    expect(announce.mock.calls).toEqual([]);
     introduced.resolve();
     await joined;
-    expect([gossip.join.mock.calls, announce.mock.calls]).toEqual([[[endpoint, signal]], [[]]]);
+    expect(gossip.join.mock.calls).toEqual([[endpoint, signal]]);
+    expect(announce.mock.calls).toEqual([[]]);
   },
 );
 

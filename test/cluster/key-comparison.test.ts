@@ -31,7 +31,8 @@ describe("a node without access keys", () => {
     ["keys are introduced on the first of three nodes", [A, NONE], 1],
   ])("stays open if %s", (_when, members, notices) => {
     const { closedBecause, differing } = compareKeys([NO_KEYS], members);
-    expect([closedBecause, differing.length]).toEqual([null, notices]);
+    expect(closedBecause).toBeNull();
+    expect(differing.length).toEqual(notices);
   });
 });
 

@@ -118,7 +118,10 @@ test("reports changes without gaps: each starts from the state in which the prev
 test("a member that others report is new once, has not joined, and counts for the limit", () => {
   const members = empty();
   const pull = (uuid: string) => members.heardOf({ uuid, base_url: "http://a", store: "", replication: 2 }, 0);
-  expect([pull("0"), pull("0"), members.version, members.get("0")?.nodeInfo.joined]).toEqual([true, false, 1, false]);
+  expect(pull("0")).toBe(true);
+  expect(pull("0")).toBe(false);
+  expect(members.version).toBe(1);
+  expect(members.get("0")?.nodeInfo.joined).toBe(false);
   for (let i = 1; i < 1_000; i++) pull(`${i}`);
   expect(() => pull("more")).toThrow("1000 members already");
   expect(() => members.knownOnceObserved(nodeInfoOf("more"))).toThrow("1000 members already");

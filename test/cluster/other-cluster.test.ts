@@ -40,7 +40,8 @@ it("a refusal is new once, and shown for a minute", async () => {
   const clock = new ManualClock();
   const clusters = new OtherClusters(clock);
   const refuse = () => clusters.refusalOf(nodeInfoOf("t", test), nodeInfoOf("p", production));
-  expect([refuse()?.isNew, refuse()?.isNew]).toEqual([true, false]);
+  expect(refuse()?.isNew).toBe(true);
+  expect(refuse()?.isNew).toBe(false);
   await clock.advance(59_999);
   expect(clusters.shown()).toEqual([expect.stringContaining("http://t belongs to another cluster")]);
   await clock.advance(1);

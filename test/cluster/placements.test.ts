@@ -83,7 +83,8 @@ test("the later of two tables wins in any order, also if both arrive at the same
 
 test("with the ring, no table is used, and the placement is that of the ring", async () => {
   const placements = await Placements.load(await folders.make(), false);
-  expect([await placements.adopt(tableOf(1)), placements.reported]).toEqual([false, ""]);
+  expect(await placements.adopt(tableOf(1))).toBe(false);
+  expect(placements.reported).toBe("");
   expect(placements.of(nodesOf(4))).toEqual(new Placements().of(nodesOf(4)));
 });
 
@@ -106,7 +107,8 @@ test("keeps the placements for four sets of nodes, until a later table is used",
   await placements.adopt(tableOf(1));
   const of = (count: number) => placements.of(nodesOf(count)).placement;
   const [one, two, , , five] = [1, 2, 3, 4, 5].map(of);
-  expect([of(2) === two, of(1) === one]).toEqual([true, false]);
+  expect(of(2) === two).toBe(true);
+  expect(of(1) === one).toBe(false);
   await placements.adopt(tableOf(2));
   expect(of(5) === five).toBe(false);
 });

@@ -136,7 +136,8 @@ describe("the list of known members", () => {
     const { leastReplicas: _, ...without } = member("a");
     await writeFile(path.join(folder, "members.json"), JSON.stringify({ members: [without] }));
     const { members, leastReplicas } = await new KnownMembers(folder).load();
-    expect([members, leastReplicas]).toEqual([[{ ...without, leastReplicas: 2 }], null]);
+    expect(members).toEqual([{ ...without, leastReplicas: 2 }]);
+    expect(leastReplicas).toBeNull();
   });
 
   test("is read from its copy if damage has left valid JSON, but not for a later format", async () => {

@@ -53,7 +53,8 @@ test.each([
   ["a comment as systemd has them", `; keys\n${LINE}`, true],
 ])("reads a line with %s", (_what, content, isSeenBySystemd) => {
   const { env, verbatim, warnings } = readEnvFile(content);
-  expect([env["CASK_ACCESS_KEYS"], verbatim["CASK_ACCESS_KEYS"]]).toEqual([KEYS, isSeenBySystemd ? KEYS : undefined]);
+  expect(env["CASK_ACCESS_KEYS"]).toEqual(KEYS);
+  expect(verbatim["CASK_ACCESS_KEYS"]).toEqual(isSeenBySystemd ? KEYS : undefined);
   expect(warnings).toEqual(isSeenBySystemd ? [] : [expect.stringContaining("line 1: systemd would ignore")]);
 });
 
@@ -89,7 +90,8 @@ test.each(["CASK_PORT=1 # or CASK_PORT=2", "OTHER='CASK_PORT=2' # CASK_PORT=3\nC
 
 test.each(["OTHER=C:\\", "# keys \\", 'OTHER="open'])("warns that systemd joins %s and the next line", (before) => {
   const { env, verbatim, warnings } = readEnvFile(`${before}\n${LINE}\n`);
-  expect([env["CASK_ACCESS_KEYS"], verbatim["CASK_ACCESS_KEYS"]]).toEqual([KEYS, undefined]);
+  expect(env["CASK_ACCESS_KEYS"]).toEqual(KEYS);
+  expect(verbatim["CASK_ACCESS_KEYS"]).toBeUndefined();
   expect(warnings).toEqual([expect.stringContaining("line 2: systemd would ignore")]);
 });
 

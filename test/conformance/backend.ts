@@ -365,7 +365,8 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         expect(await backend.quarantine(key, generation)).toBe(true);
         expect(await backend.get(key)).toBeNull();
         expect(await listKeys(backend)).toEqual([]);
-        expect([await backend.isQuarantined(key), await backend.quarantinedCount()]).toEqual([true, 1]);
+        expect(await backend.isQuarantined(key)).toBe(true);
+        expect(await backend.quarantinedCount()).toBe(1);
         expect(await backend.quarantine(key, generation)).toBe(false);
         expect((await storeBlob(backend, bytes)).outcome).toBe("stored");
         await backend.quarantine(key, (await seenOf(key)).generation);
@@ -375,7 +376,8 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         await backend.deleteQuarantined((each) => each !== key);
         expect(await backend.quarantinedCount()).toBe(2);
         await backend.deleteQuarantined((each) => each === key);
-        expect([await backend.isQuarantined(key), await backend.quarantinedCount()]).toEqual([false, 0]);
+        expect(await backend.isQuarantined(key)).toBe(false);
+        expect(await backend.quarantinedCount()).toBe(0);
       });
 
       test("let only one of several concurrent deletes succeed", async () => {

@@ -195,7 +195,8 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.write("use", new Map([[id, 6_000]]));
     await other.apply(later(metastore.changes(other.table.versionVector())));
     await metastore.apply(later(other.changes(metastore.table.versionVector())));
-    expect([metastore.table.find("docs", "a"), other.table.find("docs", "a")]).toEqual([null, null]);
+    expect(metastore.table.find("docs", "a")).toBeNull();
+    expect(other.table.find("docs", "a")).toBeNull();
     await other.close();
   });
 

@@ -68,7 +68,8 @@ describe("the pages about files", () => {
     const open = (bucket: string) =>
       fetch(`${node.url}/files/?bucket=${bucket}`, { headers: { accept: "text/html" }, redirect: "manual" });
     const answer = await open("new-one");
-    expect([answer.status, answer.headers.get("location")]).toEqual([303, "/files/new-one/"]);
+    expect(answer.status).toBe(303);
+    expect(answer.headers.get("location")).toBe("/files/new-one/");
     expect((await open("..")).status).toBe(400);
   });
 });
@@ -98,10 +99,13 @@ test("an archive waits for a slow client, and closes its file when the client ha
     new URLSearchParams(),
   );
   await settle();
-  expect([res.chunks.length, res.timeoutMs]).toEqual([1, 700]);
+  expect(res.chunks.length).toBe(1);
+  expect(res.timeoutMs).toBe(700);
   res.emit("timeout");
   await sent;
-  expect([res.chunks.length, res.writableFinished, close.mock.calls.length]).toEqual([1, false, 1]);
+  expect(res.chunks.length).toBe(1);
+  expect(res.writableFinished).toBe(false);
+  expect(close.mock.calls.length).toBe(1);
 });
 
 test("the page of keys says that a node has none", async () => {

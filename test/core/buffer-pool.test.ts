@@ -87,7 +87,9 @@ test("recovers buffers that were garbage-collected without a release, and stays 
     elsewhere.add(structuredClone(piece.buffer as unknown as SharedArrayBuffer));
     return true;
   };
-  expect([lose(), lose(), lose()]).toEqual([true, true, false]);
+  expect(lose()).toBe(true);
+  expect(lose()).toBe(true);
+  expect(lose()).toBe(false);
   await until("a buffer was recovered", async () => {
     collect();
     const piece = pool.takeOrNull();
@@ -156,7 +158,9 @@ test("a released reference is refused, even while another reader has the buffer"
 test("recognises buffers in use, and slices of them, as its own", () => {
   const pool = poolOf(1);
   const one = pool.take();
-  expect([isPooled(one), isPooled(one.subarray(5)), isPooled(Buffer.alloc(1_000))]).toEqual([true, true, false]);
+  expect(isPooled(one)).toBe(true);
+  expect(isPooled(one.subarray(5))).toBe(true);
+  expect(isPooled(Buffer.alloc(1_000))).toBe(false);
   releaseBuffer(one);
   expect(isPooled(one)).toBe(false);
 });
@@ -168,8 +172,11 @@ describe("page-aligned buffers", () => {
     const pool = new BufferPool(PAGES_BYTES, 1, { aligned: true });
     const piece = pooledBytes(pool, Buffer.alloc(PAGES_BYTES));
     expect(piece).toHaveLength(PAGES_BYTES);
-    expect([isPooled(piece), isPageAligned(piece), isPageAligned(piece.subarray(0, 10))]).toEqual([true, true, false]);
-    expect([isPageAligned(piece.subarray(16)), isPageAligned(poolOf(1).take())]).toEqual([false, false]);
+    expect(isPooled(piece)).toBe(true);
+    expect(isPageAligned(piece)).toBe(true);
+    expect(isPageAligned(piece.subarray(0, 10))).toBe(false);
+    expect(isPageAligned(piece.subarray(16))).toBe(false);
+    expect(isPageAligned(poolOf(1).take())).toBe(false);
     releaseBuffer(piece);
     expect(isPageAligned(piece)).toBe(false); // it may have another user by now
     expect(isPageAligned(pooledBytes(pool, Buffer.alloc(PAGES_BYTES)))).toBe(true);
@@ -202,5 +209,6 @@ test("frees only memory that nothing else uses", () => {
 
 test("a buffer has its full size, and skips the address at which reads are slow", () => {
   const piece = poolOf(1).take();
-  expect([piece.byteOffset, piece.length]).toEqual([48, 1_000]);
+  expect(piece.byteOffset).toBe(48);
+  expect(piece.length).toBe(1_000);
 });

@@ -30,7 +30,8 @@ test.each<[string, (signal: AbortSignal, clock: ManualClock) => unknown]>([
   const { signal } = new AbortController();
   const clock = new ManualClock();
   await work(signal, clock);
-  expect([getEventListeners(signal, "abort"), clock.pendingTimers]).toEqual([[], 0]);
+  expect(getEventListeners(signal, "abort")).toEqual([]);
+  expect(clock.pendingTimers).toBe(0);
 });
 
 test("a reader with timeouts closes its source, unless that hangs", async () => {

@@ -67,7 +67,8 @@ test("neither asks another candidate nor times out while one makes progress", as
     clock,
   });
   await clock.advance(990);
-  expect([(await outcome).result, asked]).toEqual(["a", ["a"]]);
+  expect((await outcome).result).toBe("a");
+  expect(asked).toEqual(["a"]);
   expect(clock.pendingTimers).toBe(0);
 });
 

@@ -84,5 +84,6 @@ test.each([
   });
   jest.spyOn(tty, "isatty").mockReturnValue(kind === "terminal");
   jest.spyOn(process.stdout, "on").mockReturnThis();
-  expect([standardOutput().constructor, stat.mock.calls]).toEqual([expected, [[1]]]);
+  expect(standardOutput().constructor).toEqual(expected);
+  expect(stat.mock.calls).toEqual([[1]]);
 });

@@ -181,5 +181,6 @@ test("keeps 500 lines of 2,000 characters in memory", () => {
   const { log, ring } = logger();
   for (let i = 0; i < 500; i++) log.info({}, "short");
   log.info({}, "m".repeat(2_001));
-  expect([ring.lines.length, ring.lines.at(-1)?.message.length]).toEqual([500, 2_000]);
+  expect(ring.lines.length).toBe(500);
+  expect(ring.lines.at(-1)?.message.length).toBe(2_000);
 });

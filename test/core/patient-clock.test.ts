@@ -29,5 +29,6 @@ test("a write that waits for a starved process is not taken for a hanging disk",
   const writes = new WriteState({ backend, keepFreeBytes: 0, writeable: true, clock, log: spyLog() });
   const outcome = writes.durable(clock.sleep(3 * DISK_STALL_MS), 0).then(() => "durable", String);
   await clock.advance(4 * DISK_STALL_MS);
-  expect([await outcome, clock.pendingTimers]).toEqual(["durable", 0]);
+  expect(await outcome).toBe("durable");
+  expect(clock.pendingTimers).toBe(0);
 });

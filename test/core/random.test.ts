@@ -20,7 +20,8 @@ test("returns the same sequence for the same seed, and another one for another s
 
 test("returns a fixed sequence for a seed in all versions, so that noted seeds stay valid", () => {
   const random = new SeededRandom(1);
-  expect([random.next(), random.next()]).toEqual([0.6270739405881613, 0.002735721180215478]);
+  expect(random.next()).toBe(0.6270739405881613);
+  expect(random.next()).toBe(0.002735721180215478);
 });
 
 test.each([

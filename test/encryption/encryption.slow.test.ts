@@ -149,11 +149,9 @@ test("a key that only adds may repeat an upload, but a plain object does not cou
   );
   const add = (name: string, how: object) => codeOf(clientOf("camera").putObject({ ...at(name), Body, ...how }));
   for (const [name, how] of Object.entries({ SSE, OWN, plain: {} })) {
-    expect([await add(name, how), await add(name, how), await add(name, { ...how, Body: "x" })]).toEqual([
-      "",
-      "",
-      "AccessDenied",
-    ]);
+    expect(await add(name, how)).toBe("");
+    expect(await add(name, how)).toBe("");
+    expect(await add(name, { ...how, Body: "x" })).toBe("AccessDenied");
   }
   const repeated = await clientOf("camera").putObject({ ...at("OWN"), Body, ...OWN });
   expect(repeated.ETag).toBe((await s3.headObject({ ...at("OWN"), ...OWN })).ETag);

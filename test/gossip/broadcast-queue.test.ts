@@ -25,7 +25,10 @@ test("drops the most often sent broadcast when it is full", () => {
   queue.take(room);
   queue.add("b", Buffer.from("b"));
   queue.add("c", Buffer.from("c"));
-  expect([queue.has("a"), queue.has("b"), queue.has("c"), queue.size]).toEqual([false, true, true, 2]);
+  expect(queue.has("a")).toBe(false);
+  expect(queue.has("b")).toBe(true);
+  expect(queue.has("c")).toBe(true);
+  expect(queue.size).toBe(2);
 });
 
 test("respects packet size, queue limit and number of transmissions in every sequence of calls", () => {

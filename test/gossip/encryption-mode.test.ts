@@ -54,7 +54,9 @@ describe('the encryption mode "accept", used while a running cluster changes,', 
     opened(mode, sealed(KEYRING), at(2));
     expect([2, 3].map((last) => mode.to(at(last)) !== null)).toEqual([true, false]);
     const [first, second, ...more] = mode.forDial(at(3));
-    expect([first === null, second === null, more]).toEqual([true, false, []]);
+    expect(first === null).toBe(true);
+    expect(second === null).toBe(false);
+    expect(more).toEqual([]);
     mode.answered(at(3), second as Keyring);
     expect(mode.forDial(at(3))).toEqual([second]);
   });

@@ -97,7 +97,8 @@ test.each([
   const stream = streamWith(streamOf(bytes));
   gossip.stream(stream);
   await settle();
-  expect([stream.end.mock.calls.length, stream.destroy.mock.calls.length]).toEqual([answers, 1 - answers]);
+  expect(stream.end.mock.calls.length).toEqual(answers);
+  expect(stream.destroy.mock.calls.length).toEqual(1 - answers);
   await clock.advance(TIMEOUT_MS);
   expect(stream.destroy).toHaveBeenCalled();
 });
@@ -122,7 +123,9 @@ test("counts refused packets, and does nothing after it has stopped", async () =
   gossip.packet(Buffer.of(99), endpoint);
   await gossip.stop();
   gossip.packet(Buffer.of(99), endpoint);
-  expect([Object.values(gossip.status().drops), clock.pendingTimers, network.listening.size]).toEqual([[1], 0, 0]);
+  expect(Object.values(gossip.status().drops)).toEqual([1]);
+  expect(clock.pendingTimers).toBe(0);
+  expect(network.listening.size).toBe(0);
 });
 
 test.each([
@@ -144,7 +147,8 @@ test("a name is resolved with IPv4 first, and one without an address is a wrong 
     .mockResolvedValueOnce([{ address: "::1" }, { address: "127.0.0.1" }] as never)
     .mockRejectedValue(cause);
   const find = () => ownEndpoint({ advertise: undefined, host: "localhost", port: 1, baseUrl: "" });
-  expect([formatEndpoint(await find()), lookup.mock.calls]).toEqual(["127.0.0.1:1", [["localhost", { all: true }]]]);
+  expect(formatEndpoint(await find())).toBe("127.0.0.1:1");
+  expect(lookup.mock.calls).toEqual([["localhost", { all: true }]]);
   await expect(find()).rejects.toMatchObject({ code: "BAD_CONFIG", cause });
 });
 
@@ -180,7 +184,8 @@ test("a leave is checked every 20 ms until its time is over, and a stop waits fo
   const left = gossip.leave(40).then(() => clock.nowMs());
   await clock.advance(100);
   transport.stop = () => new Promise(() => undefined);
-  expect([await left, await isPending(gossip.stop())]).toEqual([40, true]);
+  expect(await left).toBe(40);
+  expect(await isPending(gossip.stop())).toBe(true);
 });
 
 const STATE = encoded({ type: "pushPull", join: false, nodes: [], userState: Buffer.of() });
@@ -199,7 +204,8 @@ test.each<[string, (node: ReturnType<typeof start>) => unknown]>([
   const tick = jest.spyOn(Swim.prototype, "tick");
   await act(node);
   await node.clock.advance(1_000);
-  expect([tick.mock.calls, node.clock.pendingTimers]).toEqual([[[0]], 0]);
+  expect(tick.mock.calls).toEqual([[0]]);
+  expect(node.clock.pendingTimers).toBe(0);
 });
 
 test.each([
@@ -234,7 +240,9 @@ test.each([
     .mockReturnValueOnce([{ do: "streamPing", to: endpoint, node: "b", seqNo: 7, timeoutMs: 50 }]);
   const pinged = jest.spyOn(Swim.prototype, "streamPinged");
   await clock.advance(2);
-  expect([pinged.mock.calls, tick.mock.calls, clock.pendingTimers]).toEqual([[[7, outcome, 1]], [[1], [2]], 1]);
+  expect(pinged.mock.calls).toEqual([[7, outcome, 1]]);
+  expect(tick.mock.calls).toEqual([[1], [2]]);
+  expect(clock.pendingTimers).toBe(1);
 });
 
 test("only the request of a join is marked as one, and both sides report the other", async () => {

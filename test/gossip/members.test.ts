@@ -254,7 +254,8 @@ test("the highest incarnation can be reached, but not exceeded", () => {
   expect([1, 2].flatMap((ms) => told(swim.updateMeta(Buffer.of(ms), ms)))).toEqual(["updated me", "unrefuted me"]);
   swim.received(dead("b", 0xffff_0000), at(3), 3);
   other.received(suspect("me", 0xfffe_ffff), at(3), 3);
-  expect([state(swim), state(other, "me")]).toEqual(["dead 4294901760", "alive 4294901760"]);
+  expect(state(swim)).toBe("dead 4294901760");
+  expect(state(other, "me")).toBe("alive 4294901760");
 });
 
 test("the time of a state changes with the state, and not with the metadata", () => {

@@ -74,7 +74,8 @@ test("rejects with PEER_FAILED if nothing listens, and closes a connection on ab
   controller.abort(new Error("enough"));
   await reading;
   const aborted: unknown = await one.transport.dial(other.endpoint, controller.signal).catch((error) => error);
-  expect([String(aborted), isRefusedConnection(aborted)]).toEqual(["Error: enough", false]);
+  expect(String(aborted)).toBe("Error: enough");
+  expect(isRefusedConnection(aborted)).toBe(false);
 });
 
 test("reports a port that is in use, and the setting to change", async () => {
@@ -99,7 +100,8 @@ if (!hasIPv6) console.log("net-transport.test: IPv6 is skipped, this machine has
   dual.transport.send(four.endpoint, Buffer.from("to IPv4"));
   four.transport.send(dual.endpoint, Buffer.from("from IPv4"));
   await until(() => four.packets.length > 0 && dual.packets.length > 0);
-  expect([four.packets[0]?.text, dual.packets[0]?.text]).toEqual(["to IPv4", "from IPv4"]);
+  expect(four.packets[0]?.text).toBe("to IPv4");
+  expect(dual.packets[0]?.text).toBe("from IPv4");
   expect(dual.packets[0]?.from.addr).toHaveLength(4);
 });
 
@@ -127,7 +129,8 @@ test("binds UDP to its host, survives errors of packets, and sends nothing to an
   const send = jest.spyOn(UdpSocket.prototype, "send").mockImplementation();
   const { transport, endpoint } = await listen();
   const udp = bind.mock.contexts[0] as UdpSocket;
-  expect([udp.address().address, udp.emit("error", new Error("ICMP"))]).toEqual(["127.0.0.1", true]);
+  expect(udp.address().address).toBe("127.0.0.1");
+  expect(udp.emit("error", new Error("ICMP"))).toBe(true);
   for (const change of [{ port: 0 }, { addr: Buffer.of(1) }, {}])
     transport.send({ ...endpoint, ...change }, Buffer.of(1));
   expect(send.mock.calls).toEqual([[Buffer.of(1), endpoint.port, "127.0.0.1", expect.any(Function)]]);

@@ -71,14 +71,19 @@ test("a pause of this process moves each deadline, and is no part of the round t
   prober.acked(2, at(2), 1_400);
   expect(run(1)).toEqual(["2100 ping"]);
   prober.postpone(5);
-  expect([prober.acked(3, at(2), 2_112), last.probeMs, prober.acked(3, at(2), 2_113)]).toEqual([true, 7, false]);
+  expect(prober.acked(3, at(2), 2_112)).toBe(true);
+  expect(last.probeMs).toBe(7);
+  expect(prober.acked(3, at(2), 2_113)).toBe(false);
 });
 
 test("an ack after the verdict counts like a nack, and a response over TCP is ignored then", () => {
   const { prober, run, healthScore, last } = setUp(["answers", "answers", "answers"]);
   run(3);
   prober.streamPinged(1, "answered", 1_200);
-  expect([prober.acked(1, at(2), 1_200), run(1), healthScore.score, last.probeMs]).toEqual([true, ["1350"], 1, null]);
+  expect(prober.acked(1, at(2), 1_200)).toBe(true);
+  expect(run(1)).toEqual(["1350"]);
+  expect(healthScore.score).toBe(1);
+  expect(last.probeMs).toBeNull();
 });
 
 test("a probe with all of its nacks ends at its verdict", () => {
@@ -93,7 +98,9 @@ test("a response over TCP counts once, and needs no relays", () => {
   expect(run(1)).toEqual(["100 ping tcp"]);
   healthScore.apply(3);
   for (const ms of [107, 108]) prober.streamPinged(1, "answered", ms);
-  expect([last.probeMs, healthScore.score, run(1)]).toEqual([7, 2, ["1100 ping"]]);
+  expect(last.probeMs).toBe(7);
+  expect(healthScore.score).toBe(2);
+  expect(run(1)).toEqual(["1100 ping"]);
 });
 
 describe("the check of UDP", () => {
@@ -103,7 +110,8 @@ describe("the check of UDP", () => {
     prober.joined(last);
     expect(run(2)).toEqual(["0 [ping]", "250 [ping] tcp"]);
     prober.streamPinged(1, "answered", 260);
-    expect([run(3), healthScore.score]).toEqual([["500 [ping]", "750 [ping]", "1000 tcpOnly"], 1]);
+    expect(run(3)).toEqual(["500 [ping]", "750 [ping]", "1000 tcpOnly"]);
+    expect(healthScore.score).toBe(1);
   });
 
   test("follows a regular probe that was answered only over TCP", () => {

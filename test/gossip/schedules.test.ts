@@ -69,7 +69,9 @@ test("a change reaches a limited number of members without UDP, one after the ot
   expect(run(tcpBroadcast, 6)).toEqual(["1100 a", "1250 b", "1400 c", "1550 d", "1700", "Infinity"]);
   tcpBroadcast.found(stub(all[3]!), 2_000);
   expect(run(tcpBroadcast, 2)).toEqual(["2000 a", "2150"]);
-  expect([tcpBroadcast.exchangeNow(1), tcpBroadcast.exchangeNow(9), sent.join()]).toEqual([1, 6, "a,a,b,c,d,e,udp"]);
+  expect(tcpBroadcast.exchangeNow(1)).toBe(1);
+  expect(tcpBroadcast.exchangeNow(9)).toBe(6);
+  expect(sent.join()).toBe("a,a,b,c,d,e,udp");
 });
 
 test("a ping for another member ends with a nack in time, later if this process was paused", () => {
@@ -80,7 +82,8 @@ test("a ping for another member ends with a nack in time, later if this process 
   probes.postpone(5);
   expect(run(probes, 3)).toEqual(["1325 ping nack", "1605", "Infinity"]);
   ask();
-  expect([probes.acked(7), probes.acked(7)]).toEqual([true, false]);
+  expect(probes.acked(7)).toBe(true);
+  expect(probes.acked(7)).toBe(false);
 });
 
 function membersOf(maxCount: number, ...all: Partial<GossipMember>[]) {

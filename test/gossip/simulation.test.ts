@@ -92,7 +92,8 @@ describe.each(SEEDS)("seed %i", (seed) => {
       sim.run(30_000);
       // One probe per second, and the regular push/pulls.
       expect((all.reduce((sum, { streams }) => sum + streams, 0) - before) / (30 * all.length)).toBeLessThan(1.2);
-      expect([count(sim, "dead"), count(sim, "state")]).toEqual([0, 0]);
+      expect(count(sim, "dead")).toBe(0);
+      expect(count(sim, "state")).toBe(0);
       const [victim, leaver, ...rest] = all as [SimulatedNode, SimulatedNode, ...SimulatedNode[]];
       sim.kill(victim);
       const isDead = ({ swim }: SimulatedNode) => swim.member(victim.name)?.state === "dead";

@@ -32,11 +32,9 @@ test.each([
 
 test("missing bytes equal empty ones, and bytes after the versions are not kept", () => {
   const none = new Uint8Array();
-  expect([sameBytes(null, none), sameBytes(none, null), sameBytes(null, vsn), sameBytes(vsn, vsn.with(0, 2))]).toEqual([
-    true,
-    true,
-    false,
-    false,
-  ]);
+  expect(sameBytes(null, none)).toBe(true);
+  expect(sameBytes(none, null)).toBe(true);
+  expect(sameBytes(null, vsn)).toBe(false);
+  expect(sameBytes(vsn, vsn.with(0, 2))).toBe(false);
   expect(trimmedVsn(Uint8Array.of(...vsn, 7))).toBe(trimmedVsn(vsn));
 });

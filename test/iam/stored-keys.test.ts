@@ -164,10 +164,8 @@ test("restores a sealed access key only with the permissions that it had", async
 
 test("the format of sealed secrets stays the same, because backups have them", () => {
   const seal = new Seal("old");
-  expect([seal.id, seal.decrypt("AQEBAQEBAQEBAQEBFDm+pkmderUL5uAHDSlmcjp9SoA=", "context")]).toEqual([
-    "9d5c2de15a450432",
-    "text",
-  ]);
+  expect(seal.id).toBe("9d5c2de15a450432");
+  expect(seal.decrypt("AQEBAQEBAQEBAQEBFDm+pkmderUL5uAHDSlmcjp9SoA=", "context")).toBe("text");
 });
 
 test("a lease lasts 10 s from the beginning of its renewal", async () => {
@@ -283,7 +281,8 @@ describe("the keys of a single node", () => {
   test("keep their lease if they can't be sealed for a new secret", async () => {
     const { steps, log, replicator, keys } = setUp([ROW]);
     steps.answer("put", new Error("full"));
-    expect([await keys.step(), log.warn.mock.calls.length]).toEqual(["idle", 1]);
+    expect(await keys.step()).toBe("idle");
+    expect(log.warn.mock.calls.length).toBe(1);
     replicator.pull = async () => ["b"];
     expect(await keys.step()).toEqual({ afterMs: 250 });
   });

@@ -74,7 +74,8 @@ test("a file keeps its access keys, whatever its encoding and the base URL", asy
   const file = join(await folders.make(), "node");
   writeFileSync(file, "\uFEFFCASK_ACCESS_KEYS=a:secret-of-a:admin\r\nCASK_HOST=127.0.0.1\r\n", "utf16le");
   const [node] = await settingsOf([file], { CASK_BASE_URL: "http://10.0.0.1:8080" });
-  expect([node?.["CASK_ACCESS_KEYS"], node?.["CASK_HOST"]]).toEqual(["a:secret-of-a:admin", undefined]);
+  expect(node?.["CASK_ACCESS_KEYS"]).toBe("a:secret-of-a:admin");
+  expect(node?.["CASK_HOST"]).toBeUndefined();
   writeFileSync(file, "CASK_ACCESS_KEYS: a:secret-of-a:admin\n");
   await expect(settingsOf([file], {})).rejects.toThrow("line 1: write CASK_ACCESS_KEYS=VALUE");
 });

@@ -249,17 +249,16 @@ test("keeps newer files and settings in the cluster, unless it is asked to repla
   await setTtl(2_000);
   clock.wallMs = () => Date.now() + 10_000;
   expect(await bringBack(cluster, { clock })).toMatchObject({ restored: 1, unchanged: 1, newer: 1, expired: 1 });
-  expect([await read("deleted"), await read("replaced"), await read("expired")]).toEqual([
-    "old deleted",
-    "new",
-    undefined,
-  ]);
+  expect(await read("deleted")).toBe("old deleted");
+  expect(await read("replaced")).toBe("new");
+  expect(await read("expired")).toBeUndefined();
   const ttl = async () => (await cluster.cask.requests.json<{ ttl: number }>("/files/docs/")).ttl;
   expect(await ttl()).toBe(2_000);
   expect(await bringBack(cluster, { clock, replace: true, place: "docs/x" })).toMatchObject({ restored: 0 });
   const replacing = { clock, replace: true, snapshot: snapshot.slice(0, 16) };
   expect(await bringBack(cluster, replacing)).toMatchObject({ restored: 1, unchanged: 2, newer: 0, expired: 1 });
-  expect([await read("replaced"), await ttl()]).toEqual(["old replaced", 1_000]);
+  expect(await read("replaced")).toBe("old replaced");
+  expect(await ttl()).toBe(1_000);
 });
 
 test("refuses clients that may not operate the cluster, and requests that are not valid", async () => {

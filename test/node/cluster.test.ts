@@ -91,10 +91,8 @@ test("a second process with the UUID of a node learns who has it", async () => {
   const meet = (url: string) => fetch(`${url}/heartbeat/`, { method: "POST", body: JSON.stringify(other) });
   const answer = await meet(holder);
   const error = { code: "UUID_IN_USE", message: expect.stringContaining(holder) };
-  expect([answer.status, await answer.json()]).toEqual([
-    409,
-    { error, holder: expect.objectContaining({ uuid: "node0" }) },
-  ]);
+  expect(answer.status).toBe(409);
+  expect(await answer.json()).toEqual({ error, holder: expect.objectContaining({ uuid: "node0" }) });
   expect(await (await meet(third)).json()).toEqual({ error });
 });
 
@@ -119,7 +117,8 @@ describe("an operator", () => {
   test("sees why an upload has too few replicas", async () => {
     await nodes.pop()?.stop();
     const answer = await fetch(urls[0] as string, { method: "POST", body: "alone" });
-    expect([answer.status, answer.headers.get("retry-after")]).toEqual([503, expect.stringMatching(/^\d+$/)]);
+    expect(answer.status).toBe(503);
+    expect(answer.headers.get("retry-after")).toEqual(expect.stringMatching(/^\d+$/));
     const error = { code: "TOO_FEW_COPIES", message: expect.any(String), failures: expect.any(Array) };
     expect(await answer.json()).toEqual({ key: expect.any(String), success: false, copies: 1, wanted: 2, error });
   });

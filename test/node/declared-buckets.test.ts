@@ -120,7 +120,8 @@ test.each([
   const { declared, time, set } = member(state);
   time.ms = ms;
   await declared.step();
-  expect([set.mock.calls.length, declared.areAwaited]).toEqual([count, count === 0]);
+  expect(set.mock.calls.length).toEqual(count);
+  expect(declared.areAwaited).toEqual(count === 0);
 });
 
 test("a change that fails is repeated, and delays readiness only for a time", async () => {
@@ -128,7 +129,8 @@ test("a change that fails is repeated, and delays readiness only for a time", as
   set.mockRejectedValueOnce(new CaskError("TOO_FEW_COPIES", "a node is down"));
   await declared.step();
   time.ms = 30_000;
-  expect([declared.isDone, declared.areAwaited]).toEqual([false, false]);
+  expect(declared.isDone).toBe(false);
+  expect(declared.areAwaited).toBe(false);
   await declared.step();
   expect(declared.isDone).toBe(true);
 });
@@ -138,7 +140,8 @@ test("a bucket whose policy is refused is created, and stays private", async () 
     has_data: true,
     settings: { publicAccessBlock: { BlockPublicPolicy: true } },
   });
-  expect([await declared.step(), set.mock.calls]).toEqual(["idle", [["site", { createdMs: 1 }, { yields: true }]]]);
+  expect(await declared.step()).toBe("idle");
+  expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true }]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
 });
 
@@ -147,5 +150,6 @@ test("a policy that waits for older nodes holds up neither its bucket nor later 
   set.mockRejectedValueOnce(new CaskError("NOT_BUILT", "upgrade them first"));
   await declared.step();
   const calls = set.mock.calls.map(([bucket, changes]) => `${bucket} ${"policy" in changes}`);
-  expect([calls, declared.isDone]).toEqual([["first true", "first false", "second true"], false]);
+  expect(calls).toEqual(["first true", "first false", "second true"]);
+  expect(declared.isDone).toBe(false);
 });

@@ -33,5 +33,6 @@ test("a node whose disk has lost blobs says so, also after the next start", asyn
   expect(await start()).toBe(false);
   const segments = join(root, "segments");
   for (const name of await readdir(segments)) if (/^\d/.test(name)) await rm(join(segments, name));
-  expect([await start(), await start()]).toEqual([true, true]);
+  expect(await start()).toBe(true);
+  expect(await start()).toBe(true);
 });

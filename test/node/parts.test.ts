@@ -101,7 +101,8 @@ test("authorities are replaced in place, unless their file is invalid", async ()
     return renewCertificates({ config: stub({ CASK_SSL_CA: file }), authorities, servers: [], log });
   };
   await renew("no certificate");
-  expect([authorities, log.error.mock.calls.length]).toEqual([["former"], 1]);
+  expect(authorities).toEqual(["former"]);
+  expect(log.error.mock.calls.length).toBe(1);
   await renew(rootCertificates[0]!);
   expect(authorities).toEqual([...rootCertificates, rootCertificates[0]]);
   expect(log.info.mock.calls).toEqual([[{}, "reloaded the certificates"]]);

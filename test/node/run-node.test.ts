@@ -53,7 +53,8 @@ test("signals stop the node once, and the process exits after that", async () =>
   mockNode.stop.mockReturnValue(stopped.promise);
   const { send, exits } = await run();
   for (const signal of ["SIGTERM", "SIGINT"]) await send(signal);
-  expect([mockNode.stop.mock.calls, exits]).toEqual([[[]], []]);
+  expect(mockNode.stop.mock.calls).toEqual([[]]);
+  expect(exits).toEqual([]);
   expect(mockLog.info).toHaveBeenLastCalledWith({}, "SIGINT: waiting for active requests");
   stopped.resolve();
   await settle();
@@ -73,7 +74,8 @@ test("a node that is refused logs why, and exits with 3", async () => {
   const { exits } = await run();
   mockCreateNode.mock.lastCall[0].onFatal(new CaskError("UUID_IN_USE", "why"));
   await settle();
-  expect([mockLog.fatal.mock.calls, exits]).toEqual([[[{}, "why"]], [[3]]]);
+  expect(mockLog.fatal.mock.calls).toEqual([[{}, "why"]]);
+  expect(exits).toEqual([[3]]);
 });
 
 test("invalid settings are printed, and the exit code is 2", async () => {
@@ -81,7 +83,8 @@ test("invalid settings are printed, and the exit code is 2", async () => {
     throw new CaskError("BAD_CONFIG", "why");
   });
   const { printed, exits } = await run();
-  expect([printed[0], exits[0]]).toEqual([["why"], [2]]);
+  expect(printed[0]).toEqual(["why"]);
+  expect(exits[0]).toEqual([2]);
 });
 
 test.each([

@@ -143,7 +143,8 @@ describe("the change feed and listeners", () => {
     const marks = new Map<unknown, unknown>(
       (await page(cursor)).events.map((event) => [event.version_id, event.noncurrent]),
     );
-    expect([marks.size, ids.map((id) => marks.get(id))]).toEqual([4, [true, true, undefined, undefined]]);
+    expect(marks.size).toBe(4);
+    expect(ids.map((id) => marks.get(id))).toEqual([true, true, undefined, undefined]);
   });
 
   test("a scoped access key sees only its prefix, and nothing after its removal", async () => {

@@ -82,7 +82,8 @@ test("events are given up and counted only after CASK_EVENTS_KEEP", async () => 
   await world.pass(20_000);
   site.modeOf = () => "up";
   await world.pass(11_000);
-  expect([site.counts.expired, arrived()]).toEqual([2, ["c"]]);
+  expect(site.counts.expired).toBe(2);
+  expect(arrived()).toEqual(["c"]);
 });
 
 test("the events behind those that are given up are still offered to the target", async () => {
@@ -91,7 +92,8 @@ test("the events behind those that are given up are still offered to the target"
   const names = [...Array.from({ length: 20 }, (_, i) => `bad${i}`), "a", "b"];
   await site.finish(Promise.all(names.map((name) => site.put(name))));
   await world.pass(40_000);
-  expect([site.counts.expired, arrived()]).toEqual([20, ["a", "b"]]);
+  expect(site.counts.expired).toBe(20);
+  expect(arrived()).toEqual(["a", "b"]);
 });
 
 test("a sender whose requests wait for a connection is not replaced", async () => {

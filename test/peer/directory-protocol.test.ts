@@ -74,11 +74,9 @@ test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<s
 });
 
 test("a node has the changes of another if it has seen as much of each series", () => {
-  expect([covers({ a: 2 }, { a: 2, b: 0 }), covers({ a: 2 }, { a: 3 }), covers({}, { b: 1 })]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect(covers({ a: 2 }, { a: 2, b: 0 })).toBe(true);
+  expect(covers({ a: 2 }, { a: 3 })).toBe(false);
+  expect(covers({}, { b: 1 })).toBe(false);
 });
 
 test("a node may have seen 100,000 series", () => {

@@ -308,7 +308,9 @@ describe("concurrent fetches from one node", () => {
     // The next ones may be the next round of the same clients. Those that come alone end the batches.
     let alone = 0;
     while (alone < 20 && (await at.getTogether(keys[0]!))) alone++;
-    expect([alone > 0, alone < 20, at.getTogether(KEY)]).toEqual([true, true, null]);
+    expect(alone > 0).toBe(true);
+    expect(alone < 20).toBe(true);
+    expect(at.getTogether(KEY)).toBeNull();
   });
 
   test("are separate if batches are turned off", async () => {

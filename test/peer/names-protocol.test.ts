@@ -37,7 +37,8 @@ test("questions about names and their answers arrive as they were sent", () => {
   for (const next of [null, "c"]) expect(parseMetadataAnswer(sent({ ...ANSWER, next }))).toEqual({ ...ANSWER, next });
   for (const until of [null, PLACE])
     expect(parseMetadataComparison(sent({ ...COMPARISON, until }))).toEqual({ ...COMPARISON, until });
-  expect([parseCompared({ versions: null }), parseCompared({ versions: [] })]).toEqual([null, []]);
+  expect(parseCompared({ versions: null })).toBeNull();
+  expect(parseCompared({ versions: [] })).toEqual([]);
 });
 
 test.each<[string, (json: Json) => unknown, object]>([

@@ -184,7 +184,8 @@ describe("a request ends", () => {
 
   test("with a response of 512 KiB, and leaves no timer", async () => {
     answers(200, JSON.stringify(own).padEnd(HEARTBEAT_ANSWER_MAX_BYTES));
-    expect([await timed.exchange(url, own), clock.pendingTimers]).toEqual([own, 0]);
+    expect(await timed.exchange(url, own)).toEqual(own);
+    expect(clock.pendingTimers).toBe(0);
   });
 
   test("at once if its client is closed", async () => {

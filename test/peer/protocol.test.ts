@@ -140,12 +140,10 @@ describe("node info", () => {
       fc.property(anything, (given) => {
         try {
           const { uuid, base_url, points, neighbors } = parseNodeInfo(given);
-          expect([typeof uuid, typeof base_url, typeof points, Array.isArray(neighbors)]).toEqual([
-            "string",
-            "string",
-            "number",
-            true,
-          ]);
+          expect(typeof uuid).toBe("string");
+          expect(typeof base_url).toBe("string");
+          expect(typeof points).toBe("number");
+          expect(Array.isArray(neighbors)).toBe(true);
         } catch (error) {
           expect(error).toMatchObject({ code: "BAD_REQUEST" });
         }

@@ -60,7 +60,8 @@ test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object,
     answer(res, 200, {}, JSON.stringify(json));
   };
   expect(await call(other.peer())).toEqual(result);
-  expect([other.requests[0]?.method, other.requests[0]?.url]).toEqual(["POST", `/local/${path}/`]);
+  expect(other.requests[0]?.method).toBe("POST");
+  expect(other.requests[0]?.url).toBe(`/local/${path}/`);
   expect(bodies.map((text) => JSON.parse(text))).toEqual([body]);
 });
 

@@ -44,7 +44,8 @@ test.each([
 ])("a response with %j is closed and refused", async (headers, code) => {
   const { peer, bodies, clock } = setUp(206, headers);
   await expect(peer.get(KEY, { start: 1, end: 2 })).rejects.toMatchObject({ code });
-  expect([bodies[0]?.destroyed, clock.pendingTimers]).toEqual([true, 0]);
+  expect(bodies[0]?.destroyed).toBe(true);
+  expect(clock.pendingTimers).toBe(0);
 });
 
 test("a download above the limit is closed, and one that is closed twice frees one place", async () => {
@@ -55,12 +56,10 @@ test("a download above the limit is closed, and one that is closed twice frees o
   first?.close();
   for (let i = 0; i < PEER_DOWNLOADS_MAX_COUNT; i++) await peer.get(KEY);
   await expect(peer.get(KEY)).rejects.toMatchObject({ code: "OVERLOADED" });
-  expect([bodies[0]?.destroyed, bodies[1]?.destroyed, bodies.at(-1)?.destroyed, clock.pendingTimers]).toEqual([
-    true,
-    false,
-    true,
-    0,
-  ]);
+  expect(bodies[0]?.destroyed).toBe(true);
+  expect(bodies[1]?.destroyed).toBe(false);
+  expect(bodies.at(-1)?.destroyed).toBe(true);
+  expect(clock.pendingTimers).toBe(0);
   headers["content-length"] = String(WHOLE_BLOB_MAX_BYTES);
   expect(await peer.get(KEY)).not.toBeNull();
 });
@@ -68,7 +67,8 @@ test("a download above the limit is closed, and one that is closed twice frees o
 test("the text of an error has a limit", async () => {
   const longest = Buffer.alloc(SMALL_BODY_MAX_BYTES);
   const { peer, clock } = setUp(404, {}, [longest]);
-  expect([await peer.get(KEY), clock.pendingTimers]).toEqual([null, 0]);
+  expect(await peer.get(KEY)).toBeNull();
+  expect(clock.pendingTimers).toBe(0);
   await expect(setUp(404, {}, [longest, Buffer.alloc(1)]).peer.get(KEY)).rejects.toThrow("too long");
 });
 
@@ -80,8 +80,10 @@ test.each([2, WHOLE_BLOB_MAX_BYTES - 4, WHOLE_BLOB_MAX_BYTES - 3])(
     const { go, bodies, clock } = setUp(200, {}, chunks);
     const read = async (start: number, end: number) =>
       (await listOf((await go.get(key, { start, end }))!.chunks)).join("");
-    expect([await read(1, 2), bodies.length]).toEqual(["bc", more + 4 > WHOLE_BLOB_MAX_BYTES ? 2 : 1]);
-    expect([await read(3, 3), clock.pendingTimers]).toEqual(["d", 0]);
+    expect(await read(1, 2)).toBe("bc");
+    expect(bodies.length).toEqual(more + 4 > WHOLE_BLOB_MAX_BYTES ? 2 : 1);
+    expect(await read(3, 3)).toBe("d");
+    expect(clock.pendingTimers).toBe(0);
     await expect(read(0, more + 4)).rejects.toMatchObject({ code: "BAD_RANGE" });
   },
 );
@@ -179,7 +181,8 @@ test("the time limit of a download runs only while a chunk is awaited", async ()
     const next = chunks.next();
     expect(clock.pendingTimers).toBe(1);
     await next;
-    expect([clock.pendingTimers, peer.lastHeardMs]).toEqual([0, 10]);
+    expect(clock.pendingTimers).toBe(0);
+    expect(peer.lastHeardMs).toBe(10);
   }
 });
 
@@ -189,7 +192,8 @@ test("a small download that is closed twice frees one of the 64 places, and wait
   (await first)?.close();
   (await first)?.close();
   await clock.advance(0);
-  expect([bodies.length, clock.pendingTimers]).toEqual([65, 1]);
+  expect(bodies.length).toBe(65);
+  expect(clock.pendingTimers).toBe(1);
 });
 
 test.each([
@@ -220,5 +224,7 @@ test("a line of the list of changes has at most 8 MiB", async () => {
 test("an error of a Go node is shortened, and a question about no keys needs no answer", async () => {
   const { go, peer } = setUp(500, {}, [Buffer.from("y".padEnd(301, "x"))]);
   await expect(go.get(KEY)).rejects.toThrow(/answered 500: yx{299}$/);
-  expect([await go.has([]), go.isGo, peer.isGo]).toEqual([[], true, false]);
+  expect(await go.has([])).toEqual([]);
+  expect(go.isGo).toBe(true);
+  expect(peer.isGo).toBe(false);
 });

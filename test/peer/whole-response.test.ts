@@ -74,7 +74,9 @@ test("reads a body in several packets, each of which restarts the timeout, and r
 test("does not treat an interim response as the response", async () => {
   serve = (socket) => socket.write(`HTTP/1.1 103 Early Hints\r\nlink: x\r\n\r\n${HEAD}content-length: 2\r\n\r\nok`);
   const answer = await ask();
-  expect([answer.statusCode, answer.headers["link"], answer.body.toString()]).toEqual([200, undefined, "ok"]);
+  expect(answer.statusCode).toBe(200);
+  expect(answer.headers["link"]).toBeUndefined();
+  expect(answer.body.toString()).toBe("ok");
 });
 
 test("rejects a body that is too long, and closes its connection", async () => {
@@ -119,7 +121,8 @@ test("does not send a request that was aborted earlier or while it waited for a 
   serve = () => undefined;
   await expect(ask(AbortSignal.abort(new Error("too late")))).rejects.toThrow("too late");
   await new Promise((resolve) => setTimeout(resolve, 50));
-  expect([sockets.size, closedCount]).toEqual([0, 0]);
+  expect(sockets.size).toBe(0);
+  expect(closedCount).toBe(0);
   const first = new AbortController();
   const answers = [ask(first.signal).catch(() => "given up")];
   await until("the first was asked", async () => requests.length === 1);

@@ -55,16 +55,15 @@ test("an operator's table loses the nodes that are gone, and only new copies cou
   const nodes = NODES.slice(1);
   const given = givenTable(TABLE, 7, { nodes: nodes.toReversed(), copies: 2 });
   expect(given).toEqual({ version: 7, copies: 2, nodes, partitions: Array(4_096).fill([1]) });
-  expect([movesBetween(TABLE, given), movesBetween(given, TABLE)]).toEqual([0, 4_096]);
+  expect(movesBetween(TABLE, given)).toBe(0);
+  expect(movesBetween(given, TABLE)).toBe(4_096);
 });
 
 test("the first table follows a version 0 that has the owners of the ring", () => {
   const { current, next } = makeTables(null, TABLE);
-  expect([current.version, next.version, uuidsIn(current)[7]]).toEqual([
-    0,
-    1,
-    new Ring(NODES).order(firstKey(7)).slice(0, 2),
-  ]);
+  expect(current.version).toBe(0);
+  expect(next.version).toBe(1);
+  expect(uuidsIn(current)[7]).toEqual(new Ring(NODES).order(firstKey(7)).slice(0, 2));
 });
 
 test("a partition has its live owners first, and the last one ends where the first begins", () => {

@@ -15,7 +15,10 @@ const UNEVEN = nodesIn("a1", "a2", "a3", "b1", "b2", "c1");
 test("the first three nodes of each key are in three zones", () => {
   const ring = new Ring(UNEVEN);
   for (const key of KEYS) expect(zonesOf(ring.order(key), 3)).toBe(3);
-  for (const { order } of ring.segments()) expect([zonesOf(order, 3), order.length]).toEqual([3, 6]);
+  for (const { order } of ring.segments()) {
+    expect(zonesOf(order, 3)).toBe(3);
+    expect(order.length).toBe(6);
+  }
 });
 
 test("with two zones, the first two nodes are in both", () => {

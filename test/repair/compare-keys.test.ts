@@ -57,7 +57,8 @@ test("finds the few differences among 100,000 keys with few requests and some KB
     PEER.reset();
     const found = await without(OWN, lackedHere, () => without(PEER, lackedThere, () => compare(OWN, PEER)));
     expect(found.missingThere.sort()).toEqual([...lackedThere].sort());
-    expect([found.missingHere, found.truncated]).toEqual([lackedHere.size, false]);
+    expect(found.missingHere).toEqual(lackedHere.size);
+    expect(found.truncated).toBe(false);
     const differing = lackedThere.size + lackedHere.size;
     expect(PEER.requests).toBeLessThanOrEqual(4 * differing);
     expect(PEER.bytes).toBeLessThanOrEqual(20_000 * differing);
@@ -133,7 +134,8 @@ describe("asking a peer for single keys", () => {
     const asked: number[] = [];
     const found = await lackingOf(ALL, own, holder(new Set(KEYS.slice(0, 2_000)), asked), never);
     expect(found.missingThere.sort()).toEqual(KEYS.slice(2_000, 2_500).sort());
-    expect([found.truncated, asked]).toEqual([false, [HAS_KEYS_MAX_COUNT, HAS_KEYS_MAX_COUNT, 500]]);
+    expect(found.truncated).toBe(false);
+    expect(asked).toEqual([HAS_KEYS_MAX_COUNT, HAS_KEYS_MAX_COUNT, 500]);
   });
 
   test("returns a limited number of keys, and says that there are more", async () => {
@@ -165,7 +167,8 @@ test("a single key on each side is compared", async () => {
 test("a peer is asked for 20,000 keys at most, 1,000 at a time", async () => {
   const has = jest.fn().mockResolvedValue([]);
   const found = await lackingOf(ALL, OWN, { has }, never);
-  expect([found.missingHere, OWN.requests]).toEqual([0, 10]);
+  expect(found.missingHere).toBe(0);
+  expect(OWN.requests).toBe(10);
   expect(has.mock.calls.map(([{ length }, signal]) => [length, signal])).toEqual(Array(20).fill([1_000, never]));
 });
 

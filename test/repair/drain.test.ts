@@ -211,7 +211,9 @@ test("is cancelled on disk, and starts from the beginning the next time", async 
   await made.begin();
   await run(made);
   await made.cancel();
-  expect([disk.sinceMs, made.status().state, await made.step(never)]).toEqual([null, "no", "idle"]);
+  expect(disk.sinceMs).toBeNull();
+  expect(made.status().state).toBe("no");
+  expect(await made.step(never)).toBe("idle");
   const before = handedOver.length;
   await made.begin();
   await run(made);

@@ -67,7 +67,8 @@ test("a file is lost with one of its parts, and that is logged once", async () =
   });
   await counts();
   await clock.advance(1_000);
-  expect([await counts(), log.error.mock.calls.length]).toEqual([{ lost: 1, unavailable: 0 }, 1]);
+  expect(await counts()).toEqual({ lost: 1, unavailable: 0 });
+  expect(log.error.mock.calls.length).toBe(1);
 });
 
 test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
@@ -87,9 +88,13 @@ test("searches every ten minutes, and soon after a member or a replica has faile
       .advance(ms)
       .then(counts)
       .then(() => pages.mock.calls.length);
-  expect([await searchesAfter(0), await searchesAfter(599_999), await searchesAfter(1)]).toEqual([1, 1, 2]);
+  expect(await searchesAfter(0)).toBe(1);
+  expect(await searchesAfter(599_999)).toBe(1);
+  expect(await searchesAfter(1)).toBe(2);
   Object.assign(nodes[1] as object, { live: false });
-  expect([await searchesAfter(999), await searchesAfter(1), await searchesAfter(1_000)]).toEqual([2, 3, 3]);
+  expect(await searchesAfter(999)).toBe(2);
+  expect(await searchesAfter(1)).toBe(3);
+  expect(await searchesAfter(1_000)).toBe(3);
   ownLosses.mockReturnValue(1);
   expect(await searchesAfter(0)).toBe(4);
 });

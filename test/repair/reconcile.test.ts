@@ -203,10 +203,15 @@ describe("a pass", () => {
     const { peers, pass, queue, reconcile, state } = setUp();
     for (const peer of peers) peer.hold(KEYS);
     expect(await pass()).toBe("idle");
-    expect([peers[1].digestAsks, peers[2].digestAsks, queue.size]).toEqual([1, 1, 0]);
+    expect(peers[1].digestAsks).toBe(1);
+    expect(peers[2].digestAsks).toBe(1);
+    expect(queue.size).toBe(0);
     expect(reconcile.status()).toMatchObject({ passes: 1, missingCopies: 0 });
     await pass();
-    expect([peers[1].digestAsks, peers[1].asks, peers[1].puts, state.completed]).toEqual([2, 2, 0, 2]);
+    expect(peers[1].digestAsks).toBe(2);
+    expect(peers[1].asks).toBe(2);
+    expect(peers[1].puts).toBe(0);
+    expect(state.completed).toBe(2);
   });
 
   test("queues keys that owners lack, those with the fewest replicas first, and starts the next pass soon", async () => {
@@ -224,7 +229,8 @@ describe("a pass", () => {
     peers[0].hold(KEYS.slice(1));
     for (const peer of peers.slice(1)) peer.hold(KEYS);
     await pass();
-    expect([queue.size, state.completed]).toEqual([0, 0]);
+    expect(queue.size).toBe(0);
+    expect(state.completed).toBe(0);
     peers[0].hold(KEYS);
     await pass();
     expect(state.completed).toBe(1);
@@ -234,10 +240,12 @@ describe("a pass", () => {
     const { peers, pass, state } = setUp();
     for (const peer of peers.slice(0, 2)) peer.hold(KEYS);
     await pass();
-    expect([state.completed, state.fullyReplicated]).toEqual([1, 0]);
+    expect(state.completed).toBe(1);
+    expect(state.fullyReplicated).toBe(0);
     peers[2].hold(KEYS);
     await pass();
-    expect([state.completed, state.fullyReplicated]).toEqual([2, 1]);
+    expect(state.completed).toBe(2);
+    expect(state.fullyReplicated).toBe(1);
   });
 
   test("never marks a node without other members as rebuilt, because no node can restore its blobs", async () => {
@@ -259,7 +267,8 @@ describe("a pass", () => {
     peers[0].hold(KEYS);
     peers[2].hold(KEYS);
     await pass();
-    expect([await pass(), queue.size]).toEqual(["idle", 0]);
+    expect(await pass()).toBe("idle");
+    expect(queue.size).toBe(0);
     state.view = build({ readOnly: [] });
     await pass();
     expect(queue.size).toBe(KEYS.length);
@@ -270,7 +279,9 @@ describe("a pass", () => {
     for (const peer of peers) peer.hold(KEYS);
     peers[1].down = true;
     await pass();
-    expect([queue.size, state.completed, reconcile.status().missingCopies]).toEqual([0, 0, 0]);
+    expect(queue.size).toBe(0);
+    expect(state.completed).toBe(0);
+    expect(reconcile.status().missingCopies).toBe(0);
   });
 
   test.each([
@@ -369,7 +380,8 @@ test("has caught up when no replica is missing twice, and not after the members 
   const [early, late] = ["a", "b"].map((digit) => `sha1:${digit.repeat(40)}`) as [Key, Key];
   jest.spyOn(RepairQueue.prototype, "isBusy", "get").mockReturnValue(false);
   peers[0].hold([early]);
-  expect([await hasCaughtUp(), await hasCaughtUp()]).toEqual([false, false]);
+  expect(await hasCaughtUp()).toBe(false);
+  expect(await hasCaughtUp()).toBe(false);
   for (const peer of peers) peer.hold([early]);
   peers[0].hold([late]);
   expect(await hasCaughtUp()).toBe(true);
@@ -388,7 +400,8 @@ test("a rebuilding node compares again soon, and ends the rebuild when its repli
   peers[2].hold(KEYS);
   expect([await pass(), await pass(), state.completed]).toEqual([{ afterMs: 2_000 }, { afterMs: 2_000 }, 0]);
   peers[0].hold(KEYS);
-  expect([await pass(), state.completed]).toEqual(["idle", 1]);
+  expect(await pass()).toBe("idle");
+  expect(state.completed).toBe(1);
 });
 
 test("reports the spread only when the owners have its blobs, and leaves out read-only ones", async () => {

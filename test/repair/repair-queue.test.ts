@@ -31,22 +31,23 @@ test("holds each key once, and moves it forward if it has fewer replicas, but ne
 test("rejects keys when full, except those with fewer replicas, which replace another", () => {
   const queue = new RepairQueue();
   for (let i = 0; i < REPAIR_QUEUE_MAX_COUNT; i++) queue.add(key(i), 2);
-  expect([queue.isFull, queue.isBusy, queue.add(A, 2), queue.size]).toEqual([
-    true,
-    true,
-    false,
-    REPAIR_QUEUE_MAX_COUNT,
-  ]);
-  expect([queue.add(B, 1), queue.size]).toEqual([true, REPAIR_QUEUE_MAX_COUNT]);
+  expect(queue.isFull).toBe(true);
+  expect(queue.isBusy).toBe(true);
+  expect(queue.add(A, 2)).toBe(false);
+  expect(queue.size).toEqual(REPAIR_QUEUE_MAX_COUNT);
+  expect(queue.add(B, 1)).toBe(true);
+  expect(queue.size).toEqual(REPAIR_QUEUE_MAX_COUNT);
   expect(queue.take(2, 0)).toEqual([B, key(1)]);
-  expect([queue.isFull, queue.size]).toEqual([false, REPAIR_QUEUE_MAX_COUNT - 2]);
+  expect(queue.isFull).toBe(false);
+  expect(queue.size).toEqual(REPAIR_QUEUE_MAX_COUNT - 2);
 });
 
 test("returns a retry when it is due, according to its priority", () => {
   const queue = new RepairQueue();
   queue.retry(A, 1, 100);
   queue.add(B, 2);
-  expect([queue.size, queue.waitingForRetry]).toEqual([1, 1]);
+  expect(queue.size).toBe(1);
+  expect(queue.waitingForRetry).toBe(1);
   expect(queue.take(1, 99)).toEqual([B]);
   queue.add(C, 2);
   expect(queue.take(9, 100)).toEqual([A, C]);
@@ -102,7 +103,8 @@ test("orders by up to seven replicas, and keeps the place of a key that is added
     ["e", 0],
   ] as const)
     queue.add(name as Key, copies);
-  expect([queue.size, queue.take(9, 0).join("")]).toEqual([6, "efdcab"]);
+  expect(queue.size).toBe(6);
+  expect(queue.take(9, 0).join("")).toBe("efdcab");
 });
 
 test("is busy above 5,000 keys, full with 50,000, and has room for 10,000 retries", () => {
@@ -111,5 +113,8 @@ test("is busy above 5,000 keys, full with 50,000, and has room for 10,000 retrie
   expect(queue.size).toBe(5_001);
   while (!queue.isFull) queue.add(`${queue.size}` as Key, 7);
   while (queue.retry(`${queue.waitingForRetry}` as Key, 1, 0));
-  expect([queue.add(A, 6), queue.add(A, 5), queue.size, queue.waitingForRetry]).toEqual([true, true, 50_000, 10_000]);
+  expect(queue.add(A, 6)).toBe(true);
+  expect(queue.add(A, 5)).toBe(true);
+  expect(queue.size).toBe(50_000);
+  expect(queue.waitingForRetry).toBe(10_000);
 });

@@ -79,7 +79,8 @@ test("reads every replica once, in the order of the keys, and starts the next pa
   const { scrub, backend, keys, verified, clock } = await setUp();
   const made = scrub();
   expect(await pass(made)).toEqual({ afterMs: expect.any(Number) });
-  expect([backend.read, verified]).toEqual([keys, keys]);
+  expect(backend.read).toEqual(keys);
+  expect(verified).toEqual(keys);
   await clock.advance(1_000);
   await pass(made);
   expect(backend.read).toEqual([...keys, ...keys]);
@@ -165,7 +166,9 @@ test("counts corrupt replicas, moves them to quarantine, and does not read them 
   for (const key of bad) backend.rot(key);
   const made = scrub();
   await pass(made);
-  expect([made.status().corrupt, quarantined, verified.length]).toEqual([2, bad, 8]);
+  expect(made.status().corrupt).toBe(2);
+  expect(quarantined).toEqual(bad);
+  expect(verified.length).toBe(8);
   await pass(made);
   expect(made.status()).toMatchObject({ corrupt: 2, unreadable: 0 });
 });
@@ -297,7 +300,8 @@ test("counts the next pass from its own beginning, and never reports a negative 
   await pass(made);
   await made.step(never);
   await clock.advance(1_000);
-  expect([made.status().secondsLeft, disk.place?.visited]).toEqual([1, 0]);
+  expect(made.status().secondsLeft).toBe(1);
+  expect(disk.place?.visited).toBe(0);
   count = 0;
   expect(made.status()).toMatchObject({ secondsLeft: 0, storedBytes: 0 });
 });

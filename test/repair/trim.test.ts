@@ -132,7 +132,9 @@ describe("keeps the replica and removes the mark", () => {
     arrange(bed);
     bed.trim.add(KEY);
     await bed.trim.step(never);
-    expect([bed.own.blobs.size, bed.deleted, bed.marks.size]).toEqual([1, [], 0]);
+    expect(bed.own.blobs.size).toBe(1);
+    expect(bed.deleted).toEqual([]);
+    expect(bed.marks.size).toBe(0);
     expect(bed.trim.status()).toMatchObject({ waiting: 1, refused: 1 });
     // It is tried again after a random time.
     expect(await bed.trim.step(never)).toBe("idle");
@@ -157,7 +159,8 @@ describe("keeps the replica and removes the mark", () => {
     await step;
     answer();
     await settle();
-    expect([own.blobs.size, marks.size]).toEqual([1, 0]);
+    expect(own.blobs.size).toBe(1);
+    expect(marks.size).toBe(0);
   });
 
   test("if this node is stopped while it waits for vouches", async () => {
@@ -169,7 +172,8 @@ describe("keeps the replica and removes the mark", () => {
     await settle();
     controller.abort(new Error("stopped"));
     await step;
-    expect([own.blobs.size, marks.size]).toEqual([1, 0]);
+    expect(own.blobs.size).toBe(1);
+    expect(marks.size).toBe(0);
   });
 });
 
@@ -253,7 +257,8 @@ test("a dry run requests vouches, reports what it would delete, and deletes noth
 test("limits the queue, the keys per request, and the bytes that other nodes must read for one request", async () => {
   const { trim } = await setUp();
   for (let i = 0; i < TRIM_QUEUE_MAX_COUNT; i++) trim.add(keyOf(i));
-  expect([trim.add(KEY), trim.add(keyOf(3))]).toEqual([false, true]);
+  expect(trim.add(KEY)).toBe(false);
+  expect(trim.add(keyOf(3))).toBe(true);
   const many = await setUp();
   const keys = Array.from({ length: VOUCH_KEYS_MAX_COUNT + 1 }, (_, i) => keyOf(i));
   many.hold(...keys);
@@ -279,7 +284,8 @@ test.each([
     trim.add(keyOf(i));
   }
   await trim.step(never);
-  expect([trim.status().waiting, others[0].vouchRequests[0]?.nonce.length]).toEqual([201 - count, 32]);
+  expect(trim.status().waiting).toEqual(201 - count);
+  expect(others[0].vouchRequests[0]?.nonce.length).toBe(32);
 });
 
 test("50,000 keys can wait", async () => {

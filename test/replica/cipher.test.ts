@@ -70,7 +70,8 @@ test("refuses another key, another purpose, and impossible sizes", () => {
 test("derives by HKDF, repeats no ciphertext, and never shows its key", () => {
   expect(cipher.derive("salt", "info")).toEqual(Buffer.from(hkdfSync("sha256", SECRET, "salt", "info", 32)));
   expect(encrypted(SECRET).subarray(40)).not.toEqual(encrypted(SECRET).subarray(40));
-  expect([JSON.stringify(cipher), inspect(cipher)]).toEqual(["{}", "Cipher {}"]);
+  expect(JSON.stringify(cipher)).toBe("{}");
+  expect(inspect(cipher)).toBe("Cipher {}");
 });
 
 const PYTHON = process.env["TINK_PYTHON"] ?? "python3";

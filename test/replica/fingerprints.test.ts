@@ -57,7 +57,8 @@ describe("BlockFingerprints", () => {
     const pieces = new BlockFingerprints(Number.POSITIVE_INFINITY, 0, 100);
     pieces.add(bytes);
     const each = [...cut(bytes, [READ_CHUNK_BYTES, ...Array(130).fill(100)])].map((b) => fingerprintsOf(b, [b.length]));
-    expect([pieces.done.length, pieces.end()]).toEqual([5, Buffer.concat(each)]);
+    expect(pieces.done.length).toBe(5);
+    expect(pieces.end()).toEqual(Buffer.concat(each));
   });
 
   test("has one fingerprint for a blob that is read as a whole, and none for an empty one", () => {
@@ -82,7 +83,8 @@ describe("Fingerprints", () => {
     const replicas = new Fingerprints();
     replicas.set(KEY, generation, Buffer.concat([pieces]));
     const kept = replicas.get(KEY, generation);
-    expect([kept, kept?.buffer.byteLength]).toEqual([pieces, FINGERPRINT_BYTES]);
+    expect(kept).toEqual(pieces);
+    expect(kept?.buffer.byteLength).toEqual(FINGERPRINT_BYTES);
   });
 
   test("are removed for the least recently fetched replicas first, and never stored for blobs that are too large", () => {
@@ -260,5 +262,6 @@ test.each([
   } catch (error) {
     seen.push(String(error));
   }
-  expect([seen.join(" "), pool.free.length]).toEqual([expected, text.length]);
+  expect(seen.join(" ")).toEqual(expected);
+  expect(pool.free.length).toEqual(text.length);
 });

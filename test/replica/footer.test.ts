@@ -46,7 +46,8 @@ test("a footer of a later format is recognised, but not read", () => {
 
 test("a footer is read only if it is complete, and needs a length before its magic", () => {
   const bytes = encodeFooter(FOOTER);
-  expect([readFooter(bytes.subarray(1)), endsWithFooter(bytes.subarray(-19))]).toEqual([null, false]);
+  expect(readFooter(bytes.subarray(1))).toBeNull();
+  expect(endsWithFooter(bytes.subarray(-19))).toBe(false);
   expect([19, 21].map((length) => Buffer.from(tailOf(bytes.subarray(0, -length), bytes.subarray(-length))))).toEqual(
     Array(2).fill(bytes.subarray(-20)),
   );

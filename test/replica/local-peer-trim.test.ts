@@ -181,11 +181,13 @@ describe("a deletion with an unknown outcome", () => {
       stored = outcome;
     });
     await settle();
-    expect([store.marks.isMarked(KEY), stored]).toEqual([true, undefined]);
+    expect(store.marks.isMarked(KEY)).toBe(true);
+    expect(stored).toBeUndefined();
     held.open();
     expect(await deleting).toBe(true);
     await Promise.all([putting, cancelling]);
-    expect([stored, store.marks.isMarked(KEY)]).toEqual(["stored", false]);
+    expect(stored).toBe("stored");
+    expect(store.marks.isMarked(KEY)).toBe(false);
     expect(await store.has([KEY])).toMatchObject([{ state: "present" }]);
   });
 
@@ -197,7 +199,8 @@ describe("a deletion with an unknown outcome", () => {
     };
     await expect(store.finishTrim(KEY, "mark", generation)).rejects.toThrow("who knows");
     await store.cancelTrim(KEY, "mark");
-    expect([store.marks.isMarked(KEY), await ask()]).toEqual([true, refused("trimming")]);
+    expect(store.marks.isMarked(KEY)).toBe(true);
+    expect(await ask()).toEqual(refused("trimming"));
     await expect(store.put(KEY, source)).rejects.toThrow("who knows");
     await expect(store.resolveTrims()).rejects.toThrow("who knows");
     backend.deleting = async () => undefined;

@@ -159,7 +159,8 @@ describe("put", () => {
   test("is rejected if the node started to drain while the blob was sent", async () => {
     const { backend, store } = setUp({ draining: true });
     await expect(store.put(KEY, sourceOf(SMALL))).rejects.toMatchObject({ code: "READ_ONLY" });
-    expect([await backend.stat(KEY), store.activeCommits]).toEqual([null, 0]);
+    expect(await backend.stat(KEY)).toBeNull();
+    expect(store.activeCommits).toBe(0);
   });
 });
 
@@ -264,7 +265,8 @@ describe.each([
   test("is read only once for the scrub", async () => {
     const { backend, store } = await stored();
     const isRight = await verify((await store.getForScrub(LARGE_KEY)) as BlobBody, LARGE_KEY);
-    expect([isRight, backend.reads]).toEqual([true, 1]);
+    expect(isRight).toBe(true);
+    expect(backend.reads).toBe(1);
   });
 
   test("is hashed again after it was overwritten, and always for vouches", async () => {

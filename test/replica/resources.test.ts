@@ -136,12 +136,10 @@ describe("pooled buffers return", () => {
   test("when the last of two readers is done", async () => {
     const { pool, pieces } = pooled("ab");
     const whole = { kind: "whole", sizeBytes: 2, bytes: pieces[0]! } as const;
-    expect([
-      String(await bytesOf(sharedWhole(whole))),
-      pool.free.length,
-      String(await bytesOf(whole)),
-      pool.free.length,
-    ]).toEqual(["ab", 0, "ab", 1]);
+    expect(String(await bytesOf(sharedWhole(whole)))).toBe("ab");
+    expect(pool.free.length).toBe(0);
+    expect(String(await bytesOf(whole))).toBe("ab");
+    expect(pool.free.length).toBe(1);
   });
 });
 
@@ -221,7 +219,8 @@ describe("the local peer", () => {
       await expect(peer.get(KEY, { start: 1, end })).rejects.toMatchObject({ code: "BAD_RANGE" });
     backend.get.mockImplementation(() => clock.sleep(5_001).then(() => blob));
     await Promise.all([expect(peer.get(KEY)).rejects.toThrow("within 5000 ms"), clock.advance(5_001)]);
-    expect([blob.close.mock.calls.length, log.warn.mock.calls.length]).toEqual([3, 1]);
+    expect(blob.close.mock.calls.length).toBe(3);
+    expect(log.warn.mock.calls.length).toBe(1);
   });
 
   test("counts a damaged replica only if it is in quarantine", async () => {

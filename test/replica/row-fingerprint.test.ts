@@ -19,11 +19,9 @@ test.each([
   );
   const read = await peer.tryReadSmall(keyOfBytes(BYTES), 100, undefined, fingerprint);
   expect(fingerprint).toHaveLength(22);
-  expect([read === BYTES, read === null, backend.quarantine.mock.calls.length]).toEqual([
-    isGood,
-    !isGood,
-    isGood ? 0 : 1,
-  ]);
+  expect(read === BYTES).toEqual(isGood);
+  expect(read === null).toEqual(!isGood);
+  expect(backend.quarantine.mock.calls.length).toEqual(isGood ? 0 : 1);
 });
 
 test("a matching fingerprint does not count as a verification", async () => {

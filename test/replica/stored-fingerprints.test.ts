@@ -118,7 +118,9 @@ test("a range reads one block, after the upload and after a restart", async () =
 test("fingerprints with the former size of blocks are used as they are", async () => {
   await put();
   await restart(() => writeFileSync(fileOf(), fileFor(KEY, BYTES, FORMER_BLOCK_BYTES)));
-  expect([await readsForRange(), (await fetched()).equals(BYTES), log.warn.mock.calls]).toEqual([1, true, []]);
+  expect(await readsForRange()).toBe(1);
+  expect((await fetched()).equals(BYTES)).toBe(true);
+  expect(log.warn.mock.calls).toEqual([]);
 });
 
 test.each([0, 1, MIB - 1_000])("an upload of unknown size has fingerprints, with %i bytes of footer", async (size) => {
@@ -150,7 +152,8 @@ test.each([0, 64 * KIB, 320 * KIB - 1, 320 * KIB, 2 * MIB, BYTES.length - 1])(
     await restart(() => writeFileSync(disk.layout.blob(KEY), flipped(BYTES, at)));
     await expect(fetched({ start: at, end: at })).rejects.toMatchObject(CORRUPT);
     await restart();
-    expect([await inventory.isQuarantined(KEY), existsSync(fileOf())]).toEqual([true, false]);
+    expect(await inventory.isQuarantined(KEY)).toBe(true);
+    expect(existsSync(fileOf())).toBe(false);
   },
 );
 
@@ -197,7 +200,8 @@ test("the scrub judges by the hash, even if the fingerprints match", async () =>
     writeFileSync(disk.layout.blob(KEY), OTHER);
     writeFileSync(fileOf(), fileFor(KEY, OTHER));
   });
-  expect([await scrub(), await inventory.isQuarantined(KEY)]).toEqual([false, true]);
+  expect(await scrub()).toBe(false);
+  expect(await inventory.isQuarantined(KEY)).toBe(true);
 });
 
 test("uploads and reads work if fingerprints can be neither written nor read, which is reported once", async () => {

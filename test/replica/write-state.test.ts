@@ -209,7 +209,8 @@ describe("failed writes", () => {
       throw new CaskError("STORAGE_FAILED", "EROFS: read-only file system");
     });
     await probing;
-    expect([watch.isWriteable, watch.reason]).toEqual([false, expect.stringContaining("EROFS: read-only file system")]);
+    expect(watch.isWriteable).toBe(false);
+    expect(watch.reason).toEqual(expect.stringContaining("EROFS: read-only file system"));
     expect(errors.join()).toContain("EROFS");
     disk.probe = async () => undefined;
     await watch.probe();
@@ -221,11 +222,13 @@ describe("failed writes", () => {
     const { clock, watch, probing } = await failing(() => promise);
     await clock.advance(DISK_STALL_MS);
     await probing;
-    expect([watch.isWriteable, watch.isHanging]).toEqual([false, true]);
+    expect(watch.isWriteable).toBe(false);
+    expect(watch.isHanging).toBe(true);
     const again = watch.probe();
     resolve();
     await again;
-    expect([watch.isWriteable, watch.isHanging]).toEqual([true, false]);
+    expect(watch.isWriteable).toBe(true);
+    expect(watch.isHanging).toBe(false);
   });
 
   test("are not assumed on a busy disk as long as uploads become durable", async () => {
@@ -313,7 +316,8 @@ describe("another process with the same UUID", () => {
     await clock.advance(CONFLICT_READ_ONLY_MS - 1);
     expect(writes.isWriteable).toBe(false);
     await clock.advance(1);
-    expect([writes.inConflict, writes.isWriteable]).toEqual([false, true]);
+    expect(writes.inConflict).toBe(false);
+    expect(writes.isWriteable).toBe(true);
   });
 });
 

@@ -102,7 +102,8 @@ test("PeerTube streams public videos to pages, and private ones through itself",
   expect(await uploadLarge(video, { ACL: "public-read" })).toMatchObject({ Bucket });
   expect(await browse(url(video), { headers: { origin, range } })).toMatchObject({ status: 206, bytes, ...ALLOWED });
   for (const Key of await names("hls/1")) await s3.putObjectAcl({ Bucket, Key, ACL: "private" });
-  expect([(await browse(url(video))).status, await read(video, range)]).toEqual([403, bytes]);
+  expect((await browse(url(video))).status).toBe(403);
+  expect(await read(video, range)).toEqual(bytes);
   expect(await s3.headObject({ Bucket, Key: video })).toMatchObject({ ContentLength: LARGE.length });
 });
 
@@ -176,7 +177,8 @@ test("PostHog checks its bucket, and deletes the prefixes of old days", async ()
   const { CommonPrefixes = [] } = await s3.listObjects({ Bucket, Prefix: "recordings/", Delimiter: "/" });
   const Objects = (await names(CommonPrefixes[0]?.Prefix)).map((Key) => ({ Key }));
   await s3.deleteObjects({ Bucket, Delete: { Objects } });
-  expect([(await names()).length, await read("recordings/2026-01-02/a")]).toEqual([1, digest(SMALL)]);
+  expect((await names()).length).toBe(1);
+  expect(await read("recordings/2026-01-02/a")).toEqual(digest(SMALL));
 });
 
 // velero-plugin-for-aws/object_store.go

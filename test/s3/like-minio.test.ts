@@ -48,10 +48,8 @@ test.each(["GET /", "GET /minio/index.html", "HEAD /minio/login", "GET /minio/"]
 
 test("reports its region", async () => {
   const { body, headers } = await wide.boss.s3("GET /site?location");
-  expect([body, headers["x-amz-bucket-region"]]).toEqual([
-    expect.stringContaining('">home</LocationConstraint>'),
-    "home",
-  ]);
+  expect(body).toEqual(expect.stringContaining('">home</LocationConstraint>'));
+  expect(headers["x-amz-bucket-region"]).toBe("home");
 });
 
 test("any host name serves browsers, but cross-origin pages can't use the main port", async () => {
@@ -67,7 +65,8 @@ test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no permiss
   const origin = "https://a.app.test";
   const asked = { "access-control-request-method": "PUT", "access-control-request-headers": "content-type" };
   const preflight = async (from: string) => (await s3(`OPTIONS /${bucket}/a`, "", { ...asked, origin: from })).status;
-  expect([await preflight(origin), await preflight("https://b.test")]).toEqual([200, 403]);
+  expect(await preflight(origin)).toBe(200);
+  expect(await preflight("https://b.test")).toBe(403);
   expect(await s3(`PUT /${bucket}/a`, "", { origin })).toMatchObject({
     status: 403,
     headers: { "access-control-allow-origin": origin },

@@ -88,7 +88,8 @@ test("a long copy sends spaces, and SDKs get its result with the id of the versi
   expect(await raw.text()).toMatch(/^<\?xml [^>]*>\n +<CopyObjectResult /);
   const { VersionId, CopyObjectResult } = await copy("slow");
   const head = await s3.send(new S3.HeadObjectCommand({ Bucket, Key: "slow" }));
-  expect([VersionId, CopyObjectResult?.ETag]).toEqual([head.VersionId, head.ETag]);
+  expect(VersionId).toEqual(head.VersionId);
+  expect(CopyObjectResult?.ETag).toEqual(head.ETag);
   expect((await copyPart()).CopyPartResult?.ETag).toBe(head.ETag);
 });
 

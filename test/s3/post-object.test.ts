@@ -61,7 +61,8 @@ it("stores an object from a form, with the headers, metadata and tags in its fie
     Fields,
     Conditions: [["starts-with", "$key", "user/"]],
   });
-  expect([status, headers.get("location")]).toEqual([204, `${node.s3Url}/docs/user/f.txt`]);
+  expect(status).toBe(204);
+  expect(headers.get("location")).toBe(`${node.s3Url}/docs/user/f.txt`);
   const { Body, ...stored } = await read("user/f.txt");
   expect(await Body?.transformToString()).toBe("content");
   const expected = { ContentType: "text/x-test", CacheControl: "max-age=5", Metadata: { owner: "Ann" }, TagCount: 1 };
@@ -100,12 +101,14 @@ it.each<Record<string, string>>([
 it("refuses such metadata in a URL, too", async () => {
   const request = { method: "PUT", body: "a", headers: { authorization: "Bearer secret-of-app" } };
   const answer = await fetch(`${node.s3Url}/docs/unsendable?x-amz-meta-note=two%0Alines`, request);
-  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining("not a valid header")]);
+  expect(answer.status).toBe(400);
+  expect(await answer.text()).toEqual(expect.stringContaining("not a valid header"));
 });
 
 it("answers as the form wishes", async () => {
   const created = await post({ Fields: { success_action_status: "201" } });
-  expect([created.status, /<Key>(.*)<\/Key>/.exec(created.text)?.[1]]).toEqual([201, "a.txt"]);
+  expect(created.status).toBe(201);
+  expect(/<Key>(.*)<\/Key>/.exec(created.text)?.[1]).toBe("a.txt");
   const redirected = await post({ Fields: { success_action_redirect: "https://app.example.com/done?id=1" } });
   expect(redirected.status).toBe(303);
   expect(redirected.headers.get("location")).toMatch(

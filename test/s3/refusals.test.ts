@@ -101,7 +101,8 @@ test.each<[string, string, ToSend["headers"], number]>([
 
 test("takes a copy without a key for no other operation", async () => {
   const answer = await send("PUT", "/target/", { headers: { "x-amz-copy-source": "/docs/a" } });
-  expect([answer.status, (await send("HEAD", "/target")).status]).toEqual([400, 404]);
+  expect(answer.status).toBe(400);
+  expect((await send("HEAD", "/target")).status).toBe(404);
 });
 
 test("logs each refused name once", async () => {

@@ -137,7 +137,8 @@ test("an unexpected error is logged, and its text is not sent", async () => {
 
 test("reports the bucket region", async () => {
   const { status, headers } = await send("HEAD", "/docs");
-  expect([status, headers["x-amz-bucket-region"]]).toEqual([200, "us-east-1"]);
+  expect(status).toBe(200);
+  expect(headers["x-amz-bucket-region"]).toBe("us-east-1");
 });
 
 test("objects no longer expire after the lifecycle of their bucket was deleted", async () => {
@@ -151,7 +152,8 @@ test("objects no longer expire after the lifecycle of their bucket was deleted",
 test("an ACL gives the client all permissions", async () => {
   for (const path of ["/docs?acl", "/docs/a?acl"]) {
     const { status, body } = await send("GET", path);
-    expect([status, body]).toEqual([200, expect.stringContaining("<Permission>FULL_CONTROL</Permission>")]);
+    expect(status).toBe(200);
+    expect(body).toEqual(expect.stringContaining("<Permission>FULL_CONTROL</Permission>"));
   }
   const body = (await send("GET", "/docs/a?acl")).body;
   expect((await send("PUT", "/docs/a?acl", { body })).status).toBe(200);
@@ -180,5 +182,6 @@ test("headers have at most 8 KiB, and each request is numbered, counted and logg
   expect((await answer(8_192)).body).toMatch(/InvalidURI.*<RequestId>abababab00000000</);
   expect((await answer(8_193)).body).toMatch(/RequestHeaderSectionTooLarge.*<RequestId>abababab00000001</);
   expect(await answer(1, true)).toMatchObject({ body: "", destroyed: true });
-  expect([begin.mock.calls.length, log.debug.mock.calls.length]).toEqual([3, 3]);
+  expect(begin.mock.calls.length).toBe(3);
+  expect(log.debug.mock.calls.length).toBe(3);
 });

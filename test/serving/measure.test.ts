@@ -52,5 +52,6 @@ test.each([
     { method: asked } as IncomingMessage,
     { closed: true, writableFinished: true, statusCode: 201 } as ServerResponse,
   );
-  expect([observe.mock.calls, note.mock.calls]).toEqual([[[{ route, method, status: "201" }, 0]], noted]);
+  expect(observe.mock.calls).toEqual([[{ route, method, status: "201" }, 0]]);
+  expect(note.mock.calls).toEqual(noted);
 });

@@ -271,7 +271,8 @@ describe("system calls behave as on Linux", () => {
     expect((await files.stat("/d")).isDirectory()).toBe(true);
     await files.rename("/d/f", "/d/g");
     const after = await files.lstat("/d/g", { bigint: true });
-    expect([after.ino, after.mtimeNs]).toEqual([before.ino, before.mtimeNs]);
+    expect(after.ino).toEqual(before.ino);
+    expect(after.mtimeNs).toEqual(before.mtimeNs);
     expect(after.ctimeNs).toBeGreaterThan(before.ctimeNs);
     const entries = await files.readdir("/d", { withFileTypes: true });
     expect(entries.map((entry) => [entry.name, entry.isFile(), entry.isDirectory()])).toEqual([

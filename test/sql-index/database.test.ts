@@ -71,7 +71,8 @@ test("SQLite lets people read during a write, waits 5 s for other nodes, and del
   const keys = JSON.stringify(Array.from({ length: 5_001 }, (_, i) => `k${10_001 + i}`));
   await db.query("INSERT INTO cask_replicas SELECT value, 'a', 1 FROM json_array_elements($1)", keys);
   await db.run("INSERT INTO cask_node_states VALUES ('b', 'a', 'dead', '')");
-  expect([await tables.removeNode("a", ""), await tables.removeNode("a", "k15001")]).toEqual(["k15000", null]);
+  expect(await tables.removeNode("a", "")).toBe("k15000");
+  expect(await tables.removeNode("a", "k15001")).toBeNull();
   expect(await db.query("SELECT key FROM cask_replicas UNION SELECT node FROM cask_node_states")).toEqual([
     { key: "k15001" },
   ]);

@@ -9,16 +9,20 @@ const feedOf = (isReady = true) =>
   });
 
 test("compares all ids in parts when its source is ready, and again after a day", () => {
-  expect([feedOf(false).nextPart(0, 2), feedOf(false).isComparing]).toEqual([null, false]);
+  expect(feedOf(false).nextPart(0, 2)).toBeNull();
+  expect(feedOf(false).isComparing).toBe(false);
   const feed = feedOf();
   for (const part of [
     { after: "", last: "b", ids: ["a", "b"] },
     { after: "b", last: "z", ids: ["c"] },
   ]) {
-    expect([feed.isComparing, feed.nextPart(5, 2)]).toEqual([true, part]);
+    expect(feed.isComparing).toBe(true);
+    expect(feed.nextPart(5, 2)).toEqual(part);
     feed.compared(part, part.ids);
   }
-  expect([feed.isComparing, feed.waiting, feed.nextPart(86_400_004, 2)]).toEqual([false, 3, null]);
+  expect(feed.isComparing).toBe(false);
+  expect(feed.waiting).toBe(3);
+  expect(feed.nextPart(86_400_004, 2)).toBeNull();
   feed.compared(feed.nextPart(86_400_005, 2)!, []);
   feed.compareAll();
   expect(feed.nextPart(86_400_005, 2)?.after).toBe("");
@@ -29,7 +33,8 @@ test("takes a limited number of changes, and all of them can be put back", async
   const gone = Array.from({ length: 40 }, (_, i) => `${i}`);
   for (const id of ["a", ...gone, "b"]) feed.note(id);
   const changes = await feed.take(41);
-  expect([changes, feed.waiting]).toEqual([{ rows: [["a"]], gone }, 1]);
+  expect(changes).toEqual({ rows: [["a"]], gone });
+  expect(feed.waiting).toBe(1);
   feed.putBack(changes);
   expect(feed.waiting).toBe(42);
 });

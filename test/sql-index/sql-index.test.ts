@@ -274,7 +274,9 @@ test("changes beyond the limit are left to the next comparison", () => {
   const part = feed.nextPart(0, 10);
   if (part) feed.compared(part, []);
   for (let i = 0; i < 100_000; i++) feed.note(`k${i}`);
-  expect([feed.waiting, feed.isComparing]).toEqual([100_000, false]);
+  expect(feed.waiting).toBe(100_000);
+  expect(feed.isComparing).toBe(false);
   feed.note("one more");
-  expect([feed.waiting, feed.isComparing]).toEqual([100_000, true]);
+  expect(feed.waiting).toBe(100_000);
+  expect(feed.isComparing).toBe(true);
 });

@@ -12,12 +12,15 @@ test("a record whose state is unknown keeps its place, but is neither listed nor
   index.setPlace(key(1), PLACE);
   for (const digit of [2, 3, 4]) index.noteFile(key(digit));
   for (const digit of [1, 4]) index.delete(key(digit));
-  expect([index.count, index.has(key(1)), index.place(key(1))]).toEqual([2, false, PLACE]);
+  expect(index.count).toBe(2);
+  expect(index.has(key(1))).toBe(false);
+  expect(index.place(key(1))).toEqual(PLACE);
   expect([1, 2, 4].filter((digit) => index.mayBeFile(key(digit)))).toEqual([2]);
   expect(index.keysIn(WHOLE_RANGE, 1)).toEqual([key(2)]);
   expect(outcomeOf(() => index.digest())).toBe("DONT_KNOW");
   index.insert(key(1));
-  expect([index.count, index.has(key(1))]).toEqual([3, true]);
+  expect(index.count).toBe(3);
+  expect(index.has(key(1))).toBe(true);
   expect([{}, { offset: 8 }, { segment: 1 }].map((other) => index.isAt(key(1), { ...PLACE, ...other }))).toEqual([
     true,
     false,
@@ -25,7 +28,8 @@ test("a record whose state is unknown keeps its place, but is neither listed nor
   ]);
   index.delete(key(1));
   index.remove(key(1));
-  expect([index.count, index.place(key(1))]).toEqual([2, null]);
+  expect(index.count).toBe(2);
+  expect(index.place(key(1))).toBeNull();
 });
 
 test("keys that arrive in order fill each leaf of 4 KiB, and empty leaves are freed", () => {
@@ -42,5 +46,6 @@ test("a hidden record affects neither the digest nor the limit of another range"
   for (const digit of [1, 2, 3, 4]) index.setPlace(key(digit), PLACE);
   index.delete(key(4));
   const range = { from: key(1), to: key(3) };
-  expect([index.digest(range).count, index.keysIn(range, 1)]).toEqual([2, [key(1)]]);
+  expect(index.digest(range).count).toBe(2);
+  expect(index.keysIn(range, 1)).toEqual([key(1)]);
 });

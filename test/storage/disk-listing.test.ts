@@ -108,13 +108,12 @@ describe("the inventory", () => {
 
   test("passes limits on, and waits for the backend", async () => {
     const { steps, inventory, store } = inventoryOf();
-    expect([
-      await steps.of(store),
-      await steps.of(() => inventory.probe()),
-      await steps.of(() => inventory.close()),
-    ]).toEqual(["stage commit onChange", "probe", "close"]);
+    expect(await steps.of(store)).toBe("stage commit onChange");
+    expect(await steps.of(() => inventory.probe())).toBe("probe");
+    expect(await steps.of(() => inventory.close())).toBe("close");
     await inventory.tryReadSmall(KEY, 5);
-    expect([steps.args["stage"], steps.args["tryReadSmall"]]).toEqual([[3], [KEY, 5]]);
+    expect(steps.args["stage"]).toEqual([3]);
+    expect(steps.args["tryReadSmall"]).toEqual([KEY, 5]);
   });
 
   test.each([[[]], [[keyOfHex("f".repeat(40))]]])(
@@ -122,11 +121,10 @@ describe("the inventory", () => {
     async (listed) => {
       const { steps, inventory, store } = inventoryOf(...listed);
       await store();
-      expect([await steps.of(() => inventory.load()), await steps.of(() => inventory.load())]).toEqual([
-        "stat onChange",
-        "",
-      ]);
-      expect([inventory.mayBeHere(KEY), inventory.mayBeHere(FIRST_KEY)]).toEqual([true, false]);
+      expect(await steps.of(() => inventory.load())).toBe("stat onChange");
+      expect(await steps.of(() => inventory.load())).toBe("");
+      expect(inventory.mayBeHere(KEY)).toBe(true);
+      expect(inventory.mayBeHere(FIRST_KEY)).toBe(false);
     },
   );
 
@@ -142,16 +140,15 @@ describe("the inventory", () => {
   test("has asked the backend when it reports a failed change", async () => {
     const { steps, inventory, store } = inventoryOf();
     steps.answer("commit", EIO).answer("delete", EIO);
-    expect([await steps.of(store), await steps.of(() => inventory.delete(KEY, stub({})))]).toEqual([
-      "stage commit stat onChange !EIO",
-      "delete stat onChange !EIO",
-    ]);
+    expect(await steps.of(store)).toBe("stage commit stat onChange !EIO");
+    expect(await steps.of(() => inventory.delete(KEY, stub({})))).toBe("delete stat onChange !EIO");
   });
 
   test.each([[[]], [[KEY]]])("takes nothing from an aborted listing of %j", async (listed) => {
     const { inventory } = inventoryOf(...listed);
     await expect(inventory.load(AbortSignal.abort("gone"))).rejects.toBe("gone");
     await settle();
-    expect([inventory.ready, inventory.count]).toEqual([false, 0]);
+    expect(inventory.ready).toBe(false);
+    expect(inventory.count).toBe(0);
   });
 });

@@ -317,5 +317,6 @@ test("staged bytes are those on the disk whose commit had not begun, unless they
 test("a stage is reported until its file is removed", async () => {
   const stage = await stageOf(LARGE);
   const [, during] = await Promise.all([stage.abort(), disk.backend.space()]);
-  expect([during.hasStages, (await disk.backend.space()).hasStages]).toEqual([true, false]);
+  expect(during.hasStages).toBe(true);
+  expect((await disk.backend.space()).hasStages).toBe(false);
 });

@@ -136,12 +136,14 @@ describe("the key index", () => {
   ])("records a replica that %s finds missing, until it exists again", async (_, act) => {
     const { inner, inventory, keys } = await loaded(2);
     const key = keys[0] as Key;
-    expect([inventory.wasHere(key), inventory.wasHere(keyOfBytes(bytesOf(10)))]).toEqual([true, false]);
+    expect(inventory.wasHere(key)).toBe(true);
+    expect(inventory.wasHere(keyOfBytes(bytesOf(10)))).toBe(false);
     const kept = (await fetchBlob(inner, key)) as Buffer;
     inner.vanish(key);
     await act(inventory, key);
     await settle();
-    expect([inventory.count, inventory.wasHere(key)]).toEqual([1, true]);
+    expect(inventory.count).toBe(1);
+    expect(inventory.wasHere(key)).toBe(true);
     expect(await inventory.stat(key)).toBeNull();
     await settle();
     expect(inventory.wasHere(key)).toBe(true);

@@ -118,7 +118,8 @@ test("segments note a loss durably, and write a checkpoint when enough has chang
   const syncsItself = process.platform === "linux";
   const [first, appended] = ["write+stat+stat", "write+stat"].map((each) => (syncsItself ? each : `${each}+datasync`));
   const opened = jest.spyOn(options.files, "open");
-  expect([await store(), await ifDue()]).toEqual([`open write sync ${SYNCED} onCreated ${first}`, ""]);
+  expect(await store()).toBe(`open write sync ${SYNCED} onCreated ${first}`);
+  expect(await ifDue()).toBe("");
   const [, flags] = opened.mock.calls[0] as unknown[];
   expect((Number(flags) & constants.O_DSYNC) !== 0).toBe(syncsItself);
   expect([await store(), await ifDue()]).toEqual([appended, checkpoint]);
@@ -169,7 +170,8 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   expect(await steps.of(() => backend.quarantine(KEY, seenAt(place)))).toBe("read quarantineBytes delete");
   expect([steps.args["quarantineBytes"], segments.set.index.mayBeFile(KEY)]).toEqual([[KEY, new Uint8Array()], true]);
   steps.answer("read", { bytes: BYTES, isIntact: true }, { bytes: BYTES, isIntact: false });
-  expect([await commit(3), await commit(3)]).toEqual(["read isInPlace move", "read move"]);
+  expect(await commit(3)).toBe("read isInPlace move");
+  expect(await commit(3)).toBe("read move");
   expect(await steps.answer("move", EIO).of(async () => backend.tryReadSmall(KEY, 3))).toBe("read move onNotice");
   expect(steps.result).not.toHaveProperty("generation", seenAt(place));
   expect(await steps.of(() => backend.compact(new AbortController().signal))).toBe("checkpointIfDue deleteLeftovers");
@@ -227,11 +229,9 @@ describe("a disk", () => {
 
   test("restores headers before a complete listing, and knows listed files until they are deleted", async () => {
     const { steps, backend, index } = await diskOf(() => null);
-    expect([
-      await steps.of(() => listOf(backend.keys(KEY))),
-      await steps.of(() => listOf(backend.keys())),
-      index.count,
-    ]).toEqual(["", "restoreHeaders", 1]);
+    expect(await steps.of(() => listOf(backend.keys(KEY)))).toBe("");
+    expect(await steps.of(() => listOf(backend.keys()))).toBe("restoreHeaders");
+    expect(index.count).toBe(1);
     await backend.delete(KEY, stub({}));
     expect(index.count).toBe(0);
   });
@@ -268,10 +268,8 @@ test("an unreadable quarantine is not taken for an empty one", async () => {
   await quarantine.take(KEY, "a");
   expect(steps.args["rename"]?.[1]).toMatch(/^\/data\/quarantine\/\w{40}\.\w{16}$/);
   steps.answer("lstat", EIO).answer("readdir", EIO);
-  expect([await steps.of(() => quarantine.holds(KEY)), await steps.of(() => quarantine.count())]).toEqual([
-    "lstat !STORAGE_FAILED",
-    "readdir !STORAGE_FAILED",
-  ]);
+  expect(await steps.of(() => quarantine.holds(KEY))).toBe("lstat !STORAGE_FAILED");
+  expect(await steps.of(() => quarantine.count())).toBe("readdir !STORAGE_FAILED");
 });
 
 test.each<[string, (files: FileSystem) => Promise<unknown>]>([
@@ -331,7 +329,9 @@ describe("a staged upload", () => {
     );
     const syncsAfter = (bytes: number) =>
       stage.write(Buffer.alloc(bytes)).then(() => handle.datasync.mock.calls.length);
-    expect([await syncsAfter(2 ** 22 - 1), await syncsAfter(1), await syncsAfter(2 ** 24 - 1)]).toEqual([0, 1, 1]);
+    expect(await syncsAfter(2 ** 22 - 1)).toBe(0);
+    expect(await syncsAfter(1)).toBe(1);
+    expect(await syncsAfter(2 ** 24 - 1)).toBe(1);
     const waiting = syncsAfter(1);
     expect(await Promise.race([waiting, settle()])).toBeUndefined();
     sync.resolve();
@@ -346,10 +346,8 @@ describe("a staged upload", () => {
     expect(calls.join(", ")).toBe(`open ${round}, ${round}`);
     expect(steps.args["open"]).toEqual([expect.stringMatching(/^\/data\/stage\/\w{32}$/), expect.any(Number), 0o644]);
     steps.answer("diskSpace", { freeBytes: 67_108_863, totalBytes: 2 ** 40 });
-    expect([await write(8_388_608), await steps.of(() => stage.abort())]).toEqual([
-      "diskSpace !NO_SPACE",
-      "close unlink onEnd",
-    ]);
+    expect(await write(8_388_608)).toBe("diskSpace !NO_SPACE");
+    expect(await steps.of(() => stage.abort())).toBe("close unlink onEnd");
   });
 
   test.each<[string, (stage: DiskStage) => Promise<unknown>]>([

@@ -119,11 +119,9 @@ test("folders that another deletion has removed are skipped, but other errors ar
   const { steps, files } = setUp();
   const remove = () => steps.of(() => removeEmptyParents(files, "/data/a/b/c", "/data"));
   steps.answer("rmdir", systemError("ENOENT"), systemError("ENOTEMPTY"), EIO).answer("open", systemError("ENOENT"));
-  expect([await remove(), steps.args["open"]?.[0], await remove()]).toEqual([
-    "rmdir rmdir open open",
-    "/data",
-    "rmdir !EIO",
-  ]);
+  expect(await remove()).toBe("rmdir rmdir open open");
+  expect(steps.args["open"]?.[0]).toBe("/data");
+  expect(await remove()).toBe("rmdir !EIO");
 });
 
 test("a short write is continued where it ended", async () => {
@@ -143,14 +141,13 @@ test("a file stays open for further reads, and is closed after the last one when
   const open = new OpenFiles(files, 1);
   const use = (first = () => undefined as unknown) =>
     steps.of(() => open.use("a", (handle) => Promise.resolve(first()).then(() => handle.read())));
-  expect([await use(), await use(), await use(() => open.drop("a")), await use(() => open.close())]).toEqual([
-    "open read",
-    "read",
-    "read close",
-    "open read close",
-  ]);
+  expect(await use()).toBe("open read");
+  expect(await use()).toBe("read");
+  expect(await use(() => open.drop("a"))).toBe("read close");
+  expect(await use(() => open.close())).toBe("open read close");
   steps.answer("open", EIO);
-  expect([await use(), await use()]).toEqual(["open !EIO", "open !EIO"]);
+  expect(await use()).toBe("open !EIO");
+  expect(await use()).toBe("open !EIO");
 });
 
 describe("a staged upload", () => {
@@ -174,7 +171,8 @@ describe("a staged upload", () => {
     const { steps, free, staging } = setUp();
     const begin = (bytes: number) => steps.of(() => staging.begin(commit, bytes));
     free(STAGE_RESERVE_BYTES + 2);
-    expect([await begin(2), await begin(1)]).toEqual(["statfs", "statfs"]);
+    expect(await begin(2)).toBe("statfs");
+    expect(await begin(1)).toBe("statfs");
     for (let i = 0; i < 8; i++) expect(await begin(MIB)).toBe("");
     expect(await begin(1)).toBe("statfs");
   });
@@ -328,10 +326,8 @@ describe("compaction", () => {
     expect(await segmentsOf(112, 64).step()).toBe("");
     const { steps, step } = segmentsOf(113, 64);
     expect(await step()).toBe("readRecords take move deleteAgain drop");
-    expect([steps.args["take"], steps.args["deleteAgain"]]).toEqual([
-      [56, signal],
-      [[{ key: KEY, target: { segment: 2 } }]],
-    ]);
+    expect(steps.args["take"]).toEqual([56, signal]);
+    expect(steps.args["deleteAgain"]).toEqual([[{ key: KEY, target: { segment: 2 } }]]);
   });
 
   test("keeps a segment with a corrupt replica, and does not read it again", async () => {
@@ -391,11 +387,9 @@ describe("on S3", () => {
       const { steps, waits, removal } = deleting();
       steps.answer("remove", ...statuses.map(answered), null);
       expect(await steps.of(() => removal.remove(KEY, "a", STAT))).toBe(`open close ${SYNCED} ${expected}`);
-      expect([waits, steps.result, steps.args["remove"]]).toEqual([
-        waited,
-        result,
-        ["a", statuses[0] === 501 ? undefined : "e"],
-      ]);
+      expect(waits).toEqual(waited);
+      expect(steps.result).toEqual(result);
+      expect(steps.args["remove"]).toEqual(["a", statuses[0] === 501 ? undefined : "e"]);
     },
   );
 
@@ -405,7 +399,8 @@ describe("on S3", () => {
     for (const expected of ["sleep unlink", ""]) expect(await steps.of(() => removal.settled(KEY))).toBe(expected);
     for (const name of ["a", "b"]) removal.notePut(name);
     expect(await steps.of(() => removal.remove(KEY, "a", STAT))).toMatch(/^sleep open/);
-    expect([waits, steps.args["sleep"]?.[1]]).toEqual([[60_000, 60_000], signal]);
+    expect(waits).toEqual([60_000, 60_000]);
+    expect(steps.args["sleep"]?.[1]).toEqual(signal);
   });
 
   test("a corrupt object is kept before it is replaced, and a write counts if its object is there", async () => {
@@ -459,13 +454,12 @@ describe("on S3", () => {
     await expect(leasing(100_000).owner.take()).rejects.toThrow(/lease 100 s ago.*start in 20 s/);
     const { steps, owner, clock } = leasing(120_000);
     expect(await steps.of(() => owner.take())).toBe(`read open close write ${RENEWED} write`);
-    expect([steps.args["write"], steps.args["put"]?.[3]]).toEqual([[["0123abcd"]], { ifMatch: "e" }]);
+    expect(steps.args["write"]).toEqual([["0123abcd"]]);
+    expect(steps.args["put"]?.[3]).toEqual({ ifMatch: "e" });
     for (const expected of [RENEWED, ""]) expect(await steps.of(() => owner.release())).toBe(expected);
-    expect([
-      clock.pendingTimers,
-      await steps.of(() => owner.assertOurs()),
-      await steps.of(() => owner.renew()),
-    ]).toEqual([0, "!ROOT_IN_USE", "!ROOT_IN_USE"]);
+    expect(clock.pendingTimers).toBe(0);
+    expect(await steps.of(() => owner.assertOurs())).toBe("!ROOT_IN_USE");
+    expect(await steps.of(() => owner.renew())).toBe("!ROOT_IN_USE");
   });
 
   test("a write needs a lease that is less than a minute old", async () => {

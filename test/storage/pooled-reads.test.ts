@@ -51,5 +51,6 @@ test("a read that hangs keeps its buffer after its caller has given up", async (
   const backend = { tryReadSmall: () => readPooled(stub({ read }), 100 * KIB, 0) };
   const reading = new LocalPeer(stub({ backend, clock })).tryReadSmall(keyOfBytes(bytesOf(1)), 100);
   await clock.advance(1_000);
-  expect([await reading, isPooled(read.mock.calls[0]?.[0] as Buffer)]).toEqual([null, true]);
+  expect(await reading).toBeNull();
+  expect(isPooled(read.mock.calls[0]?.[0] as Buffer)).toBe(true);
 });

@@ -70,7 +70,8 @@ test.each([
       last = chunk.at(-1);
       releaseBuffer(chunk);
     }
-    expect([length, last]).toEqual([sizeBytes, BYTES[sizeBytes - 1]]);
+    expect(length).toEqual(sizeBytes);
+    expect(last).toEqual(BYTES[sizeBytes - 1]);
   }
 });
 
@@ -132,7 +133,8 @@ describe("a range that is read at once", () => {
     expect(taken.every(isPooled)).toBe(true);
     const other = await whole().next();
     const small = await whole(READ_CHUNK_BYTES - 1).next();
-    expect([isPooled(other), isPooled(small)]).toEqual([false, false]);
+    expect(isPooled(other)).toBe(false);
+    expect(isPooled(small)).toBe(false);
     expect(other).toHaveLength(WHOLE_BLOB_MAX_BYTES);
     for (const bytes of taken) releaseBuffer(bytes);
     const again = await whole(READ_CHUNK_BYTES).next();
@@ -163,13 +165,13 @@ test("reads 64 KiB and then 1 MiB at a time into pooled buffers, and nothing beh
     [1_048_576, true],
   ]);
   expect(file.reads.map(({ at }) => at)).toEqual([0, 65_536, 1_114_112]);
-  expect([(await next()).length, await next(), file.reads.length]).toEqual([1, undefined, 3]);
+  expect((await next()).length).toBe(1);
+  expect(await next()).toBeUndefined();
+  expect(file.reads.length).toBe(3);
   for (const bytes of chunks) releaseBuffer(bytes);
 });
 
 test("an empty range has no chunk, and one of 64 KiB needs no pooled buffer", async () => {
-  expect([await setUp(0, { end: -1 }).next(), isPooled(await setUp(0, { end: 65_535 }).next())]).toEqual([
-    undefined,
-    false,
-  ]);
+  expect(await setUp(0, { end: -1 }).next()).toBeUndefined();
+  expect(isPooled(await setUp(0, { end: 65_535 }).next())).toBe(false);
 });

@@ -129,7 +129,8 @@ describe("a data folder", () => {
     const [name] = await readdir(layout.quarantine);
     await writeFile(join(layout.quarantine, "notes.txt"), "of the operator");
     await rm(join(layout.quarantine, name as string)); // like an operator who has examined it
-    expect([await again.isQuarantined(rotten.key), await again.quarantinedCount()]).toEqual([false, 0]);
+    expect(await again.isQuarantined(rotten.key)).toBe(false);
+    expect(await again.quarantinedCount()).toBe(0);
     await again.close();
   });
 

@@ -25,7 +25,8 @@ test.each([
     Promise.reject({ $metadata: { httpStatusCode } }),
   );
   await clock.advance(5_000);
-  expect([begunMs, clock.pendingTimers]).toEqual([times, 0]);
+  expect(begunMs).toEqual(times);
+  expect(clock.pendingTimers).toBe(0);
   expect(traffic).toEqual({
     requests: { write: times.length },
     retries: times.length - 1,
@@ -59,7 +60,8 @@ test.each([
   await clock.advance(ms);
   caller.abort(new Error("enough"));
   await clock.advance(60_000);
-  expect([await failure, traffic.retries]).toEqual([`${ms}: enough`, retries]);
+  expect(await failure).toBe(`${ms}: enough`);
+  expect(traffic.retries).toEqual(retries);
 });
 
 describe("the client", () => {

@@ -106,7 +106,8 @@ test("a quarantine waits for pending deletes too, because the replica could disa
     return undefined;
   };
   expect(await second.quarantine(key, generation)).toBe(false);
-  expect([await second.stat(key), await second.isQuarantined(key)]).toEqual([null, false]);
+  expect(await second.stat(key)).toBeNull();
+  expect(await second.isQuarantined(key)).toBe(false);
   await second.close();
 });
 

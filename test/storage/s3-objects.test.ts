@@ -109,7 +109,8 @@ test("finds an object that appears while its absence is confirmed", async () => 
   send.mockRejectedValueOnce({ $metadata: { httpStatusCode: 404 } });
   expect(await objects.head("a")).toEqual({ etag: "e", sizeBytes: 1, modifiedMs: 0, generation: "e 1 0 " });
   expect(send.mock.calls.map(([{ input }]) => input.Range)).toEqual([undefined, "bytes=0-0", undefined]);
-  expect([answer.Body.destroyed, answer.Body.emit("error", new Error("late"))]).toEqual([true, true]);
+  expect(answer.Body.destroyed).toBe(true);
+  expect(answer.Body.emit("error", new Error("late"))).toBe(true);
 });
 
 test.each([{}, { IsTruncated: true }, { IsTruncated: false, KeyCount: 1 }])(
@@ -150,7 +151,9 @@ describe("an opened object", () => {
     const reading = listOf(replica.chunks(0, 1));
     await settle();
     first.write("bc");
-    expect([(await reading).map(String), first.destroyed, clock.pendingTimers]).toEqual([["a", "b"], true, 0]);
+    expect((await reading).map(String)).toEqual(["a", "b"]);
+    expect(first.destroyed).toBe(true);
+    expect(clock.pendingTimers).toBe(0);
   });
 
   test.each([0, 1])(
@@ -160,7 +163,8 @@ describe("an opened object", () => {
       first.write("ab");
       second.write("b");
       const reading = listOf(replica.chunks(start, 1));
-      expect([await isPending(reading), first.destroyed]).toEqual([true, start > 0]);
+      expect(await isPending(reading)).toBe(true);
+      expect(first.destroyed).toEqual(start > 0);
       await replica.close();
       await expect(reading).rejects.toThrow("a was closed");
       expect(clock.sleep).not.toHaveBeenCalled();
@@ -169,6 +173,7 @@ describe("an opened object", () => {
 
   test("releases the response of an empty blob", async () => {
     const { replica, first } = opened(0);
-    expect([await listOf(replica.chunks()), first.destroyed]).toEqual([[], true]);
+    expect(await listOf(replica.chunks())).toEqual([]);
+    expect(first.destroyed).toBe(true);
   });
 });

@@ -33,7 +33,8 @@ test("only clear refusals are not repeated, and only unclear failures may still 
       { ...answered(400), $retryable: {} },
     ].filter(isRefusal),
   ).toEqual([]);
-  expect([isRefusal({ name: "CredentialsProviderError" }), mayStillHappen(null)]).toEqual([true, true]);
+  expect(isRefusal({ name: "CredentialsProviderError" })).toBe(true);
+  expect(mayStillHappen(null)).toBe(true);
 });
 
 describe("the quarantine", () => {
@@ -64,10 +65,12 @@ describe("the quarantine", () => {
     const { names, clock, quarantine } = setUp("kept", "foreign");
     await clock.advance(1_000);
     await quarantine.load();
-    expect([await quarantine.holds(KEY), await quarantine.count()]).toEqual([true, 1]);
+    expect(await quarantine.holds(KEY)).toBe(true);
+    expect(await quarantine.count()).toBe(1);
     names.clear();
     await clock.advance(59_999);
-    expect([await quarantine.holds(KEY), await quarantine.count()]).toEqual([false, 1]);
+    expect(await quarantine.holds(KEY)).toBe(false);
+    expect(await quarantine.count()).toBe(1);
     await clock.advance(1);
     expect(await quarantine.count()).toBe(0);
   });
@@ -82,7 +85,8 @@ describe("the quarantine", () => {
     expect(close).toHaveBeenCalledTimes(downloads);
     expect(await quarantine.count()).toBe(0);
     await quarantine.keep(KEY, "a", stub({ sizeBytes }));
-    expect([await quarantine.holds(KEY), await quarantine.count()]).toEqual([true, 1]);
+    expect(await quarantine.holds(KEY)).toBe(true);
+    expect(await quarantine.count()).toBe(1);
   });
 });
 
@@ -129,10 +133,8 @@ test("a listing starts right before its first key, and knows only names below it
     "blobs/sha1/",
     `blobs/sha1/${zeros}1`,
   ]);
-  expect([layout.keyOf(`other/sha1/${hexOf(KEY)}`), layout.keyOfQuarantined(layout.quarantined(KEY, "ab"))]).toEqual([
-    null,
-    KEY,
-  ]);
+  expect(layout.keyOf(`other/sha1/${hexOf(KEY)}`)).toBeNull();
+  expect(layout.keyOfQuarantined(layout.quarantined(KEY, "ab"))).toEqual(KEY);
 });
 
 describe("uploads", () => {
@@ -227,7 +229,8 @@ describe("the backend", () => {
   test("cleans up only under its lease, and releases everything if it can't start", async () => {
     const { steps, open } = setUp();
     const begin = "mkdir stat stat readdir unlink list take removeStray";
-    expect([await steps.of(open), steps.args["list"]]).toEqual([`${begin} load load`, ["n/", undefined, 1]]);
+    expect(await steps.of(open)).toBe(`${begin} load load`);
+    expect(steps.args["list"]).toEqual(["n/", undefined, 1]);
     steps.answer("removeStray", 1).answer("load", new Error("no"));
     expect(await steps.of(open)).toBe(`${begin} onNotice load release close unlock !STORAGE_FAILED`);
     expect(await steps.answer("mkdir", new Error("no")).of(open)).toBe("mkdir !BAD_ROOT");
@@ -243,10 +246,8 @@ describe("the backend", () => {
   test("closes once, and refuses all work afterwards", async () => {
     const { steps, open } = setUp();
     const backend = await open();
-    expect([await steps.of(() => backend.close()), await steps.of(() => backend.close())]).toEqual([
-      "abortAll release close unlock",
-      "",
-    ]);
+    expect(await steps.of(() => backend.close())).toBe("abortAll release close unlock");
+    expect(await steps.of(() => backend.close())).toBe("");
     for (const work of [
       () => backend.stage(),
       () => backend.space(),

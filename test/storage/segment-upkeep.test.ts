@@ -68,7 +68,8 @@ test("a segment ends at 256 MiB", async () => {
   const { disk, segments } = await withRecord();
   segments.set.get(1)!.endBytes = 268_435_456 - 55;
   await segments.store(KEY, BYTES, null);
-  expect([segments.find(KEY)?.segment, disk.bytesOf(FIRST).length]).toEqual([2, 120]);
+  expect(segments.find(KEY)?.segment).toBe(2);
+  expect(disk.bytesOf(FIRST).length).toBe(120);
 });
 
 test("the last segment has the id 16,777,215", async () => {
@@ -108,17 +109,16 @@ test("a record is intact only with its own key and size, and is moved only while
     segments.read(KEY, { ...PLACE, sizeBytes: 2 }),
   ];
   expect((await Promise.all(reads)).map(({ isIntact }) => isIntact)).toEqual([true, false, false]);
-  expect([await segments.move(KEY, PLACE), await segments.move(KEY, PLACE), usageOf(segments)]).toEqual([
-    true,
-    true,
-    [[224, 56, [[1, 1]]]],
-  ]);
+  expect(await segments.move(KEY, PLACE)).toBe(true);
+  expect(await segments.move(KEY, PLACE)).toBe(true);
+  expect(usageOf(segments)).toEqual([[224, 56, [[1, 1]]]]);
 });
 
 test("a missing segment is not in place, and an unreadable one is an error", async () => {
   const { disk, segments } = await withRecord();
   disk.beforeCall = () => ENOENT;
-  expect([await segments.isInPlace(PLACE), await segments.isInPlace({ ...PLACE, segment: 2 })]).toEqual([false, false]);
+  expect(await segments.isInPlace(PLACE)).toBe(false);
+  expect(await segments.isInPlace({ ...PLACE, segment: 2 })).toBe(false);
   disk.beforeCall = ({ name, path }) => (name === "stat" && path === FIRST ? EIO : undefined);
   await expect(segments.isInPlace(PLACE)).rejects.toThrow(`looking for ${FIRST}: EIO`);
 });
@@ -189,10 +189,8 @@ describe("a start", () => {
     disk.beforeCall = ({ name }) => void calls.push(name);
     const { segments, notices } = await open(disk);
     expect(calls.join(" ")).toMatch(/write datasync close .*truncate sync close open$/);
-    expect([disk.bytesOf(FIRST).length, notices]).toEqual([
-      120,
-      [`${FIRST}: removed 5 bytes at the end, whose writing a crash interrupted`],
-    ]);
+    expect(disk.bytesOf(FIRST).length).toBe(120);
+    expect(notices).toEqual([`${FIRST}: removed 5 bytes at the end, whose writing a crash interrupted`]);
     await segments.store(KEY, BYTES, null);
     expect(segments.find(KEY)).toEqual({ ...PLACE, offset: 120 });
   });
@@ -203,12 +201,10 @@ describe("a start", () => {
     disk.beforeCall = ({ name, path }) => (name === failing && path === FIRST ? EIO : undefined);
     const { segments } = await open(disk);
     await segments.store(KEY, BYTES, null);
-    expect([segments.hasUnread, usageOf(segments)]).toEqual([
-      true,
-      [
-        [125, 0, []],
-        [120, 56, []],
-      ],
+    expect(segments.hasUnread).toBe(true);
+    expect(usageOf(segments)).toEqual([
+      [125, 0, []],
+      [120, 56, []],
     ]);
   });
 

@@ -203,7 +203,8 @@ describe("the zeros after a run of small records", () => {
       });
       const again = await open(disk.crash(new SeededRandom(seed)));
       const keys = await listKeys(again);
-      expect([again.hasLost, keys]).toEqual([false, expect.arrayContaining(blobs.slice(0, count).map(keyOfBytes))]);
+      expect(again.hasLost).toBe(false);
+      expect(keys).toEqual(expect.arrayContaining(blobs.slice(0, count).map(keyOfBytes)));
       for (const key of keys) expect(keyOfBytes((await fetchBlob(again, key)) as Buffer)).toBe(key);
     }
   });
@@ -219,7 +220,8 @@ test("reports a record that has lost only its padding, and gives its key no othe
   disk.rot(FIRST, (bytes) => bytes.subarray(0, SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES + cut.length));
   const backend = await open(disk);
   await storeBlob(backend, next);
-  expect([backend.hasLost, await listKeys(backend)]).toEqual([true, [keyOfBytes(next)]]);
+  expect(backend.hasLost).toBe(true);
+  expect(await listKeys(backend)).toEqual([keyOfBytes(next)]);
 });
 
 test("a version without segments rejects the folder, because it would report the blobs in them as absent", async () => {
@@ -706,6 +708,7 @@ test("an erasure compacts exactly the segments with deleted data, also the activ
   expect(before.filter((name) => segmentsIn(disk).includes(name))).toEqual(before.slice(1, -1));
   const again = await killed(disk, options);
   again.beginErasure();
-  expect([backend.unerasedCount, again.unerasedCount]).toEqual([0, 0]);
+  expect(backend.unerasedCount).toBe(0);
+  expect(again.unerasedCount).toBe(0);
   expect(await listKeys(again)).toEqual(blobs.map(keyOfBytes).sort());
 });

@@ -119,7 +119,8 @@ it("serves the headers and ranges of blobs", async () => {
   for (const size of [10, 3_000_000]) {
     const { key } = await store("y".repeat(size));
     const head = await fetch(blobUrl(key), { method: "HEAD" });
-    expect([head.status, head.headers.get("content-length")]).toEqual([200, String(size)]);
+    expect(head.status).toBe(200);
+    expect(head.headers.get("content-length")).toEqual(String(size));
     expect(await (await fetch(blobUrl(key), { headers: { range: "bytes=0-3" } })).text()).toBe("yyyy");
   }
 });

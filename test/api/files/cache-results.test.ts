@@ -55,7 +55,8 @@ it.each([
   expect((await send("PUT", path, result)).status).toBe(200);
   expect(Buffer.from(await (await send("GET", path)).arrayBuffer())).toEqual(result);
   await send("DELETE", `cas/${hashOf(missing)}`);
-  expect([(await send("GET", path)).status, (await send("HEAD", path)).status]).toEqual([404, 404]);
+  expect((await send("GET", path)).status).toBe(404);
+  expect((await send("HEAD", path)).status).toBe(404);
   await put(missing);
   expect((await send("HEAD", path)).status).toBe(200);
 });

@@ -27,7 +27,8 @@ it("stores artifacts of Turborepo with their tag", async () => {
   expect(await (await send("GET", "v8/artifacts/status", "dev")).json()).toEqual({ status: "enabled" });
   expect((await send("PUT", "v8/artifacts/abc?slug=x", "main", "built", { "x-artifact-tag": "t" })).status).toBe(200);
   const answer = await send("GET", "v8/artifacts/abc", "dev");
-  expect([await answer.text(), answer.headers.get("x-artifact-tag")]).toEqual(["built", "t"]);
+  expect(await answer.text()).toBe("built");
+  expect(answer.headers.get("x-artifact-tag")).toBe("t");
   expect((await send("HEAD", "v8/artifacts/none", "dev")).status).toBe(404);
   expect((await send("POST", "v8/artifacts/events", "main", "[]")).status).toBe(200);
 });
@@ -80,10 +81,8 @@ it("returns what Turborepo stored with an artifact, and says which ones exist", 
 it("allows Turborepo to send its token, which the preflight does not have", async () => {
   const asked = { "access-control-request-headers": "Authorization, User-Agent" };
   const answer = await fetch(`${node.url}/cache/v8/artifacts/abc`, { method: "OPTIONS", headers: asked });
-  expect([answer.status, answer.headers.get("access-control-allow-headers")]).toEqual([
-    204,
-    "Authorization, User-Agent",
-  ]);
+  expect(answer.status).toBe(204);
+  expect(answer.headers.get("access-control-allow-headers")).toBe("Authorization, User-Agent");
   expect(answer.headers.get("access-control-allow-origin")).toBeNull();
 });
 
@@ -107,7 +106,8 @@ it("tells clients of WebDAV that each folder exists, and which files do", async 
 it("answers an entry that Nx may not store with a status that does not end the build", async () => {
   const small = await startNode({ CASK_MAX_UPLOAD_SIZE: "1000" });
   const put = (path: string) => fetch(`${small.url}/cache/${path}`, { method: "PUT", body: "x".repeat(1_001) });
-  expect([(await put("v1/cache/1")).status, (await put("other")).status]).toEqual([409, 413]);
+  expect((await put("v1/cache/1")).status).toBe(409);
+  expect((await put("other")).status).toBe(413);
   await small.stop();
 });
 
@@ -122,8 +122,10 @@ it("keeps entries of a key with a bucket of its own away from others", async () 
   await send("PUT", "shared", "main", "trusted");
   await send("PUT", "mine", "fork", "fork's");
   await send("PUT", "shared", "fork", "poisoned");
-  expect([await read("shared", "fork"), await read("mine", "fork")]).toEqual(["poisoned", "fork's"]);
-  expect([await read("shared", "dev"), await read("mine", "dev")]).toEqual(["trusted", 404]);
+  expect(await read("shared", "fork")).toBe("poisoned");
+  expect(await read("mine", "fork")).toBe("fork's");
+  expect(await read("shared", "dev")).toBe("trusted");
+  expect(await read("mine", "dev")).toBe(404);
   await send("DELETE", "shared", "fork");
   expect(await read("shared", "fork")).toBe("trusted");
 });

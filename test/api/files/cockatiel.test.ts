@@ -53,7 +53,8 @@ async function locationOf(path: string): Promise<string | undefined> {
 describe("an upload", () => {
   test("is stored under a name with the time and the hash of its bytes", async () => {
     const { status, headers } = await put("/foo/bar.txt");
-    expect([status, headers.get("location")]).toEqual([201, `/foo/bar_${SECONDS}_${SHA1}.txt`]);
+    expect(status).toBe(201);
+    expect(headers.get("location")).toBe(`/foo/bar_${SECONDS}_${SHA1}.txt`);
     expect(headers.get("x-cask-copies")).toBe("1/1");
     expect(await (await ask(`/foo/bar_${SECONDS}_${SHA1}.txt`)).text()).toBe(HELLO);
     expect((await ask("/foo/bar.txt")).status).toBe(404);
@@ -62,7 +63,8 @@ describe("an upload", () => {
   test("of the same bytes under the same name in the same second answers 302", async () => {
     const path = await stored("/twice.txt");
     const { status, headers } = await put("/twice.txt");
-    expect([status, headers.get("location")]).toEqual([302, path]);
+    expect(status).toBe(302);
+    expect(headers.get("location")).toEqual(path);
     clock.set((SECONDS + 1) * 1_000);
     expect(await stored("/twice.txt")).not.toBe(path);
   });
@@ -144,7 +146,8 @@ describe("a download", () => {
     const path = await stored("/headers.txt");
     for (const method of ["GET", "HEAD"]) {
       const { status, headers } = await ask(path, { method });
-      expect([status, headers.get("content-type")]).toEqual([200, "text/plain; charset=utf-8"]);
+      expect(status).toBe(200);
+      expect(headers.get("content-type")).toBe("text/plain; charset=utf-8");
       expect(headers.get("cache-control")).toBe("max-age=31536000");
       expect(headers.get("x-content-sha1")).toBe(SHA1);
       expect(headers.get("content-length")).toBe(String(HELLO.length));
@@ -155,7 +158,8 @@ describe("a download", () => {
     const path = await stored("/cached.txt");
     const etag = (await ask(path)).headers.get("etag") as string;
     const again = await ask(path, { headers: { "if-none-match": etag } });
-    expect([again.status, again.headers.get("etag")]).toEqual([304, etag]);
+    expect(again.status).toBe(304);
+    expect(again.headers.get("etag")).toEqual(etag);
     expect((await ask("/absent.txt", { headers: { "if-none-match": etag } })).status).toBe(404);
   });
 
@@ -218,7 +222,8 @@ test("GET /_status lists the queues for other nodes", async () => {
 
 test("other methods get 405", async () => {
   const { status, headers } = await ask("/a.txt", { method: "POST", body: "x" });
-  expect([status, headers.get("allow")]).toEqual([405, "GET, HEAD, PUT, DELETE"]);
+  expect(status).toBe(405);
+  expect(headers.get("allow")).toBe("GET, HEAD, PUT, DELETE");
 });
 
 test("access keys apply, also those for the bucket cockatiel", async () => {

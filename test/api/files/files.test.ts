@@ -90,7 +90,8 @@ it.each([0, 1, 100_000, 5_000_000])("returns a file of %i bytes, and any range o
 it("answers 416 with the size to a range behind the end", async () => {
   await put("short", "12345");
   const answer = await fetch(urlOf("short"), { headers: { range: "bytes=5-" } });
-  expect([answer.status, answer.headers.get("content-range")]).toEqual([416, "bytes */5"]);
+  expect(answer.status).toBe(416);
+  expect(answer.headers.get("content-range")).toBe("bytes */5");
 });
 
 it("answers 304 if the client has the file already", async () => {
@@ -165,7 +166,8 @@ it("restores the newest deleted version", async () => {
   expect((await send("POST", "/files/docs/back?undelete", { "x-cask-expires": "60" })).status).toBe(400);
   expect((await fetch(`${urlOf("back")}?undelete`, { method: "POST" })).status).toBe(201);
   const read = await fetch(urlOf("back"));
-  expect([await read.text(), read.headers.get("x-cask-meta-owner")]).toEqual(["2", "Ann"]);
+  expect(await read.text()).toBe("2");
+  expect(read.headers.get("x-cask-meta-owner")).toBe("Ann");
   expect((await fetch(`${urlOf("never")}?undelete`, { method: "POST" })).status).toBe(404);
 });
 
@@ -296,5 +298,6 @@ function sha1(text: string): string {
 it("accepts an expiry in the last millisecond of the year 9999", async () => {
   const put = async (time: string) =>
     (await fetch(`${node.url}/files/late/a`, { method: "PUT", headers: { "x-cask-expires": time } })).status;
-  expect([await put("9999-12-31T23:59:59.999Z"), await put("+010000-01-01T00:00:00Z")]).toEqual([201, 400]);
+  expect(await put("9999-12-31T23:59:59.999Z")).toBe(201);
+  expect(await put("+010000-01-01T00:00:00Z")).toBe(400);
 });

@@ -154,11 +154,9 @@ describe("of the completion and the abort of one upload", () => {
   it("a later abort deletes nothing", async () => {
     const { complete, abort } = await beginUpload("/docs/raced");
     const completed = beforeWrite(["end", "abandon"], complete);
-    expect([(await abort()).status, await completed, (await send(s3(0, "/docs/raced"))).text]).toEqual([
-      204,
-      200,
-      "new",
-    ]);
+    expect((await abort()).status).toBe(204);
+    expect(await completed).toBe(200);
+    expect((await send(s3(0, "/docs/raced"))).text).toBe("new");
   });
 
   it("a later completion finds no upload", async () => {

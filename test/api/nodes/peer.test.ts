@@ -87,7 +87,8 @@ test("a key that is being trimmed is answered with 404 to HEAD, so that no Go no
   await store.beginTrim(KEY, "mark");
   expect((await local(`${KEY}/`, { method: "HEAD" })).status).toBe(404);
   const served = await local(`${KEY}/`);
-  expect([served.status, Buffer.from(await served.arrayBuffer()).equals(BYTES)]).toEqual([200, true]);
+  expect(served.status).toBe(200);
+  expect(Buffer.from(await served.arrayBuffer()).equals(BYTES)).toBe(true);
   expect(await bulk()).toMatchObject({ holdings: [{ state: "present", sizeBytes: BYTES.length }] });
   await store.cancelTrim(KEY, "mark");
   expect((await local(`${KEY}/`, { method: "HEAD" })).status).toBe(200);
@@ -186,7 +187,8 @@ test.each([
 ])("refuses a caller with %j", (headers, code, sent) => {
   const context = { secrets: new SecretCheck([SECRET]), cluster: { uuid: "self" } };
   const res = new FakeResponse();
-  expect([outcomeOf(() => guard(stub(context), stub({ headers }), stub(res))), res.headers]).toEqual([code, sent]);
+  expect(outcomeOf(() => guard(stub(context), stub({ headers }), stub(res)))).toEqual(code);
+  expect(res.headers).toEqual(sent);
 });
 
 test("refuses a batch while it accepts no blobs, and a deleted blob before its body is checked", async () => {
@@ -234,7 +236,9 @@ test.each([
     KEY,
   );
   expect(get.mock.calls).toEqual([[KEY, { start: 1, end: 1 }, expect.any(AbortSignal)]]);
-  expect([res.body, res.headers["x-cask-of-file"], close.mock.calls.length]).toEqual(["b", header, 1]);
+  expect(res.body).toBe("b");
+  expect(res.headers["x-cask-of-file"]).toEqual(header);
+  expect(close.mock.calls.length).toBe(1);
 });
 
 test("a full node takes a blob's last replica, alone or in a batch, and no other one", async () => {

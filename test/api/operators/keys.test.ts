@@ -22,13 +22,17 @@ const put = async (bucket: string, { secret }: AddedKey) =>
 test("a key works in its buckets through HTTP and S3 until it is removed, also if its name is used again", async () => {
   const key = await add("shop", "one, two");
   const get = () => sendSigned(node.s3Url, { method: "GET", path: "/one/a" }, key);
-  expect([await put("one", key), await put("two", key), await put("three", key)]).toEqual([201, 201, 403]);
+  expect(await put("one", key)).toBe(201);
+  expect(await put("two", key)).toBe(201);
+  expect(await put("three", key)).toBe(403);
   expect((await get()).body).toBe("a");
   expect((await post("/keys/", { name: "more", buckets: "one", right: "read" }, bearer(key.secret))).status).toBe(403);
   expect(await (await post("/keys/remove/", { name: "shop" })).json()).toEqual({ name: "shop", removed: true });
-  expect([await put("one", key), (await get()).code]).toEqual([401, "InvalidAccessKeyId"]);
+  expect(await put("one", key)).toBe(401);
+  expect((await get()).code).toBe("InvalidAccessKeyId");
   expect(await put("one", await add("shop", "*", "read"))).toBe(403);
-  expect([await put("one", key), (await get()).code]).toEqual([401, "SignatureDoesNotMatch"]);
+  expect(await put("one", key)).toBe(401);
+  expect((await get()).code).toBe("SignatureDoesNotMatch");
 });
 
 test("a key takes over a secret, has an end, and names its missing buckets", async () => {
@@ -51,7 +55,9 @@ test("shows a secret only once", async () => {
   expect((await fetch(`${node.url}/files/`, { headers: bearer(secret) })).status).toBe(200);
   for (const accept of ["text/html", "application/json"]) {
     const text = await (await fetch(`${node.url}/keys/`, { headers: { ...bearer(BOSS), accept } })).text();
-    expect([text.includes("once"), text.includes(secret), text.includes(BOSS)]).toEqual([true, false, false]);
+    expect(text.includes("once")).toBe(true);
+    expect(text.includes(secret)).toBe(false);
+    expect(text.includes(BOSS)).toBe(false);
   }
   expect((await fetch(`${node.url}/keys/`, { headers: PAGE })).status).toBe(401);
 });
@@ -59,7 +65,8 @@ test("shows a secret only once", async () => {
 test("a removed administrator keeps neither a session nor the events of the dashboard", async () => {
   const { secret } = await add("deputy", "*", "admin");
   const done = await post("/keys/remove/", { name: "none", secret }, PAGE);
-  expect([done.status, done.headers.get("set-cookie")]).toEqual([303, null]);
+  expect(done.status).toBe(303);
+  expect(done.headers.get("set-cookie")).toBeNull();
   const events = (await fetch(`${node.url}/events/`, { headers: bearer(secret) })).text().catch(() => "");
   await post("/keys/remove/", { name: "deputy" });
   expect((await fetch(`${node.url}/keys/`, { headers: bearer(secret) })).status).toBe(403);

@@ -211,7 +211,8 @@ describe("the source of the fast path", () => {
     "returns nothing and keeps no buffer with %j",
     async (state) => {
       const { source, pool } = setUp(state);
-      expect([source.getCached(KEY), await source.read(KEY)]).toEqual([null, null]);
+      expect(source.getCached(KEY)).toBeNull();
+      expect(await source.read(KEY)).toBeNull();
       expect([pool.take(), pool.take()]).not.toContain(null);
     },
   );
@@ -298,7 +299,9 @@ test.each([
   ["GET /assets/style.css", "text/css"],
 ])("%s is answered with %s", async (request, type) => {
   const { status, headers, text } = await send(request);
-  expect([status, headers["content-type"]?.split(";")[0], text.length > 0]).toEqual([200, type, true]);
+  expect(status).toBe(200);
+  expect(headers["content-type"]?.split(";")[0]).toEqual(type);
+  expect(text.length > 0).toBe(true);
 });
 
 test("the list of replicas has the owners, and what each node knows", async () => {

@@ -129,7 +129,8 @@ describe("an operation in a browser", () => {
     const alone = await startNode();
     const headers = { accept: "text/html" };
     const answer = await fetch(`${alone.url}/workers/space/pause/`, { method: "POST", headers });
-    expect([answer.status, await answer.text()]).toEqual([403, expect.stringContaining("set CASK_CLUSTER_SECRET")]);
+    expect(answer.status).toBe(403);
+    expect(await answer.text()).toEqual(expect.stringContaining("set CASK_CLUSTER_SECRET"));
     await alone.stop();
   });
 
@@ -155,7 +156,8 @@ test("with access keys, readers see the pages, and administrators need no cluste
     const headers = { authorization, accept: "text/html" };
     return statusOf("/workers/space/pause/", { method: "POST", headers, body: new URLSearchParams({ secret }) });
   };
-  expect([await pause("reader-secret"), await pause("admin-secret")]).toEqual([403, 303]);
+  expect(await pause("reader-secret")).toBe(403);
+  expect(await pause("admin-secret")).toBe(303);
   await keys.stop();
 });
 

@@ -285,7 +285,8 @@ describe("notices", () => {
     const names = { ...NAMES, encryption_keys: [key] };
     const warns = (members: MemberStatus[]) =>
       noticesOf(statusOf({ names, members })).some(({ text }) => text.includes("not used yet"));
-    expect([warns([]), warns([member()])]).toEqual([false, true]);
+    expect(warns([])).toBe(false);
+    expect(warns([member()])).toBe(true);
   });
 
   test("lists the most severe notice first", () => {

@@ -84,11 +84,9 @@ test("shows each share of the total, by replicas while a size is unknown", () =>
       ?.join();
   const one = { overview: { replicas: 1, storedBytes: 9 } };
   const three = { overview: { replicas: 3 } };
-  expect([widths([one, { overview: null }, three]), widths([one]), widths([], [{ files: 1, bytes: 0 }])]).toEqual([
-    "75,25",
-    "100",
-    "0",
-  ]);
+  expect(widths([one, { overview: null }, three])).toBe("75,25");
+  expect(widths([one])).toBe("100");
+  expect(widths([], [{ files: 1, bytes: 0 }])).toBe("0");
   expect(widths([], Array(7).fill({ files: 1, bytes: 1 }))).toBe("14,14,14,14,14,14,14");
 });
 

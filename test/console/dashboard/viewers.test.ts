@@ -29,7 +29,9 @@ test("disconnects a viewer that does not read, and no other", () => {
   const fast = add(viewers);
   slow.writableLength = BUFFERED_MAX_BYTES + 1;
   viewers.send("event");
-  expect([slow.written, fast.written, viewers.count]).toEqual([[], ["event"], 1]);
+  expect(slow.written).toEqual([]);
+  expect(fast.written).toEqual(["event"]);
+  expect(viewers.count).toBe(1);
 });
 
 test("refuses more viewers than it has room for, until one leaves", () => {
@@ -45,5 +47,6 @@ test("sends the headers at once, and keeps a viewer that is 256 KiB behind", () 
   const res = Object.assign(new FakeResponse(), { writableLength: 262_144, flushHeaders: jest.fn() });
   viewers.add(res as unknown as ServerResponse);
   viewers.send("event");
-  expect([res.flushHeaders.mock.calls.length, res.written]).toEqual([1, ["event"]]);
+  expect(res.flushHeaders.mock.calls.length).toBe(1);
+  expect(res.written).toEqual(["event"]);
 });

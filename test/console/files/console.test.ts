@@ -71,7 +71,8 @@ describe("an upload in parts", () => {
     const contents = [randomBytes(MAX_BYTES - 1), randomBytes(MAX_BYTES), randomBytes(7)];
     const { url, ...last } = await sendParts("parts/film", contents);
     expect(await status(ask("GET", "parts/film"))).toBe(404);
-    expect([await status(ask("POST", url, last)), await status(ask("POST", url, last))]).toEqual([200, 200]);
+    expect(await status(ask("POST", url, last))).toBe(200);
+    expect(await status(ask("POST", url, last))).toBe(200);
     await ask("DELETE", "parts/film");
     expect(await status(ask("POST", "parts/film?undelete"))).toBe(201);
     expect((await bytesOf(ask("GET", "parts/film"))).equals(Buffer.concat(contents))).toBe(true);
@@ -126,7 +127,8 @@ describe("a shared link", () => {
   it("lets everybody read one file until it expires", async () => {
     const { path, expires } = await link("a/b c&for=1h");
     const response = await fetch(node.url + path);
-    expect([await response.text(), response.headers.get("cache-control")]).toEqual(["shared", "private, no-cache"]);
+    expect(await response.text()).toBe("shared");
+    expect(response.headers.get("cache-control")).toBe("private, no-cache");
     expect(await (await fetch(node.url + (await link("a/../d")).path)).text()).toBe("dots");
     jest.spyOn(clock, "wallMs").mockReturnValue(Date.parse(expires as string));
     expect(await (await fetch(node.url + path)).text()).toContain("the link has expired");
@@ -207,7 +209,8 @@ describe("an archive", () => {
     expect(await status(ask("HEAD", "many/?archive"))).toBe(200);
     pretendFiles(65_001);
     const response = await ask("GET", "many/?archive");
-    expect([response.status, await response.text()]).toEqual([413, expect.stringContaining("at most 65,000 objects")]);
+    expect(response.status).toBe(413);
+    expect(await response.text()).toEqual(expect.stringContaining("at most 65,000 objects"));
   });
 
   it("is refused while eight others are running", async () => {
@@ -323,7 +326,8 @@ describe("the forms of a bucket", () => {
     ["cors", "origins=*", /needs a site and a method/],
   ])("explain what is wrong with %s: %s, and keep what was entered", async (topic, body, expected) => {
     const response = await post(`forms/?settings=${topic}`, body);
-    expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(expected)]);
+    expect(response.status).toBe(400);
+    expect(await response.text()).toEqual(expect.stringMatching(expected));
   });
 });
 
@@ -363,13 +367,14 @@ it("the forms create and delete an empty bucket, and lead to the next page", asy
   const post = async (path: string, body = "") => (await ask("POST", path, { body })).headers.get("location");
   const exists = async () => (await page("")).match(/>fresh<.*?"Objects">(\d+).*?"Size">([^<]*)/s)?.slice(1);
   expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 objects");
-  expect([await post("", "bucket=fresh&other=1"), await exists()]).toEqual([null, undefined]);
-  expect([await post("", "bucket=fresh"), await exists()]).toEqual(["/files/fresh/", ["0", "0 bytes"]]);
-  expect([await post("fresh/?delete"), await exists()]).toEqual(["/files/", undefined]);
-  expect([await post("fresh/?settings=expiry"), await exists()]).toEqual([
-    "/files/fresh/?settings&saved=expiry#expiry",
-    ["0", "0 bytes"],
-  ]);
+  expect(await post("", "bucket=fresh&other=1")).toBeNull();
+  expect(await exists()).toBeUndefined();
+  expect(await post("", "bucket=fresh")).toBe("/files/fresh/");
+  expect(await exists()).toEqual(["0", "0 bytes"]);
+  expect(await post("fresh/?delete")).toBe("/files/");
+  expect(await exists()).toBeUndefined();
+  expect(await post("fresh/?settings=expiry")).toBe("/files/fresh/?settings&saved=expiry#expiry");
+  expect(await exists()).toEqual(["0", "0 bytes"]);
   await store("fresh", { a: "12" });
   expect(await page("fresh/?settings")).toContain("has 2 bytes in 1 object.");
 });

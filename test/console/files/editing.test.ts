@@ -60,15 +60,16 @@ test("changes one lifecycle rule, keeps the others, and asks before files or old
   await s3("PUT /rules?lifecycle", `<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
   const before = await rules();
   for (const wrong of ["", "days=0", "days=1.5", "days=999999", "remove=none"]) expect(await save(wrong)).toBe(400);
-  expect([await save("enable=past"), await save("prefix=tmp/&days=3"), await save("disable=rule-1")]).toEqual([
-    409, 303, 303,
-  ]);
+  expect(await save("enable=past")).toBe(409);
+  expect(await save("prefix=tmp/&days=3")).toBe(303);
+  expect(await save("disable=rule-1")).toBe(303);
   expect(await rules()).toContain("<Prefix>tmp/</Prefix></Filter><Status>Disabled</Status><Expiration><Days>3<");
   await save("remove=rule-1");
   expect(await rules()).toBe(before);
   await ask("POST /files/rules/?settings=versioning", "versioning=Enabled");
   await ask("PUT /files/rules/a", "newer");
-  expect([await save("old_days=1"), await save("old_days=1&confirmed=yes")]).toEqual([409, 303]);
+  expect(await save("old_days=1")).toBe(409);
+  expect(await save("old_days=1&confirmed=yes")).toBe(303);
   await ask("POST /files/rules/?settings=versioning", "versioning=Suspended");
   expect((await s3("GET /rules?versioning")).body).toContain("Suspended");
 });

@@ -46,14 +46,17 @@ test("a public file stays public only if it moves within its bucket, and a priva
   await change("a", "public");
   await change("a", "copy", "copy");
   await change("a", "move", "b");
-  expect([await isPublic("a"), await isPublic("copy"), await isPublic("b")]).toEqual([false, false, true]);
+  expect(await isPublic("a")).toBe(false);
+  expect(await isPublic("copy")).toBe(false);
+  expect(await isPublic("b")).toBe(true);
   expect((await page("")).match(/>public</g)).toHaveLength(1);
   await change("b", "move", "b", "other");
   expect(await isPublic("b", "other")).toBe(false);
   await post("settings=access", "public=all");
   await change("copy", "private");
   await change("copy", "copy", "second");
-  expect([await isPublic("copy"), await isPublic("second")]).toEqual([false, false]);
+  expect(await isPublic("copy")).toBe(false);
+  expect(await isPublic("second")).toBe(false);
 });
 
 test.each(["BlockPublicAcls", "IgnorePublicAcls"])("a file can't be made public with %s", async (name) => {
@@ -62,7 +65,8 @@ test.each(["BlockPublicAcls", "IgnorePublicAcls"])("a file can't be made public 
     "?publicAccessBlock",
     `<PublicAccessBlockConfiguration><${name}>true</${name}></PublicAccessBlockConfiguration>`,
   );
-  expect([(await change("a", "public")).status, await isPublic("a")]).toEqual([400, false]);
+  expect((await change("a", "public")).status).toBe(400);
+  expect(await isPublic("a")).toBe(false);
 });
 
 test("a move replaces nothing, and keeps the original if it fails", async () => {
@@ -70,7 +74,8 @@ test("a move replaces nothing, and keeps the original if it fails", async () => 
   const statuses = [];
   for (const to of ["b", "a", "", "../x"]) statuses.push((await change("a", "move", to)).status);
   expect(statuses).toEqual([412, 412, 400, 400]);
-  expect([await (await ask("a")).text(), await (await ask("b")).text()]).toEqual(["first", "second"]);
+  expect(await (await ask("a")).text()).toBe("first");
+  expect(await (await ask("b")).text()).toBe("second");
   expect((await change("a", "burn")).status).toBe(400);
 });
 
@@ -93,10 +98,8 @@ test("a file above the size of one upload moves in parts", async () => {
     parts.push((await json(`upload=${upload}&part=${part}`, "PUT", `${part}`.repeat(1_000)))["sha1"]);
   await json(`upload=${upload}`, "POST", JSON.stringify({ parts }));
   await change("big", "move", "moved");
-  expect([(await ask("big")).status, await (await ask("moved")).text()]).toEqual([
-    404,
-    "1".repeat(1_000) + "2".repeat(1_000),
-  ]);
+  expect((await ask("big")).status).toBe(404);
+  expect(await (await ask("moved")).text()).toEqual("1".repeat(1_000) + "2".repeat(1_000));
   expect(await page("details=moved")).toContain("Part 2 of 2");
 });
 
@@ -112,7 +115,8 @@ test("a search finds any part of a name below a folder, in any case, and says if
   expect((await ask("?search=ma&prefix=trip/&match=start")).headers.get("location")).toContain("?prefix=trip%2Fma");
   expect(await (await fetch(`${node.url}/files/?search=day/`, { headers })).text()).toContain("My-Käse");
   await Promise.all(Array.from({ length: 101 }, (_, i) => put(`many/${i}`)));
-  expect([(await found("search=any")).length, (await page("search=any")).includes("may be more")]).toEqual([100, true]);
+  expect((await found("search=any")).length).toBe(100);
+  expect((await page("search=any")).includes("may be more")).toBe(true);
   expect(await page("search=map")).not.toContain("may be more");
 });
 
@@ -126,7 +130,8 @@ test.each([
   earlier.mockImplementation(() => Date.now() + 61_000);
   await put("new", "12345");
   const asked = await post(`settings=${topic}`, fields);
-  expect([asked.status, await asked.text()]).toEqual([409, expect.stringContaining(`deletes ${loss} from`)]);
+  expect(asked.status).toBe(409);
+  expect(await asked.text()).toEqual(expect.stringContaining(`deletes ${loss} from`));
   expect((await ask("old")).status).toBe(200);
   expect((await post(`settings=${topic}`, harmless)).status).toBe(303);
   expect((await post(`settings=${topic}`, `${fields}&confirmed=yes`)).status).toBe(303);

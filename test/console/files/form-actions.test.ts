@@ -48,11 +48,9 @@ test.each([
   const writer = await node.keyWith("writer", allow("Get* Delete*", "*"));
   const remove = async (who: Who, more = "") =>
     (await post(who, "details=b", `action=delete-version&${version}${more}`)).status;
-  expect([await remove(BOSS), await remove(writer, "&bypass=yes"), await remove(BOSS, "&bypass=yes")]).toEqual([
-    403,
-    403,
-    status,
-  ]);
+  expect(await remove(BOSS)).toBe(403);
+  expect(await remove(writer, "&bypass=yes")).toBe(403);
+  expect(await remove(BOSS, "&bypass=yes")).toEqual(status);
 });
 
 test.each([
@@ -83,7 +81,8 @@ test("the question before an expiry tells nothing about objects that the access 
   expect((await limit(BOSS, 1)).body).toContain("1 object");
   for (const bytes of [1, 1_000]) {
     const { status, body } = await limit(blind, bytes);
-    expect([status, body.includes("1 object")]).toEqual([409, false]);
+    expect(status).toBe(409);
+    expect(body.includes("1 object")).toBe(false);
   }
 });
 
@@ -91,14 +90,16 @@ test("badges show only the settings that the access key may read", async () => {
   for (const path of ["/files/", "/files/vault/"]) {
     const who = await node.keyWith("viewer", allow("List* GetBucketPolicy GetBucketVersioning", "*"));
     const { body } = await node.http(who, `GET ${path}`, "", PAGE);
-    expect([body.includes(">versioned<"), body.includes(">object lock<")]).toEqual([true, false]);
+    expect(body.includes(">versioned<")).toBe(true);
+    expect(body.includes(">object lock<")).toBe(false);
   }
 });
 
 test("deleting the policy of a missing bucket does not create the bucket", async () => {
   const who = await node.keyWith("tenant", allow("*", "*"), deny("CreateBucket", "*"));
   const { status } = await node.http(who, "POST /files/missing/?settings=delete-policy", "confirmed=yes", PAGE);
-  expect([status, (await node.s3(BOSS, "HEAD /missing")).status]).toEqual([404, 404]);
+  expect(status).toBe(404);
+  expect((await node.s3(BOSS, "HEAD /missing")).status).toBe(404);
 });
 
 test.each([

@@ -45,7 +45,8 @@ test("the cluster secret can be changed in a running cluster without a failed up
       const headers = { "x-cask-cluster-secret": secret };
       return (await fetch(`${cluster.node(1).url}/workers/space/resume/`, { method: "POST", headers })).status;
     };
-    expect([await accepts(FIRST), await accepts(SECOND)]).toEqual([403, 200]);
+    expect(await accepts(FIRST)).toBe(403);
+    expect(await accepts(SECOND)).toBe(200);
     // Gossip uses the new secret, too: a node that starts now joins with it.
     await cluster.node(2).stop();
     cluster.node(2).start();

@@ -136,7 +136,8 @@ describe("a malformed form is answered with 400", () => {
   test.each(cases)("%s", async (_name, headers, parts, status) => {
     const body = Buffer.concat(parts.map((each) => Buffer.from(each)));
     const answer = await raw([head("POST", "/", { ...headers, "content-length": body.length }), body]);
-    expect([answer.status, answer.text]).toEqual([status, expect.stringContaining('"code":"BAD_REQUEST"')]);
+    expect(answer.status).toEqual(status);
+    expect(answer.text).toEqual(expect.stringContaining('"code":"BAD_REQUEST"'));
   });
 
   test("and stores nothing under any key if it ends within the file", async () => {
@@ -167,7 +168,8 @@ describe("a body over the limit is answered with 413", () => {
   ];
   test.each(limits)("%s", async (_name, headers, body) => {
     const answer = await raw([head("POST", "/", headers), ...body]);
-    expect([answer.status, answer.text]).toEqual([413, expect.stringContaining("CASK_MAX_UPLOAD_SIZE")]);
+    expect(answer.status).toBe(413);
+    expect(answer.text).toEqual(expect.stringContaining("CASK_MAX_UPLOAD_SIZE"));
   });
 
   test("but one that is shorter than announced with 400 or nothing, and is not stored", async () => {
@@ -191,7 +193,8 @@ describe("a slow client", () => {
   test("that stops within a body receives 408", async () => {
     const startedMs = performance.now();
     const answer = await raw([head("POST", "/", { "content-length": 100 }), "half of it"]);
-    expect([answer.status, answer.text]).toEqual([408, expect.stringContaining('"code":"STALLED"')]);
+    expect(answer.status).toBe(408);
+    expect(answer.text).toEqual(expect.stringContaining('"code":"STALLED"'));
     expect(performance.now() - startedMs).toBeGreaterThanOrEqual(READ_TIMEOUT_MS);
     const multipart = await raw([head("POST", "/", { ...MULTIPART, "content-length": 1000 }), part("file", "half")]);
     expect(multipart.status).toBe(408);
@@ -237,7 +240,8 @@ describe("the cluster secret", () => {
   test("does not help if a request is meant for another node, which is answered with 421", async () => {
     const headers = { "x-cask-cluster-secret": SECRET, "x-cask-node": "node1" };
     const answer = await raw([head("GET", `/local/sha1:${HEX}/`, headers)]);
-    expect([answer.status, answer.text]).toEqual([421, expect.stringContaining('"code":"WRONG_NODE"')]);
+    expect(answer.status).toBe(421);
+    expect(answer.text).toEqual(expect.stringContaining('"code":"WRONG_NODE"'));
   });
 });
 

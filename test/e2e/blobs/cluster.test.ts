@@ -115,7 +115,8 @@ describe("GET and HEAD of a file", () => {
     ["../../etc/passwd", "attachment; filename=passwd"],
   ])("return the file name %j for a download", async (name, disposition) => {
     const answer = await fetch(`${cluster.node(1).url}/file/${key}/?filename=${encodeURIComponent(name)}`);
-    expect([answer.status, answer.headers.get("content-type")]).toEqual([200, "application/octet-stream"]);
+    expect(answer.status).toBe(200);
+    expect(answer.headers.get("content-type")).toBe("application/octet-stream");
     expect(answer.headers.get("content-disposition")).toEqual(disposition);
     expect(answer.headers.get("set-cookie")).toBeNull();
     expect(Buffer.from(await answer.arrayBuffer()).equals(SMALL)).toBe(true);
@@ -138,7 +139,8 @@ describe("GET and HEAD of a file", () => {
 
   test("return the size for HEAD, and 404 for an absent file", async () => {
     const answer = await get(largeKey, {}, "HEAD");
-    expect([answer.status, answer.headers.get("content-length")]).toEqual([200, String(LARGE.length)]);
+    expect(answer.status).toBe(200);
+    expect(answer.headers.get("content-length")).toEqual(String(LARGE.length));
     expect((await get(absent, {}, "HEAD")).status).toBe(404);
   });
 
@@ -156,7 +158,8 @@ describe("GET and HEAD of a file", () => {
 
   test("return 416 and the size for a range outside the file, and the whole file for an invalid range", async () => {
     const outside = await get(largeKey, { range: `bytes=${LARGE.length}-` });
-    expect([outside.status, outside.headers.get("content-range")]).toEqual([416, `bytes */${LARGE.length}`]);
+    expect(outside.status).toBe(416);
+    expect(outside.headers.get("content-range")).toBe(`bytes */${LARGE.length}`);
     expect((await get(key, { range: "lines=1-2" })).status).toBe(200);
     expect((await get(key, { range: "bytes=0-1", "if-range": '"other"' })).status).toBe(200);
     expect((await get(absent, { range: "bytes=0-1" })).status).toBe(404);
@@ -187,7 +190,8 @@ describe("the endpoints for operators", () => {
     async (path) => {
       const answer = await fetch(cluster.node(0).url + path, { headers: { accept: "text/html" } });
       const page = await answer.text();
-      expect([answer.status, answer.headers.get("content-type")]).toEqual([200, "text/html; charset=utf-8"]);
+      expect(answer.status).toBe(200);
+      expect(answer.headers.get("content-type")).toBe("text/html; charset=utf-8");
       expect(answer.headers.get("content-security-policy")).toContain("default-src 'none'");
       expect(page).not.toContain(SECRET);
       expect(page).not.toMatch(/(src|href)="(https?:)?\/\/(?!127\.0\.0\.1)/);
@@ -251,11 +255,13 @@ describe("the endpoints for operators", () => {
 
   test("return 405 with the allowed methods, 404 for unknown paths, and refuse a drain that would lose replicas", async () => {
     const wrong = await fetch(`${cluster.node(0).url}/file/${keyOfBytes(SMALL)}/`, { method: "PATCH" });
-    expect([wrong.status, wrong.headers.get("allow")]).toEqual([405, "GET, HEAD, PUT, DELETE"]);
+    expect(wrong.status).toBe(405);
+    expect(wrong.headers.get("allow")).toBe("GET, HEAD, PUT, DELETE");
     expect((await fetch(`${cluster.node(0).url}/nothing/`)).status).toBe(404);
     const headers = { "x-cask-cluster-secret": SECRET };
     const refused = await fetch(`${cluster.node(0).url}/drain/`, { method: "POST", headers });
-    expect([refused.status, await refused.text()]).toEqual([400, expect.stringContaining("Add a node first")]);
+    expect(refused.status).toBe(400);
+    expect(await refused.text()).toEqual(expect.stringContaining("Add a node first"));
   });
 });
 

@@ -60,7 +60,8 @@ test.each(["batch", "fetch"])("POST /local/%s/ requires the secret although it b
   for (const spelling of [`/local/${route}/`, `/local/${route}`]) {
     const post = (secret: string) =>
       fetch(node.url + spelling, { method: "POST", headers: { "x-cask-cluster-secret": secret }, body: "x" });
-    expect([(await post("")).status, (await post(SECRET)).status]).toEqual([403, 400]);
+    expect((await post("")).status).toBe(403);
+    expect((await post(SECRET)).status).toBe(400);
   }
 });
 

@@ -25,7 +25,8 @@ test('POST /local/ stores the field "file" on this node and returns the key as t
   const body = new FormData();
   body.append("file", new Blob([BYTES]), "file");
   const answer = await local("", { method: "POST", body });
-  expect([answer.status, await answer.text()]).toEqual([200, KEY]);
+  expect(answer.status).toBe(200);
+  expect(await answer.text()).toEqual(KEY);
   expect((await fetchFile(node, KEY)).bytes.equals(BYTES)).toBe(true);
 });
 

@@ -62,7 +62,8 @@ const ALL = {
     [6, 3, 3],
   ])("gives %i nodes %i replicas and a quorum of %i", (nodes, replicas, quorum) => {
     const config = configOf({ nodes });
-    expect([config.CASK_REPLICATION, config.CASK_WRITE_QUORUM ?? replicas]).toEqual([replicas, quorum]);
+    expect(config.CASK_REPLICATION).toEqual(replicas);
+    expect(config.CASK_WRITE_QUORUM ?? replicas).toEqual(quorum);
     expect(config.CASK_NAMES_QUORUM).toBe(nodes > 5 ? "majority" : "write-quorum");
     expect(config.CASK_NEIGHBORS).toHaveLength(nodes === 1 ? 0 : 1);
   });

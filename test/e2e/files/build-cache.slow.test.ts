@@ -65,7 +65,8 @@ it("a full cache keeps what is used, and removes other results with their blobs"
       return { blob, cas: `cache/cas/${hash}`, ac: `cache/ac/${String(i).repeat(64)}`, result };
     });
     for (const { blob, cas, ac, result } of actions) {
-      expect([await send("PUT", cas, blob), await send("PUT", ac, result)]).toEqual([200, 200]);
+      expect(await send("PUT", cas, blob)).toBe(200);
+      expect(await send("PUT", ac, result)).toBe(200);
     }
     const usedAfterMs = Date.now();
     expect(await send("GET", actions[0]?.ac as string)).toBe(200);

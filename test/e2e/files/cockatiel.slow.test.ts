@@ -66,7 +66,8 @@ describe("three nodes", () => {
 
   test("every node has each uploaded file on its disk, and loses each deleted one", async () => {
     const { status, path, copies } = await put(at(0), "/foo/bar.txt", "everywhere");
-    expect([status, copies]).toEqual([201, "3/3"]);
+    expect(status).toBe(201);
+    expect(copies).toBe("3/3");
     expect(await queues(at(0))).toEqual([0, 0]);
     for (const member of members) {
       expect(await read(member, path)).toBe("everywhere");
@@ -124,7 +125,8 @@ describe("three new nodes", () => {
   test("an upload succeeds while all other nodes are down, and reaches them within seconds of their return", async () => {
     await Promise.all([at(1).node.kill(), at(2).node.kill()]);
     const { status, path, copies } = await put(at(0), "/alone.txt", "alone");
-    expect([status, copies]).toEqual([201, "1/3"]);
+    expect(status).toBe(201);
+    expect(copies).toBe("1/3");
     expect(await queues(at(0))).toEqual([1, 1]);
     at(1).start();
     await until("node1 has the name and the bytes", async () => {

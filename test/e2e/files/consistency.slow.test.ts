@@ -55,8 +55,10 @@ test("a node that is alone marks its answers as stale, and says so to operators"
   await Promise.all(others.map((node) => node.kill()));
   await until("its leases have ended", async () => (await get("/files/docs/a")).headers.has("x-cask-stale"));
   const answer = await get("/files/docs/a");
-  expect([await answer.text(), answer.headers.get("cache-control")]).toEqual(["a", "no-store"]);
-  expect([(await get("/files/docs/b")).status, (await get("/files/docs/")).status]).toEqual([503, 503]);
+  expect(await answer.text()).toBe("a");
+  expect(answer.headers.get("cache-control")).toBe("no-store");
+  expect((await get("/files/docs/b")).status).toBe(503);
+  expect((await get("/files/docs/")).status).toBe(503);
   expect(await (await get("/readyz")).text()).toContain("may be out of date");
   expect(await (await get("/metrics")).text()).toMatch(/^cask_stale_reads [2-9]/m);
 });

@@ -44,10 +44,12 @@ test("every node shows at once what another one stored, replaced and deleted", a
   for (let i = 0; i < 100; i++) {
     const Key = `key/${i % 10}`;
     await client(i).send(new PutObjectCommand({ Bucket, Key, Body: `${i}` }));
-    expect([await read(i + 1, Key), await read(i + 2, Key)]).toEqual([`${i}`, `${i}`]);
+    expect(await read(i + 1, Key)).toBe(`${i}`);
+    expect(await read(i + 2, Key)).toBe(`${i}`);
     if (i % 3 > 0) continue;
     await client(i + 1).send(new DeleteObjectCommand({ Bucket, Key }));
-    expect([await codeOf(read(i, Key)), await codeOf(read(i + 2, Key))]).toEqual(["NoSuchKey", "NoSuchKey"]);
+    expect(await codeOf(read(i, Key))).toBe("NoSuchKey");
+    expect(await codeOf(read(i + 2, Key))).toBe("NoSuchKey");
     const { Contents = [] } = await client(i).send(new ListObjectsV2Command({ Bucket, Prefix: Key }));
     expect(Contents).toEqual([]);
   }

@@ -82,7 +82,8 @@ describe.each([NGINX, CADDY])("S3 clients behind $name, as docs/tls.md configure
     await client.send(new CreateBucketCommand({ Bucket: place.Bucket }));
     await client.send(new PutObjectCommand({ ...place, Body: "content", Metadata: { with_underscore: "1" } }));
     const { Body, Metadata } = await client.send(new GetObjectCommand(place));
-    expect([await Body?.transformToString(), Metadata]).toEqual(["content", { with_underscore: "1" }]);
+    expect(await Body?.transformToString()).toBe("content");
+    expect(Metadata).toEqual({ with_underscore: "1" });
     client.destroy();
   });
 

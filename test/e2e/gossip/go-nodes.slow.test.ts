@@ -59,7 +59,8 @@ withGo("beside a Go Cask node", () => {
     const key = keyOfBytes(bytes);
     go.blobs.set(key, bytes);
     const head = await fetch(`${ours.url}/file/${key}/`, { method: "HEAD" });
-    expect([head.status, head.headers.get("content-length")]).toEqual([200, String(sizeBytes)]);
+    expect(head.status).toBe(200);
+    expect(head.headers.get("content-length")).toEqual(String(sizeBytes));
     const part = await fetch(`${ours.url}/file/${key}/`, { headers: { range: "bytes=10-19" } });
     expect(Buffer.from(await part.arrayBuffer()).equals(bytes.subarray(10, 20))).toBe(true);
     expect((await fetchFile(ours, key)).bytes.equals(bytes)).toBe(true);
@@ -89,6 +90,7 @@ withGo("beside a Go Cask node", () => {
 
   test("a drain is refused, because a Go node cannot vouch for its replicas", async () => {
     const drain = await fetch(`${ours.url}/drain/`, { method: "POST", body: new URLSearchParams({ secret: SECRET }) });
-    expect([drain.status, await drain.text()]).toEqual([400, expect.stringContaining("Go Cask node")]);
+    expect(drain.status).toBe(400);
+    expect(await drain.text()).toEqual(expect.stringContaining("Go Cask node"));
   });
 });

@@ -26,7 +26,8 @@ test("cask wait ends only when a node that was down has its replicas", async () 
   await last.stop();
   for (let i = 0; i < 50; i++) expect((await post(`blob ${i}`)).status).toBe(200);
   const { code, result } = await startCask(first.url, "wait", "--timeout", "1s").ended;
-  expect([code, String(result["recovering"])]).toEqual([1, expect.stringContaining(last.url)]);
+  expect(code).toBe(1);
+  expect(String(result["recovering"])).toEqual(expect.stringContaining(last.url));
   last.start();
   await runCask(last.url, "wait");
   expect(await last.json("/status/")).toMatchObject({ repair: { inventory: { keys: 50 } } });

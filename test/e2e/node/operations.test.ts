@@ -39,7 +39,8 @@ describe("workers", () => {
     expect([paused.status, await paused.json()]).toMatchObject([200, { name: "scrub" }]);
     await until("the worker is paused", async () => (await workerState("scrub")) === "paused");
     const back = await asBrowser("/workers/scrub/resume/");
-    expect([back.status, back.headers.get("location")]).toEqual([303, "/"]);
+    expect(back.status).toBe(303);
+    expect(back.headers.get("location")).toBe("/");
     await until("the worker continues", async () => (await workerState("scrub")) !== "paused");
   });
 
@@ -54,7 +55,8 @@ describe("workers", () => {
   test("return a page with a link back if the secret is wrong", async () => {
     const answer = await asBrowser("/workers/scrub/pause/", {}, "not the secret");
     const text = await answer.text();
-    expect([answer.status, answer.headers.get("content-type")]).toEqual([403, "text/html; charset=utf-8"]);
+    expect(answer.status).toBe(403);
+    expect(answer.headers.get("content-type")).toBe("text/html; charset=utf-8");
     expect(text).toContain('<a href="/">Back</a>');
     expect(text).not.toContain("not the secret");
     expect(await workerState("scrub")).not.toBe("paused");
@@ -113,7 +115,9 @@ describe("the endpoints for repair", () => {
       keys: string[];
       more: boolean;
     };
-    expect([keys.includes(key), more, keys.length]).toEqual([isHere, false, count]);
+    expect(keys.includes(key)).toEqual(isHere);
+    expect(more).toBe(false);
+    expect(keys.length).toEqual(count);
     expect(sum).toMatch(/^[0-9a-f]+$/);
     const ask = { nonce: "n1", ring: "another ring", replication: 1, max_replication: 2, keys: [key] };
     const vouches = await asProgram("/local/vouch/", ask);

@@ -89,7 +89,8 @@ test("POST /join/ adds a node to a running cluster, as a form or as JSON, and re
   expect((await join("http://127.0.0.1:1", SECRET)).status).toBe(503);
   expect((await join(first.url, SECRET)).status).toBe(400);
   const joined = await join(second.url, SECRET);
-  expect([joined.status, await joined.text()]).toEqual([200, `joined ${second.url}\n`]);
+  expect(joined.status).toBe(200);
+  expect(await joined.text()).toBe(`joined ${second.url}\n`);
   const byJson = await fetch(`${third.url}/join/`, {
     method: "POST",
     headers: { "content-type": "application/json", "x-cask-cluster-secret": SECRET },
@@ -114,7 +115,8 @@ test("an operator can remove a dead member, but not a live one", async () => {
     await until("the member is dead", async () => (await node.status()).members.some(({ state }) => state === "dead"));
   }
   const answer = await forget(first, "node2");
-  expect([answer.status, await answer.text()]).toEqual([200, "removed node2 on 2 nodes\n"]);
+  expect(answer.status).toBe(200);
+  expect(await answer.text()).toBe("removed node2 on 2 nodes\n");
   for (const [node, other] of [
     [first, "node1"],
     [second, "node0"],

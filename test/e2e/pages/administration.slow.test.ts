@@ -163,7 +163,8 @@ async function open(user: string, width: number, path: string): Promise<void> {
     for (const button of ["Review access", "Create access key"]) await press(button);
     const job = { name: "job", secret: `${await page.textContent("#secret")}` };
     const status = async (method: string) => (await node.s3(job, `${method} /docs/a`)).status;
-    expect([await status("GET"), await status("PUT")]).toEqual([200, 403]);
+    expect(await status("GET")).toBe(200);
+    expect(await status("PUT")).toBe(403);
     await page.goto(`${node.url}/keys/?name=app`);
     await page.getByText("Delete…").click();
     await press("Delete app");

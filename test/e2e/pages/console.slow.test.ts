@@ -175,7 +175,8 @@ async function hold(url: RegExp) {
       const aborted = page.waitForResponse((response) => response.request().method() === "DELETE");
       await press(button("Cancel"));
       await see("film: canceled");
-      expect([(await aborted).status(), await storedNames()]).toEqual([204, []]);
+      expect((await aborted).status()).toBe(204);
+      expect(await storedNames()).toEqual([]);
       release();
       await press(button("Try again"));
       await see("Uploaded film.");
@@ -301,7 +302,8 @@ async function hold(url: RegExp) {
       await page.reload();
       await press(page.getByText("Delete…"));
       await follow(button(`Delete ${bucket}`));
-      expect([page.url(), await link(bucket).count()]).toEqual([`${node.url}/files/`, 0]);
+      expect(page.url()).toBe(`${node.url}/files/`);
+      expect(await link(bucket).count()).toBe(0);
     });
   });
 
@@ -355,7 +357,8 @@ async function hold(url: RegExp) {
     await see("Deleted a.");
     await choose("d", Buffer.from("new"));
     await see("Uploaded d. Deleted a. Undo");
-    expect([await field("Select b").isChecked(), await field("Select c").isChecked()]).toEqual([true, false]);
+    expect(await field("Select b").isChecked()).toBe(true);
+    expect(await field("Select c").isChecked()).toBe(false);
   });
 
   test("does not show the size of a folder that can't be listed", async () => {

@@ -106,10 +106,12 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     const read = (name: string) => fetch(`${node.url}/files/some/${name}`).then((response) => response.text());
     await dropFiles(page, 3, "new");
     await page.getByText("Uploaded 1.txt.").waitFor();
-    expect([await read("0.txt"), await read("1.txt")]).toEqual(["old", "new"]);
+    expect(await read("0.txt")).toBe("old");
+    expect(await read("1.txt")).toBe("new");
     await dropFiles(page, 3, "newer");
     await page.getByText("Uploaded 3 objects.").waitFor();
-    expect([await read("0.txt"), await read("1.txt")]).toEqual(["newer", "newer"]);
+    expect(await read("0.txt")).toBe("newer");
+    expect(await read("1.txt")).toBe("newer");
     expect(questions).toEqual(["Replace 2 objects?", "Replace 3 objects?"]);
   });
 

@@ -141,7 +141,8 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     for (const path of ["?as_of=", "?details=index"]) {
       expect((await ask(path)).status).toBe(401);
       const text = await (await ask(path, "reader")).text();
-      expect([text.includes("History"), /Roll back|Restore/.test(text)]).toEqual([true, false]);
+      expect(text.includes("History")).toBe(true);
+      expect(/Roll back|Restore/.test(text)).toBe(false);
     }
     expect((await ask("?details=index", "reader", { method: "POST", body: "action=restore&version=1" })).status).toBe(
       403,

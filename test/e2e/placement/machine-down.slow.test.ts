@@ -25,12 +25,14 @@ test("with a majority for names, four of six nodes keep all promises", async () 
   await Promise.all([2, 5].map((i) => cluster.node(i).kill()));
 
   const read = await send(0, "a");
-  expect([await read.text(), read.headers.get("x-cask-stale")]).toEqual(["first", null]);
+  expect(await read.text()).toBe("first");
+  expect(read.headers.get("x-cask-stale")).toBeNull();
   expect(await (await send(1, "")).json()).toMatchObject({ files: [{ name: "a" }] });
   expect((await send(3, "missing")).status).toBe(404);
   const lock = async (i: number) =>
     (await send(i, "lock", { method: "PUT", body: `${i}`, headers: { "if-none-match": "*" } })).status;
-  expect([await lock(0), await lock(4)]).toEqual([201, 412]);
+  expect(await lock(0)).toBe(201);
+  expect(await lock(4)).toBe(412);
 }, 180_000);
 
 test("refuses a named file whose replicas are all on one machine", async () => {
@@ -43,5 +45,6 @@ test("refuses a named file whose replicas are all on one machine", async () => {
   await runCask(cluster.node(0).url, "wait");
   await cluster.node(2).stop();
   const response = await fetch(`${cluster.node(0).url}/files/docs/a`, { method: "PUT", body: "a" });
-  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining("all in one zone")]);
+  expect(response.status).toBe(503);
+  expect(await response.text()).toEqual(expect.stringContaining("all in one zone"));
 }, 120_000);

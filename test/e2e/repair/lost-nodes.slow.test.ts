@@ -99,7 +99,8 @@ test("a restarted node keeps its UUID and all members it has ever met, so that o
   first.start({ CASK_NEIGHBORS: "" });
   await until("the node listens", async () => (await fetch(`${first.url}/healthz`)).ok);
   const { node, members } = await first.status();
-  expect([node.uuid, node.store]).toEqual([before.uuid, before.store]);
+  expect(node.uuid).toEqual(before.uuid);
+  expect(node.store).toEqual(before.store);
   expect(members.map(({ state }) => state)).toEqual(["dead"]);
   expect((await fetchFile(first, keyOfBytes(Buffer.from("never stored")))).status).toBe(503);
 }, 60_000);

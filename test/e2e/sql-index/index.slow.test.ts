@@ -33,7 +33,8 @@ const STORED_WITHIN_MS = 25_000;
     const clients = cluster.nodes.slice(0, 2).map(async (node) => {
       while (!isDone) {
         const { status, key } = await post(node, Buffer.from(`blob ${stored++}`));
-        expect([status, (await fetchFile(node, key)).status]).toEqual([200, 200]);
+        expect(status).toBe(200);
+        expect((await fetchFile(node, key)).status).toBe(200);
       }
     });
     const working = work.finally(() => {

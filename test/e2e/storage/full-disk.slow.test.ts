@@ -116,7 +116,8 @@ async function fill(file: string): Promise<void> {
         expect(statuses.length).toBeGreaterThan(2);
         for (const i of statuses.keys()) await fetch(`${node.url}/files/docs/${i}`, { method: "DELETE" });
         const refused = await put("more");
-        expect([refused.status, await refused.text()]).toEqual([507, expect.stringContaining("cask purge")]);
+        expect(refused.status).toBe(507);
+        expect(await refused.text()).toEqual(expect.stringContaining("cask purge"));
         const headers = { "x-cask-cluster-secret": SECRET };
         expect((await fetch(`${node.url}/files/?deleted`, { method: "DELETE", headers })).status).toBe(200);
         await until("the node accepts the file", async () => (await put("more")).status === 201);

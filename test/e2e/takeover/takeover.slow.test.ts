@@ -73,7 +73,8 @@ async function refusal(env = {}, ...flags: string[]): Promise<string> {
 async function expectMinioCompat(cask: Server): Promise<void> {
   await cask.send("PUT /fresh");
   await cask.send("PUT /fresh//a", "a", { "x-amz-acl": "public-read" });
-  expect([await statusOf(cask, "/fresh/a"), await statusOf(cask, "/fresh/a", null)]).toEqual([200, 403]);
+  expect(await statusOf(cask, "/fresh/a")).toBe(200);
+  expect(await statusOf(cask, "/fresh/a", null)).toBe(403);
 }
 
 /** Begins a takeover in this process, so that a test can act between its steps. */
@@ -302,10 +303,8 @@ check(
   "bit rot stops the start, or leaves out a noncurrent version alone and a current one with its object",
   async () => {
     const dry = await Server.launch(CASK, volume, {}, "--dry-run");
-    expect([await dry.exited, dry.output]).toEqual([
-      0,
-      expect.stringMatching(/Would copy 31 objects .* 5 buckets, 8 access keys.*are free/s),
-    ]);
+    expect(await dry.exited).toBe(0);
+    expect(dry.output).toEqual(expect.stringMatching(/Would copy 31 objects .* 5 buckets, 8 access keys.*are free/s));
     for (const name of filesIn(volume)) if (name.endsWith("part.3")) flipLastBit(at(name));
     flipLastBit(at("history/quick/xl.meta")); // the data of the latest version comes last
     for (const output of [await refusal({}, "--dry-run"), await refusal()])

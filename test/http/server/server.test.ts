@@ -161,10 +161,12 @@ describe("a server with a manual clock", () => {
     await arrived();
     const stopped = server.stop();
     await clock.advance(9_999);
-    expect([await isPending(stopped), onStop.mock.calls.length]).toEqual([true, 1]);
+    expect(await isPending(stopped)).toBe(true);
+    expect(onStop.mock.calls.length).toBe(1);
     await clock.advance(1);
     await stopped;
-    expect([await client.answer(), clock.pendingTimers]).toEqual([null, 0]);
+    expect(await client.answer()).toBeNull();
+    expect(clock.pendingTimers).toBe(0);
   });
 
   test("keeps a connection for 130 s, but not for a request that begins during the stop", async () => {
@@ -224,7 +226,8 @@ describe("a server with a manual clock", () => {
     const response = await arrived();
     response.req.on(event, jest.fn()).on(event, jest.fn());
     response.end();
-    expect([(await client.answer())?.status, (await client.answer())?.status]).toEqual([100, 200]);
+    expect((await client.answer())?.status).toBe(100);
+    expect((await client.answer())?.status).toBe(200);
     await server.stop();
   });
 

@@ -20,7 +20,9 @@ test("a page of an allowed host may use the routes for clients", async () => {
   const stored = await fetch(`${node.url}/files/docs/a`, { method: "PUT", body: "a", headers });
   const read = await fetch(`${node.url}/files/docs/a`, { headers });
   const refused = await fetch(`${node.url}/files/docs/a`, { headers: { origin: ORIGIN } });
-  expect([stored.status, read.status, refused.status]).toEqual([201, 200, 401]);
+  expect(stored.status).toBe(201);
+  expect(read.status).toBe(200);
+  expect(refused.status).toBe(401);
   for (const response of [permission, stored, read, refused]) {
     expect(response.headers.get("access-control-allow-origin")).toBe(ORIGIN);
   }

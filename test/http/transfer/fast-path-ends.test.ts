@@ -47,7 +47,9 @@ async function stalledClient(fastPath: FastPathServer) {
   const client = await fastPath.activeClient();
   client.socket.pause();
   await fastPath.sendPiece(client, fetchOf(large.key));
-  expect([fastPath.looked, fastPath.answered, fastPath.handled]).toEqual([1, [], []]);
+  expect(fastPath.looked).toBe(1);
+  expect(fastPath.answered).toEqual([]);
+  expect(fastPath.handled).toEqual([]);
   expect(fastPath.endOf(client).writableLength).toBeGreaterThan(0);
   return { client, ...large };
 }
@@ -100,7 +102,9 @@ describe("a client that disconnects while its request waits for a read", () => {
     await until("the server has noticed the disconnection", async () => !end.writable);
     answer(bytes);
     await until("the request is counted", async () => fastPath.answered.length > 0);
-    expect([fastPath.answered, fastPath.handled, client.received.length]).toEqual([["cut"], [], 0]);
+    expect(fastPath.answered).toEqual(["cut"]);
+    expect(fastPath.handled).toEqual([]);
+    expect(client.received.length).toBe(0);
     expect(freeCount(pool)).toBe(1);
     await client.closed;
   });
@@ -116,7 +120,8 @@ describe("a client that disconnects while its request waits for a read", () => {
     await until("the server has noticed the disconnection", async () => !end.writable);
     answer(null);
     await until("the request is counted", async () => fastPath.answered.length > 0);
-    expect([fastPath.answered, fastPath.handled]).toEqual([["cut"], []]);
+    expect(fastPath.answered).toEqual(["cut"]);
+    expect(fastPath.handled).toEqual([]);
   });
 });
 
@@ -129,7 +134,8 @@ describe("a client that does not read its response", () => {
     await until("the client is disconnected", async () => fastPath.endOf(client).destroyed, PATIENCE_MS);
     expect(performance.now() - begunMs).toBeGreaterThan(STALL_MS / 2);
     await until("the request is counted", async () => fastPath.answered.length > 0);
-    expect([fastPath.answered, fastPath.handled]).toEqual([["cut"], []]);
+    expect(fastPath.answered).toEqual(["cut"]);
+    expect(fastPath.handled).toEqual([]);
     expect(freeCount(pool)).toBe(1);
     client.socket.destroy();
   });
@@ -187,7 +193,8 @@ describe("a client that does not read its response", () => {
     await sleep(2 * stallMs); // an idle connection is not a stalled one
     const key = fastPath.add(Buffer.from("next"));
     expect((await client.ask(fetchOf(key)))?.body.toString()).toBe("next");
-    expect([fastPath.answered, fastPath.handled]).toEqual([["200", "200"], []]);
+    expect(fastPath.answered).toEqual(["200", "200"]);
+    expect(fastPath.handled).toEqual([]);
   });
 
   test("receives the responses to later requests after it", async () => {
@@ -271,7 +278,8 @@ describe("a server that shuts down", () => {
     await client.closed;
     expect(client.received).toHaveLength(0);
     await stopped;
-    expect([fastPath.answered, fastPath.handled]).toEqual([[], [`GET /file/${keyOfBytes(bytes)}/`]]);
+    expect(fastPath.answered).toEqual([]);
+    expect(fastPath.handled).toEqual([`GET /file/${keyOfBytes(bytes)}/`]);
   });
 
   test("sends the rest of one response and answers waiting requests on another connection", async () => {
@@ -373,5 +381,6 @@ test.each([
   const start = `${fetchOf(fastPath.add(Buffer.from("body"))).slice(0, -2)}User-Agent: `;
   const client = await fastPath.activeClient();
   await fastPath.sendPiece(client, `${start.padEnd(sizeBytes - 4, "x")}\r\n\r\n`);
-  expect([fastPath.answered, fastPath.handled.length]).toEqual([answered, 1 - answered.length]);
+  expect(fastPath.answered).toEqual(answered);
+  expect(fastPath.handled.length).toEqual(1 - answered.length);
 });

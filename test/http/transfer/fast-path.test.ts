@@ -91,18 +91,22 @@ describe("a fetch on the fast path", () => {
     expect(fastPath.answered).toEqual([]);
     answer(bytes);
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
-    expect([fastPath.handled, fastPath.answered]).toEqual([[], ["200"]]);
+    expect(fastPath.handled).toEqual([]);
+    expect(fastPath.answered).toEqual(["200"]);
     expect((await client.ask(fetchOf(fastPath.add(Buffer.from("next")))))?.body.toString()).toBe("next");
-    expect([fastPath.handled, fastPath.answered]).toEqual([[], ["200", "200"]]);
+    expect(fastPath.handled).toEqual([]);
+    expect(fastPath.answered).toEqual(["200", "200"]);
   });
 
   test("is passed to the handler once if its bytes cannot be read, and the next one uses the fast path again", async () => {
     const { client, answer, key } = await waitingClient();
     answer(null);
     expect(await client.answer()).toMatchObject({ status: 404 });
-    expect([fastPath.handled, fastPath.answered]).toEqual([[`GET /file/${key}/`], []]);
+    expect(fastPath.handled).toEqual([`GET /file/${key}/`]);
+    expect(fastPath.answered).toEqual([]);
     expect((await client.ask(fetchOf(fastPath.add(Buffer.from("next")))))?.body.toString()).toBe("next");
-    expect([fastPath.handled.length, fastPath.answered]).toEqual([1, ["200"]]);
+    expect(fastPath.handled.length).toBe(1);
+    expect(fastPath.answered).toEqual(["200"]);
   });
 
   test("releases its buffer when the operating system has accepted the bytes", async () => {
@@ -167,7 +171,9 @@ describe("while the fast path is active, the handler receives", () => {
   test.each(Object.entries(CASES))("%s, and the connection stays usable", async (name, [text, answer]) => {
     const client = await fastPath.activeClient();
     expect(await client.ask(text, { isHead: name === "HEAD" })).toMatchObject(answer);
-    expect([fastPath.handled.length, fastPath.answered, fastPath.looked]).toEqual([1, [], 0]);
+    expect(fastPath.handled.length).toBe(1);
+    expect(fastPath.answered).toEqual([]);
+    expect(fastPath.looked).toBe(0);
     const key = fastPath.add(Buffer.from("next"));
     for (let i = 0; i < 3; i++) expect((await client.ask(fetchOf(key)))?.body.toString()).toBe("next");
     expect(fastPath.answered.length).toBeGreaterThanOrEqual(1);
@@ -178,14 +184,16 @@ describe("while the fast path is active, the handler receives", () => {
     const answer = await client.ask(fetchOf(KEY, "connection: close\r\n"));
     expect(answer).toMatchObject({ status: 200, head: expect.stringContaining("Connection: close") });
     await client.closed;
-    expect([fastPath.handled.length, fastPath.answered]).toEqual([1, []]);
+    expect(fastPath.handled.length).toBe(1);
+    expect(fastPath.answered).toEqual([]);
   });
 
   test("no malformed request, which is rejected", async () => {
     const client = await fastPath.activeClient();
     expect(await client.ask("nonsense\r\n\r\n")).toMatchObject({ status: 400 });
     await client.closed;
-    expect([fastPath.handled, fastPath.answered]).toEqual([[], []]);
+    expect(fastPath.handled).toEqual([]);
+    expect(fastPath.answered).toEqual([]);
   });
 
   test("nothing that follows a malformed request", async () => {
@@ -194,7 +202,9 @@ describe("while the fast path is active, the handler receives", () => {
     await fastPath.sendPiece(client, fetchOf(KEY));
     expect(await client.answer()).toMatchObject({ status: 400 });
     await client.closed;
-    expect([fastPath.handled, fastPath.answered, client.received.length]).toEqual([[], [], 0]);
+    expect(fastPath.handled).toEqual([]);
+    expect(fastPath.answered).toEqual([]);
+    expect(client.received.length).toBe(0);
   });
 });
 
@@ -229,7 +239,8 @@ describe("the fast path does not mistake for a fetch", () => {
     for (const piece of pieces) await fastPath.sendPiece(client, piece);
     const answer = await client.answer();
     expect([200, 400]).toContain(answer?.status);
-    expect([fastPath.looked, fastPath.answered]).toEqual([0, []]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.answered).toEqual([]);
     expect(fastPath.handled.filter((request) => request.includes(ABSENT))).toEqual([]);
   });
 
@@ -245,7 +256,8 @@ describe("the fast path does not mistake for a fetch", () => {
     await fastPath.sendPiece(client, FETCH);
     const key = fastPath.add(Buffer.from("next"));
     expect((await client.ask(fetchOf(key)))?.body.toString()).toBe("next");
-    expect([fastPath.looked, fastPath.handled]).toEqual([0, ["POST /", `GET /file/${key}/`]]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled).toEqual(["POST /", `GET /file/${key}/`]);
   });
 
   test("data in place of a chunk size", async () => {
@@ -254,7 +266,8 @@ describe("the fast path does not mistake for a fetch", () => {
     expect(await client.ask(first)).toMatchObject({ status: 200 });
     await fastPath.sendPiece(client, FETCH);
     expect(await client.answer()).toMatchObject({ status: 400 });
-    expect([fastPath.looked, fastPath.handled.length]).toEqual([0, 1]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled.length).toBe(1);
   });
 
   // node:http reports neither the error nor anything that follows.
@@ -265,7 +278,8 @@ describe("the fast path does not mistake for a fetch", () => {
     await fastPath.sendPiece(client, "GET / HTTP/9.9\r\nhost: x\r\n\r\n");
     await fastPath.sendPiece(client, FETCH);
     await fastPath.sendPiece(client, FETCH);
-    expect([fastPath.looked, fastPath.handled.length]).toEqual([0, 1]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled.length).toBe(1);
   });
 
   // node:http does not report an error in the next request until it has read a correct one. The
@@ -275,7 +289,8 @@ describe("the fast path does not mistake for a fetch", () => {
     const key = keyOfBytes(Buffer.from("the first"));
     await client.ask(fetchOf(key, "connection: upgrade\r\nupgrade: h2c\r\n"));
     expect(await client.ask(fetchOf(key))).toMatchObject({ status: 200 });
-    expect([fastPath.looked, fastPath.handled.length]).toEqual([0, 2]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled.length).toBe(2);
     await fastPath.sendPiece(client, "GET / HTTP/9.9\r\nhost: x\r\n\r\n");
     expect(await client.answer()).toMatchObject({ status: 400 });
   });
@@ -288,7 +303,8 @@ describe("the fast path does not mistake for a fetch", () => {
     await fastPath.sendPiece(client, FETCH);
     await fastPath.sendPiece(client, FETCH);
     expect((await client.ask(fetchOf(key)))?.body.toString()).toBe("first");
-    expect([fastPath.looked, fastPath.handled.length]).toEqual([0, 2]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled.length).toBe(2);
   });
 });
 
@@ -304,12 +320,15 @@ describe("responses are sent in the order of the requests for", () => {
     const key = fastPath.add(Buffer.from("fast"));
     await fastPath.sendPiece(client, SLOW);
     await fastPath.sendPiece(client, fetchOf(key));
-    expect([slow.length, fastPath.looked, fastPath.handled]).toEqual([1, 0, ["GET /slow"]]);
+    expect(slow.length).toBe(1);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled).toEqual(["GET /slow"]);
     slow[0]?.end("slow");
     // It is chunked because it has no length.
     await until("both responses have arrived", async () => client.received.includes("fast"));
     expect(client.received.indexOf("slow")).toBeLessThan(client.received.indexOf("fast"));
-    expect([fastPath.looked, fastPath.handled]).toEqual([0, ["GET /slow", `GET /file/${key}/`]]);
+    expect(fastPath.looked).toBe(0);
+    expect(fastPath.handled).toEqual(["GET /slow", `GET /file/${key}/`]);
   });
 
   test("a fetch after a request that node:http has answered half-way", async () => {
@@ -338,7 +357,9 @@ describe("responses are sent in the order of the requests for", () => {
     answer(pooledBytes(pool, "late"));
     expect((await client.answer())?.body.equals(bytes)).toBe(true);
     expect(await client.answer({ isHead: method === "HEAD" })).toMatchObject({ status: 200 });
-    expect([fastPath.handled.length, fastPath.answered, client.received.length]).toEqual([2, [], 0]);
+    expect(fastPath.handled.length).toBe(2);
+    expect(fastPath.answered).toEqual([]);
+    expect(client.received.length).toBe(0);
     await until("the late buffer is released", async () => pool.take() !== null);
   });
 
@@ -394,6 +415,7 @@ const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
     expect(answer?.body.equals(bytes[0])).toBe(true);
     expect((await client.ask(fetchOf(keyOfBytes(bytes[1]))))?.body.equals(bytes[1])).toBe(true);
   }
-  expect([fastPath.handled.length, fastPath.answered]).toEqual([2, Array(6).fill("200")]);
+  expect(fastPath.handled.length).toBe(2);
+  expect(fastPath.answered).toEqual(Array(6).fill("200"));
   socket.destroy();
 });

@@ -171,7 +171,9 @@ describe("the limits of a form", () => {
       readForm(form([part('name="Policy"', "x".repeat(size), ""), part(FILE, "a"), END]), timing);
     const { fields, filename, type, close } = await read(65_536);
     await close();
-    expect([fields.get("policy")?.length, filename, type]).toEqual([65_536, "photo.png", "image/png"]);
+    expect(fields.get("policy")?.length).toBe(65_536);
+    expect(filename).toBe("photo.png");
+    expect(type).toBe("image/png");
     await expect(read(65_537)).rejects.toThrow("the field Policy is too long");
   });
 

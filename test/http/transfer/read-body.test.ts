@@ -184,7 +184,8 @@ test("the rest of a body can be discarded after its reader has stopped", async (
   body.write("a");
   for await (const _chunk of receivedChunks(stub(body), { readTimeoutMs: TIMEOUT_MS, clock })) break;
   await clock.advance(0);
-  expect([body.destroyed, body.resume().readableFlowing]).toEqual([false, true]);
+  expect(body.destroyed).toBe(false);
+  expect(body.resume().readableFlowing).toBe(true);
 });
 
 test("a stream of chunks that breaks leaves no timer", async () => {

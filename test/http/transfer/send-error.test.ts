@@ -31,7 +31,8 @@ async function ask(error: unknown, headers = {}) {
 
 test("an unexpected error is logged with its request, and explained without its text", async () => {
   const { status, text } = await ask(new Error("a bug"));
-  expect([status, JSON.parse(text).error.code]).toEqual([500, "INTERNAL"]);
+  expect(status).toBe(500);
+  expect(JSON.parse(text).error.code).toBe("INTERNAL");
   expect(text).not.toContain("a bug");
   expect(logged.error).toHaveBeenCalledWith({ err: expect.any(Error) }, "GET /a/path: unexpected");
 });
@@ -42,11 +43,10 @@ test.each<[ErrorCode, number, string, string]>([
   ["CORRUPT", 500, "x-cask-error", "CORRUPT"],
 ])("%s has the status %i, and the header %s", async (code, expected, header, value) => {
   const { status, headers } = await ask(new CaskError(code, "why"));
-  expect([status, headers[header]]).toEqual([expected, value]);
-  expect([logged.error.mock.calls.length, logged.warn.mock.calls.length]).toEqual([
-    +(status === 500),
-    +(status === 503),
-  ]);
+  expect(status).toEqual(expected);
+  expect(headers[header]).toEqual(value);
+  expect(logged.error.mock.calls.length).toEqual(+(status === 500));
+  expect(logged.warn.mock.calls.length).toEqual(+(status === 503));
 });
 
 test("programs that accept only text get one line", async () => {

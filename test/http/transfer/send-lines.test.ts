@@ -31,11 +31,9 @@ test("other requests take their turn between the lines, even if the client reads
 test("collects short lines until they have the given length", async () => {
   const res = new FakeResponse();
   await sendLines(stub(res), [1, 2, 3, 4, 5], 4);
-  expect([res.statusCode, res.headers, res.chunks]).toEqual([
-    200,
-    { "content-type": "application/x-ndjson" },
-    ["1\n2\n", "3\n4\n", "5\n"],
-  ]);
+  expect(res.statusCode).toBe(200);
+  expect(res.headers).toEqual({ "content-type": "application/x-ndjson" });
+  expect(res.chunks).toEqual(["1\n2\n", "3\n4\n", "5\n"]);
 });
 
 test("waits for a slow client, and stops when it has gone", async () => {
@@ -47,5 +45,6 @@ test("waits for a slow client, and stops when it has gone", async () => {
   await settle();
   res.destroy();
   await sent;
-  expect([res.body, res.eventNames()]).toEqual(["1\n2\n", []]);
+  expect(res.body).toBe("1\n2\n");
+  expect(res.eventNames()).toEqual([]);
 });

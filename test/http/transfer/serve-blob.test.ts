@@ -104,7 +104,8 @@ test("a range that covers the whole blob is opened as the whole blob, which is v
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
   const response = await fetch(`http://127.0.0.1:${port}/`, { headers: { range: "bytes=0-", connection: "close" } });
-  expect([response.status, response.headers.get("content-range")]).toEqual([206, "bytes 0-9/10"]);
+  expect(response.status).toBe(206);
+  expect(response.headers.get("content-range")).toBe("bytes 0-9/10");
   expect(await response.text()).toBe("some bytes");
   server.close();
 });
@@ -145,18 +146,23 @@ describe("a streamed blob", () => {
     const res = new FakeResponse();
     const { pool, done } = serve(res);
     await done;
-    expect([res.body, res.writableFinished, pool.free.length]).toEqual(["ab", true, 2]);
+    expect(res.body).toBe("ab");
+    expect(res.writableFinished).toBe(true);
+    expect(pool.free.length).toBe(2);
   });
 
   test("waits for a slow client, and disconnects it at the time limit", async () => {
     const res = Object.assign(new FakeResponse(), { isFull: true });
     const { pool, close, done } = serve(res);
     await settle();
-    expect([res.body, res.timeoutMs]).toEqual(["a", 700]);
+    expect(res.body).toBe("a");
+    expect(res.timeoutMs).toBe(700);
     res.emit("timeout");
     expect(res.destroyed).toBe(true);
     await done;
-    expect([res.body, pool.free.length, close.mock.calls.length]).toEqual(["a", 2, 1]);
+    expect(res.body).toBe("a");
+    expect(pool.free.length).toBe(2);
+    expect(close.mock.calls.length).toBe(1);
   });
 });
 

@@ -44,7 +44,9 @@ test("passes a body of up to one buffer on in one pooled buffer, which is free a
   const count = freeCount(UPLOAD_BUFFERS);
   const body = "0123456789".repeat(20_000);
   const [chunk, more] = (await chunksOf(body)) as [Buffer, Buffer?];
-  expect([isPooled(chunk), chunk.toString(), more]).toEqual([true, body, undefined]);
+  expect(isPooled(chunk)).toBe(true);
+  expect(chunk.toString()).toEqual(body);
+  expect(more).toBeUndefined();
   expect(freeCount(UPLOAD_BUFFERS)).toBe(count - 1);
   releaseBuffer(chunk);
   expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
@@ -81,10 +83,8 @@ test("passes a small body on as a whole, with the key from the URL", async () =>
   req.headers["x-content-sha1"] = "A9993E364706816ABA3E25717850C26C9CD0D89D";
   const upload = await uploadOf(req, options);
   if (!("whole" in upload)) throw new Error("it is small");
-  expect([Buffer.from(await upload.whole()).toString(), upload.expected]).toEqual([
-    "abc",
-    "sha1:a9993e364706816aba3e25717850c26c9cd0d89d",
-  ]);
+  expect(Buffer.from(await upload.whole()).toString()).toBe("abc");
+  expect(upload.expected).toBe("sha1:a9993e364706816aba3e25717850c26c9cd0d89d");
 });
 
 describe("a body with the type of a form", () => {

@@ -56,7 +56,8 @@ const idsOf = ({ table }: MetadataStore, names: readonly string[]) => names.map(
 test("corrupt rows are restored from a peer, and reported", async () => {
   const names = ["a", "b", "c", "d", "e"];
   const { own, other, comparison, damage, logged, asked } = await setUp(names);
-  expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
+  expect(await comparison.step()).toBe("idle");
+  expect(asked).toEqual([0]);
   for (const name of ["a", "b", "c", "d"]) damage(FLIPPED, name);
   await comparison.step();
   expect(idsOf(own, names)).toEqual(idsOf(other, names));
@@ -65,7 +66,8 @@ test("corrupt rows are restored from a peer, and reported", async () => {
     "the disk has damaged 4 entries of the metadata database: they are restored",
   );
   await comparison.step();
-  expect([asked, logged.mock.calls.length]).toEqual([[0, 5, 0], 1]);
+  expect(asked).toEqual([0, 5, 0]);
+  expect(logged.mock.calls.length).toBe(1);
 });
 
 test("a database that has lost a row gives no backup until the row is restored", async () => {
@@ -81,7 +83,8 @@ test("a peer that can't compare metadata yet is asked again soon, and that is no
   const { comparison, asked, failures } = await setUp(["a"]);
   failures.push(new CaskError("PEER_FAILED", "answered 503: the metadata of this node is not complete"));
   expect(await comparison.step()).toEqual({ afterMs: 2_000 });
-  expect([await comparison.step(), asked]).toEqual(["idle", [0]]);
+  expect(await comparison.step()).toBe("idle");
+  expect(asked).toEqual([0]);
   failures.push(new CaskError("INTERNAL", "a defect"));
   await expect(comparison.step()).rejects.toThrow("a defect");
 });
@@ -98,8 +101,10 @@ test("a large database is compared page by page", async () => {
   const names = Array.from({ length: 201 }, (_, i) => `${1_000 + i}`);
   const { own, other, comparison, damage, asked } = await setUp(names);
   damage(FLIPPED, "1200");
-  expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, [0]]);
-  expect([await comparison.step(), asked]).toEqual(["idle", [0, 1]]);
+  expect(await comparison.step()).toEqual({ afterMs: expect.any(Number) });
+  expect(asked).toEqual([0]);
+  expect(await comparison.step()).toBe("idle");
+  expect(asked).toEqual([0, 1]);
   expect(idsOf(own, names)).toEqual(idsOf(other, names));
 });
 
@@ -107,7 +112,8 @@ test("a node whose metadata is out of date neither asks nor answers", async () =
   const { own, comparison, asked } = await setUp([]);
   const options = (comparison as unknown as { options: { replicator: { isReady: boolean } } }).options;
   options.replicator.isReady = false;
-  expect([await comparison.step(), asked]).toEqual([{ afterMs: expect.any(Number) }, []]);
+  expect(await comparison.step()).toEqual({ afterMs: expect.any(Number) });
+  expect(asked).toEqual([]);
   const start = { bucket: "", name: "" };
   await expect(comparison.answer({ after: start, until: null, digest: "" })).rejects.toThrow("not complete");
   await own.close();
@@ -153,7 +159,9 @@ test("continues 50 ms later after the last key of an answer that may lack the re
 test("on a slow disk, it pauses within a page, and still finds only real differences", async () => {
   const { own, other, comparison, damage, asked } = await setUp([..."abcdefg"]);
   const pauses = jest.spyOn(own, "beginSlice").mockReturnValue(() => true);
-  expect([await comparison.step(), asked, pauses.mock.calls.length]).toEqual(["idle", [0], 7]);
+  expect(await comparison.step()).toBe("idle");
+  expect(asked).toEqual([0]);
+  expect(pauses.mock.calls.length).toBe(7);
   jest.spyOn(other, "beginSlice").mockReturnValue(() => true);
   damage("size = 4", "f");
   expect([await comparison.step(), asked, own.table.find("docs", "f")?.sizeBytes]).toEqual(["idle", [0, 7], 0]);

@@ -17,7 +17,8 @@ test("a node that can't be reached loses its leases before a change has to wait 
   links((_from, to) => (to === "3" ? "lost" : undefined));
   await wait(4_000);
   const { answer, ms } = await put(1, "a", "v1");
-  expect([answer, (ms as number) < 1_100]).toEqual(["done", true]);
+  expect(answer).toBe("done");
+  expect((ms as number) < 1_100).toBe(true);
 });
 
 test.each<[string, (stage: Stage) => void]>([
@@ -52,7 +53,8 @@ test("a node that should not decide, and meets a greater ballot, forwards its co
     .replicator.decider.decide(change)
     .catch(({ code }) => code);
   await wait(11_000);
-  expect([await answer, forwarded]).toEqual(["PRECONDITION_FAILED", ["21"]]);
+  expect(await answer).toBe("PRECONDITION_FAILED");
+  expect(forwarded).toEqual(["21"]);
 });
 
 test("retired rows count as settled, and later rows of their series don't", () => {

@@ -83,7 +83,8 @@ it("renews the token at once after a change, then every second while metadata ch
   }
   await token.stop();
   expect(write.mock.calls.map(([, , former]) => former)).toEqual([null, 1, 1, 3, 4]);
-  expect([clock.pendingTimers, log.debug.mock.calls.length]).toEqual([0, 1]);
+  expect(clock.pendingTimers).toBe(0);
+  expect(log.debug.mock.calls.length).toBe(1);
 });
 
 it("saves a token only when the database has it, and ignores changes after the stop", async () => {

@@ -54,7 +54,8 @@ test.each([
       "EIO",
     );
     incoming.keepOnly(() => true);
-    expect([incoming.mayBeNewer(), incoming.mayBeNewer("docs", "other")]).toEqual([true, mayBeNewer]);
+    expect(incoming.mayBeNewer()).toBe(true);
+    expect(incoming.mayBeNewer("docs", "other")).toEqual(mayBeNewer);
     incoming.keepOnly(() => false);
     expect(incoming.mayBeNewer()).toBe(false);
   },
@@ -68,7 +69,8 @@ test.each([
 ])("a change of %j %s wakes the removal %i times", async (bucket, name, count) => {
   const { clock, onRemoval, receive } = receiving();
   await receive([{ bucket, name }]);
-  expect([onRemoval.mock.calls.length, clock.pendingTimers]).toEqual([count, 0]);
+  expect(onRemoval.mock.calls.length).toEqual(count);
+  expect(clock.pendingTimers).toBe(0);
 });
 
 test("remembers such a change through several answers that end early", async () => {

@@ -60,7 +60,8 @@ test("changes wait only for the lease of a member that is fetching many rows", a
   const written = replicators.b.write({ needs: "nothing" });
   release();
   await clock.advance(0);
-  expect([await isPending(written), replicators.b.isLate(stub({ uuid: "a" }))]).toEqual([false, false]);
+  expect(await isPending(written)).toBe(false);
+  expect(replicators.b.isLate(stub({ uuid: "a" }))).toBe(false);
 });
 
 test("requests that no other node answers wait for the catch-up, for 20 seconds", async () => {
@@ -68,11 +69,13 @@ test("requests that no other node answers wait for the catch-up, for 20 seconds"
   const release = holdBack();
   const fetched = replicator.exchange.fetchFrom("b").catch((error) => error.code);
   await clock.advance(0);
-  expect([replicator.mayBeNewer(), replicator.isReady]).toEqual([true, false]);
+  expect(replicator.mayBeNewer()).toBe(true);
+  expect(replicator.isReady).toBe(false);
   const change = () => replicator.write({ needs: "order", store: async () => addObject(metastore, "docs", "new") });
   const early = change().catch((error) => error.code);
   await clock.advance(23_000);
-  expect([await early, await fetched]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
+  expect(await early).toBe("DONT_KNOW");
+  expect(await fetched).toBe("DONT_KNOW");
   const late = change();
   const found = objects.find("docs", "file 1999");
   await objects.deletedBlobs.assertAllowed(KEY); // blobs don't wait for names
@@ -123,7 +126,9 @@ test("a listing settles many changes of other objects once, and does not search 
   await clock.advance(0);
   const announced = jest.spyOn(replicators.c.exchange, "answerAnnouncement");
   const list = () => replicators.b.read(() => "empty", { scope: { bucket: "other", prefix: "" } });
-  expect([await list(), await list(), announced.mock.calls.length]).toEqual(["empty", "empty", 1]);
+  expect(await list()).toBe("empty");
+  expect(await list()).toBe("empty");
+  expect(announced.mock.calls.length).toBe(1);
 });
 
 test("the last running node lists a bucket although many changes of another can't be settled", async () => {
@@ -148,5 +153,6 @@ test.each([
   for (let i = 0; i < 1_100; i++) await addObject(metastores.a, "docs", `file ${i}`);
   const announced = jest.spyOn(replicators.b.exchange, "answerAnnouncement").mockRejectedValue(new Error("busy"));
   const listed = await replicators.a.read(() => "listed", { scope: { bucket: "other", prefix: "" } });
-  expect([listed, announced.mock.calls.length]).toEqual(["listed", attempts]);
+  expect(listed).toBe("listed");
+  expect(announced.mock.calls.length).toEqual(attempts);
 });

@@ -20,5 +20,6 @@ test.each([
   world.start(host(2));
   await wait(5_000);
   expect([...whileAway, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW", "third"]);
-  expect([onOldCopy.mock.calls.length > 0, node(1).replicator.isComplete]).toEqual([true, true]);
+  expect(onOldCopy.mock.calls.length > 0).toBe(true);
+  expect(node(1).replicator.isComplete).toBe(true);
 });

@@ -20,7 +20,8 @@ test("asks three other live nodes from a random one on, each for two seconds", a
   );
   await clock.advance(6_000);
   expect(asked).toEqual(["c true", "d true", "a true"]);
-  expect([await isPending(answer), clock.pendingTimers]).toEqual([false, 0]);
+  expect(await isPending(answer)).toBe(false);
+  expect(clock.pendingTimers).toBe(0);
   expect(await answer).toBeNull();
 });
 

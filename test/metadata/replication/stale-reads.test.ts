@@ -39,11 +39,10 @@ test.each<[StaleReads, string, string]>([
   await wait(2_500);
   expect([await find(3, "s3"), await find(3, "other")]).toEqual([s3, other]);
   // Never that a name is absent, nor a list, nor a change.
-  expect([await find(3, "other", "b"), (await list(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
-  expect([(await put(3, "a", "v2")).answer, node(3).objects.current(BUCKET, "a")?.details.etag]).toEqual([
-    "TOO_FEW_COPIES",
-    "v1",
-  ]);
+  expect(await find(3, "other", "b")).toBe("DONT_KNOW");
+  expect((await list(3, "a")).answer).toBe("DONT_KNOW");
+  expect((await put(3, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
+  expect(node(3).objects.current(BUCKET, "a")?.details.etag).toBe("v1");
   const count = [s3, other].filter((answer) => answer === "stale").length;
   expect(node(3).objects.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
 });
@@ -88,11 +87,9 @@ test.each([2, 3])(
     await put(1, "b", "v2");
     for (const id of [1, 3].slice(0, nodes - 1)) world.stop(host(id));
     await restart(2);
-    expect([await find(2, "s3", "b"), await find(2, "s3", "c"), (await list(2, "a")).answer]).toEqual([
-      "current",
-      "NOT_FOUND",
-      "v1",
-    ]);
+    expect(await find(2, "s3", "b")).toBe("current");
+    expect(await find(2, "s3", "c")).toBe("NOT_FOUND");
+    expect((await list(2, "a")).answer).toBe("v1");
   },
 );
 
@@ -163,5 +160,6 @@ test("with a quorum of 2 of 3, S3 gets no stale answer at the moment at which a 
   const sent = await get(3, "a", 50);
   Object.assign(link, { answeredMs: node(3).process.nowMs(), failure: undefined });
   await wait(100);
-  expect([world.judge(), sent.answer]).toEqual([null, "DONT_KNOW"]);
+  expect(world.judge()).toBeNull();
+  expect(sent.answer).toBe("DONT_KNOW");
 });

@@ -24,7 +24,8 @@ test.each([
 ])("follows clocks that are corrected to a difference of %i ms", async (ms, isWrong) => {
   const { own, clock, compare } = await setUp();
   compare(ms);
-  expect([clock.wallMs() - own.wallMs(), clock.isOwnWrong]).toEqual([ms, isWrong]);
+  expect(clock.wallMs() - own.wallMs()).toEqual(ms);
+  expect(clock.isOwnWrong).toEqual(isWrong);
 });
 
 test("keeps the time of silent members for an hour", async () => {

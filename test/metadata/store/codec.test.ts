@@ -7,14 +7,17 @@ const rowWith = (facts: Partial<ObjectDetails>) => ({ ...ROW, details: updatedDe
 
 test("the checksum of a row covers each column", () => {
   const row = { ...ROW, details: publishedDetails({ ...ROW, expiresMs: null, sizeBytes: 1 }, 7) };
-  expect([isIntact(row), publishedMsOf(publishedIn(row))]).toEqual([true, 7]);
+  expect(isIntact(row)).toBe(true);
+  expect(publishedMsOf(publishedIn(row))).toBe(7);
   for (const column of ["id", "bucket", "name", "expires_ms", "size"])
     expect(isIntact({ ...row, [column]: 2 })).toBe(false);
   expect(isIntact({ ...row, details: row.details.replace("7", "8") })).toBe(false);
 });
 
 test("a row of an older release is intact, and has the time of its id", () => {
-  expect([isIntact(ROW), publishedMsOf(publishedIn(ROW)), idAt(-1)]).toEqual([true, 255, "000000000000"]);
+  expect(isIntact(ROW)).toBe(true);
+  expect(publishedMsOf(publishedIn(ROW))).toBe(255);
+  expect(idAt(-1)).toBe("000000000000");
 });
 
 test.each<[Partial<ObjectDetails>, Partial<ObjectDetails>, object]>([

@@ -91,7 +91,8 @@ describe("damaged totals", () => {
     (damage) => {
       const table = filled();
       exec(table, `UPDATE ${damage}`);
-      expect([table.shrink("docs", 20), table.totals()]).toEqual([0, TOTALS]);
+      expect(table.shrink("docs", 20)).toBe(0);
+      expect(table.totals()).toEqual(TOTALS);
     },
   );
 
@@ -107,7 +108,9 @@ describe("damaged totals", () => {
     exec(old, "DROP TABLE totals_copy; DROP TRIGGER copy_new; DROP TRIGGER copy_before; DROP TRIGGER copy_after");
     const table = openTable(":memory:", "upgraded", old.serialize());
     const recount = jest.spyOn(table, "exec");
-    expect([table.shrink("docs", 10), table.shrink("docs", 10), recount.mock.calls]).toEqual([1, 0, []]);
+    expect(table.shrink("docs", 10)).toBe(1);
+    expect(table.shrink("docs", 10)).toBe(0);
+    expect(recount.mock.calls).toEqual([]);
   });
 });
 
@@ -115,7 +118,8 @@ describe("a row with a wrong checksum", () => {
   test("gets no new attributes", () => {
     const table = damaged(filled(), "key-a", "key-c");
     table.use(new Map([[A, 99]]));
-    expect([table.setAttributes(A, { acl: "private" }), matchesChecksum(table, A)]).toEqual([false, false]);
+    expect(table.setAttributes(A, { acl: "private" })).toBe(false);
+    expect(matchesChecksum(table, A)).toBe(false);
   });
 
   test("is replaced by that of a node with new attributes", () => {
@@ -190,7 +194,8 @@ describe("the object key of a corrupt row", () => {
     const ended = filled();
     ended.end(A);
     const table = damaged(ended, '"key":"key-a"', '"key";"key-a"');
-    expect([table.transaction(() => table.restore(NEW)), shown(table)]).toEqual([true, [NEW.id, B]]);
+    expect(table.transaction(() => table.restore(NEW))).toBe(true);
+    expect(shown(table)).toEqual([NEW.id, B]);
   });
 
   test("has no object to replace while a delete marker supersedes the row", () => {
@@ -198,6 +203,7 @@ describe("the object key of a corrupt row", () => {
     table.begin(markerOf({ ...NEW, id: idOf(5) }));
     exec(table, `UPDATE versions SET state = 1 WHERE id = '${idOf(5)}'`);
     table.begin(NEW);
-    expect([table.find("docs", "a"), table.publish(NEW.id)?.replaced]).toEqual([null, null]);
+    expect(table.find("docs", "a")).toBeNull();
+    expect(table.publish(NEW.id)?.replaced).toBeNull();
   });
 });

@@ -76,7 +76,9 @@ test("what version 0.3 noted of its removals reaches other nodes, and removes no
   expect(a.knownSinceMs("docs", 900)).toBe(500);
   a.correctPast("regular");
   send(a, b);
-  expect([b.knownSinceMs("docs", 900), b.knownSinceMs("other", 900), b.horizonMs("docs", 900)]).toEqual([500, 100, 0]);
+  expect(b.knownSinceMs("docs", 900)).toBe(500);
+  expect(b.knownSinceMs("other", 900)).toBe(100);
+  expect(b.horizonMs("docs", 900)).toBe(0);
 });
 
 test("a database of release 0.3 is as old as its first row, and the earliest birth counts", () => {

@@ -12,7 +12,11 @@ function setUp() {
 
 test("reads each key once while the metadata does not change", () => {
   const { find } = setUp();
-  expect([find(), find(), find("docs", "a/b"), find("docs/a", "b"), find()]).toEqual(["1", "1", "2", "3", "1"]);
+  expect(find()).toBe("1");
+  expect(find()).toBe("1");
+  expect(find("docs", "a/b")).toBe("2");
+  expect(find("docs/a", "b")).toBe("3");
+  expect(find()).toBe("1");
 });
 
 test.each(["resolve", "reject"] as const)("remembers nothing from before or during a write: %s", async (end) => {
@@ -20,10 +24,12 @@ test.each(["resolve", "reject"] as const)("remembers nothing from before or duri
   const write = Promise.withResolvers<unknown>();
   find();
   const written = recent.watching({ call: () => write.promise, close: async () => undefined }).call({} as TableCall);
-  expect([find(), find()]).toEqual(["2", "3"]);
+  expect(find()).toBe("2");
+  expect(find()).toBe("3");
   write[end](null);
   await written.catch(() => undefined);
-  expect([find(), find()]).toEqual(["4", "4"]);
+  expect(find()).toBe("4");
+  expect(find()).toBe("4");
 });
 
 test.each([
@@ -34,7 +40,8 @@ test.each([
   const details = { parts: Array(parts) };
   const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
-  expect([find(1) === second, find(0) === first]).toEqual([true, false]);
+  expect(find(1) === second).toBe(true);
+  expect(find(0) === first).toBe(false);
   recent.clear();
   expect(find(1)).not.toBe(second);
 });

@@ -62,7 +62,8 @@ describe("lists on a slow disk", () => {
     put(table, "bucket-versioning/docs", { metadata: { settings: '{"versioning":"Enabled"}' } }, "");
     for (const name of "aaab") put(table, name);
     const { versions, pausedAfter } = table.page({ bucket: "docs", name: "" }, 9, null, () => true);
-    expect([versions.map(({ name }) => name), pausedAfter?.name]).toEqual([["a", "a", "a"], "a"]);
+    expect(versions.map(({ name }) => name)).toEqual(["a", "a", "a"]);
+    expect(pausedAfter?.name).toBe("a");
   });
 
   test("a page of objects with many parts has few objects", async () => {
@@ -124,5 +125,7 @@ test("opens a database in which an older release has left a part of an answer", 
     "DROP TABLE staged; CREATE TABLE incoming (answer, id, version); INSERT INTO incoming VALUES (1, 'a', '[]')",
   );
   const table = openTable(":memory:", "next", old.serialize());
-  expect([table.defines("incoming"), table.defines("staged"), table.totals()]).toEqual([false, true, old.totals()]);
+  expect(table.defines("incoming")).toBe(false);
+  expect(table.defines("staged")).toBe(true);
+  expect(table.totals()).toEqual(old.totals());
 });

@@ -93,7 +93,8 @@ test("a rewrite that arrives while a deleted version is being collected is colle
   send(a, b);
   b.endRemoval(ids);
   collect(b);
-  expect([versionIn(b).state, b.isDeleted(partOf("1").key)]).toEqual(["gone", true]);
+  expect(versionIn(b).state).toBe("gone");
+  expect(b.isDeleted(partOf("1").key)).toBe(true);
 });
 
 test("an abandoned rewrite is refused, and one that a peer abandons too late keeps its blobs", () => {
@@ -103,10 +104,12 @@ test("an abandoned rewrite is refused, and one that a peer abandons too late kee
   send(a, b);
   b.abandon(pending.id);
   collect(b);
-  expect([rewrite(b, "1"), rewrite(a, "1")]).toEqual([false, true]);
+  expect(rewrite(b, "1")).toBe(false);
+  expect(rewrite(a, "1")).toBe(true);
   send(a, b);
   b.beginRemoval(100, 1_000, 0, b.versionVector());
-  expect([versionIn(b).details.sha1, b.isDeleted(partOf("1").key)]).toEqual(["1", false]);
+  expect(versionIn(b).details.sha1).toBe("1");
+  expect(b.isDeleted(partOf("1").key)).toBe(false);
 });
 
 test.each(["plain 1 2", "2 1 plain"])("a rebuild that finds the contents %s keeps the last one", (order) => {

@@ -19,7 +19,8 @@ test("a failed transaction changes nothing, and later ones are synced again", ()
     table.ask("nonsense");
   };
   expect(() => table.withoutSync(() => table.transaction(fails))).toThrow("syntax error");
-  expect([table.ask("SELECT count(*) FROM sqlite_schema"), table.ask("PRAGMA synchronous")]).toEqual([0, 2]);
+  expect(table.ask("SELECT count(*) FROM sqlite_schema")).toBe(0);
+  expect(table.ask("PRAGMA synchronous")).toBe(2);
   table.close();
   expect(() => table.ask("SELECT 1")).toThrow("not open");
 });
@@ -27,11 +28,14 @@ test("a failed transaction changes nothing, and later ones are synced again", ()
 test("notices that its file was deleted, replaced or damaged", async () => {
   const path = join(await folders.make(), "a.sqlite");
   const table = new Table(path, { series: "own" });
-  expect([table.isInPlace(), table.isMissing()]).toEqual([true, false]);
+  expect(table.isInPlace()).toBe(true);
+  expect(table.isMissing()).toBe(false);
   rmSync(path);
-  expect([table.isInPlace(), table.isMissing()]).toEqual([false, true]);
+  expect(table.isInPlace()).toBe(false);
+  expect(table.isMissing()).toBe(true);
   writeFileSync(path, "");
-  expect([table.isInPlace(), table.isMissing()]).toEqual([false, false]);
+  expect(table.isInPlace()).toBe(false);
+  expect(table.isMissing()).toBe(false);
   table.onDamaged = jest.fn();
   for (const code of [11, 26, 779]) expect(table.explain(code)).toMatchObject({ code: "CORRUPT" });
   expect(table.explain(5)).toEqual({ errcode: 5 });

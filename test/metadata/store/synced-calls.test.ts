@@ -39,6 +39,7 @@ test("up to 1,000 calls share a sync, one that fails takes no other with it, and
     2,
     "close",
   ]);
-  expect([await Promise.all(results.slice(-2)), close.mock.calls.length]).toEqual([[0, "STORAGE_FAILED"], 1]);
+  expect(await Promise.all(results.slice(-2))).toEqual([0, "STORAGE_FAILED"]);
+  expect(close.mock.calls.length).toBe(1);
   await expect(writer.call(callOf("end", "a"))).rejects.toThrow("was closed");
 });

@@ -38,7 +38,9 @@ test("an upload is abandoned only if its last part is old too, and ends with its
   put("b", { bucket: "", name: `parts/${id}/00001` });
   expect([table.publish(id), table.ended(0, 199, 9), table.ended(0, 200, 9)]).toEqual([null, [], [id]]);
   table.endAll([id]);
-  expect([table.version("b")?.state, table.end(id), table.finish(id, versionFor(id))]).toEqual(["gone", false, false]);
+  expect(table.version("b")?.state).toBe("gone");
+  expect(table.end(id)).toBe(false);
+  expect(table.finish(id, versionFor(id))).toBe(false);
 });
 
 test("a removed blob is remembered for 90 days, and its version until all members have seen its end", () => {
@@ -50,11 +52,9 @@ test("a removed blob is remembered for 90 days, and its version until all member
     1,
   ]);
   table.endRemoval(["a"]);
-  expect([table.purge(100, { own: 2 }, 9), table.purge(100, { own: 3 }, 9), table.purged()]).toEqual([
-    0,
-    1,
-    { own: 3 },
-  ]);
+  expect(table.purge(100, { own: 2 }, 9)).toBe(0);
+  expect(table.purge(100, { own: 3 }, 9)).toBe(1);
+  expect(table.purged()).toEqual({ own: 3 });
   for (const [ms, keys] of [
     [90 * 86_400_000, [KEY]],
     [1, []],
@@ -117,7 +117,8 @@ test("the end of a prefix skips characters that do not exist", () => {
 
 test("the parts of an upload end in steps of 1,000", () => {
   for (let i = 0; i < 1_000; i++) put(`${i}`, { bucket: "", name: `parts/a/${i}` });
-  expect([table.endParts("a"), table.endParts("a")]).toEqual([false, true]);
+  expect(table.endParts("a")).toBe(false);
+  expect(table.endParts("a")).toBe(true);
 });
 
 test("the blob of a part is kept while its upload is open, or uses it", () => {
@@ -130,7 +131,9 @@ test("the blob of a part is kept while its upload is open, or uses it", () => {
   table.endAll(["used", "unused", "of an unknown upload"]);
   expect(table.beginRemoval(100, 9)).toEqual([]);
   table.publish(id);
-  expect([table.beginRemoval(100, 9).length, table.isDeleted(KEY), table.isDeleted(other)]).toEqual([2, false, true]);
+  expect(table.beginRemoval(100, 9).length).toBe(2);
+  expect(table.isDeleted(KEY)).toBe(false);
+  expect(table.isDeleted(other)).toBe(true);
 });
 
 test("parts that a crash left end, unless their upload is open", () => {

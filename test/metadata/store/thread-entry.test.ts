@@ -22,7 +22,8 @@ afterEach(() => jest.restoreAllMocks());
 
 test.each([true, false])("the thread syncs a change if it is asked to: %s", (isSynced) => {
   const withoutSync = jest.spyOn(SqliteFile.prototype, "withoutSync");
-  expect([write(isSynced), withoutSync.mock.calls.length]).toEqual([[{ value: false }], isSynced ? 0 : 1]);
+  expect(write(isSynced)).toEqual([{ value: false }]);
+  expect(withoutSync.mock.calls.length).toEqual(isSynced ? 0 : 1);
 });
 
 test.each([

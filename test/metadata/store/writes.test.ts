@@ -49,7 +49,8 @@ describe("a metadata store", () => {
     const applied = metastore.apply(
       stub(streamOf<object>({ versions: [] }, { versions: [] }, { versions: [], end: END })),
     );
-    expect([await change(), await change()]).toEqual(["DONT_KNOW", "STORAGE_FAILED"]);
+    expect(await change()).toBe("DONT_KNOW");
+    expect(await change()).toBe("STORAGE_FAILED");
     await applied;
   });
 
@@ -115,10 +116,12 @@ describe("a metadata store", () => {
         for (let i = from; i < from + 150; i++) table.putDeleteMarker("docs", `${i}`, `${i}`.padStart(32, "0"));
       });
     grow(0);
-    expect([[...metastore.changes({})].length, close.mock.calls.length]).toEqual([1, 0]);
+    expect([...metastore.changes({})].length).toBe(1);
+    expect(close.mock.calls.length).toBe(0);
     grow(150);
     const parts = [...metastore.changes({})];
-    expect([parts.map(({ versions }) => versions.length), close.mock.calls.length]).toEqual([[200, 100], 1]);
+    expect(parts.map(({ versions }) => versions.length)).toEqual([200, 100]);
+    expect(close.mock.calls.length).toBe(1);
     await metastore.close();
   });
 
@@ -145,17 +148,16 @@ describe("a metadata store", () => {
     const former = metastore.table as MetadataTable;
     former.markComplete();
     for (const nodes of [[{}], [{}, {}]]) {
-      expect([metastore.isComplete, close.mock.calls]).toEqual([true, []]);
+      expect(metastore.isComplete).toBe(true);
+      expect(close.mock.calls).toEqual([]);
       metastore.clock.view = () => stub({ nodes });
       await expect(metastore.write("end", "a")).rejects.toThrow("damaged");
     }
     while (metastore.table === former) await settle();
-    expect([
-      metastore.isComplete,
-      metastore.recordChanges,
-      close.mock.calls.length,
-      existsSync(`${path}.damaged`),
-    ]).toEqual([false, 1, 1, true]);
+    expect(metastore.isComplete).toBe(false);
+    expect(metastore.recordChanges).toBe(1);
+    expect(close.mock.calls.length).toBe(1);
+    expect(existsSync(`${path}.damaged`)).toBe(true);
     expect(() => former.versionVector()).toThrow(/not open|finalized/);
     metastore.table.onDamaged();
     expect(log.error).toHaveBeenCalledTimes(2);

@@ -98,7 +98,8 @@ describe("in a bucket that covers 10 s", () => {
       ["use", new Map([["a", 20_000]])],
       ["use", new Map([["b", 21_000]])],
     ]);
-    expect([leastUsedMs.mock.calls.length, log.debug.mock.calls.length]).toEqual([2, 2]);
+    expect(leastUsedMs.mock.calls.length).toBe(2);
+    expect(log.debug.mock.calls.length).toBe(2);
   });
 
   it("writes at most 10,000 uses a second", async () => {

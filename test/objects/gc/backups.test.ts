@@ -38,7 +38,8 @@ describe("a backup", () => {
     for (const id of ["killed", "own", "other"]) await backups.hold(id).then(() => clock.advance(300_000));
     expect(backups.heldSinceMs()).toBe(1_240_000);
     await backups.release("own");
-    expect([backups.heldSinceMs(), metastore.table.verifyRecords().length]).toEqual([1_540_000, 1]);
+    expect(backups.heldSinceMs()).toBe(1_540_000);
+    expect(metastore.table.verifyRecords().length).toBe(1);
   });
 
   test("holds what ended a minute before it, for 15 minutes", async () => {

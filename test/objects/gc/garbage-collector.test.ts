@@ -329,10 +329,8 @@ describe("a step of the removal", () => {
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {
     const { steps, table, step } = setUp();
     await step();
-    expect([table.ended.mock.lastCall, table.expired.mock.lastCall]).toEqual([
-      [NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)],
-      ["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200],
-    ]);
+    expect(table.ended.mock.lastCall).toEqual([NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)]);
+    expect(table.expired.mock.lastCall).toEqual(["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200]);
     expect(steps.args).toMatchObject({
       correctPast: ["all"],
       endAll: [["old"]],
@@ -401,7 +399,8 @@ describe("a step of the removal", () => {
     );
     steps.answer("removeReplica", (key: string) => key === "a" && Promise.reject(new Error("EIO")));
     await step();
-    expect([steps.args["endRemoval"], log.warn.mock.calls.length]).toEqual([[["b"]], 1]);
+    expect(steps.args["endRemoval"]).toEqual([["b"]]);
+    expect(log.warn.mock.calls.length).toBe(1);
     await step(AbortSignal.abort());
     expect(steps.args["endRemoval"]).toEqual([[]]);
   });

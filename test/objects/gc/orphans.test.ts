@@ -140,17 +140,13 @@ describe("the footers of replicas", () => {
   test("are checked again after a minute if metadata is lost, or may be", async () => {
     const { waits, sleep, found } = withBlobs(footer("a"));
     waits.members.mockResolvedValue(["b"]);
-    expect([await found.check(signal), found.lastCheck, sleep.mock.lastCall]).toEqual([
-      { afterMs: 60_000 },
-      { found: 0, of: 0 },
-      [1_000, signal],
-    ]);
+    expect(await found.check(signal)).toEqual({ afterMs: 60_000 });
+    expect(found.lastCheck).toEqual({ found: 0, of: 0 });
+    expect(sleep.mock.lastCall).toEqual([1_000, signal]);
     waits.members.mockResolvedValue([]);
-    expect([await found.check(signal), found.lastCheck, waits.disk.mock.lastCall]).toEqual([
-      { afterMs: 60_000 },
-      { found: 1, of: 1 },
-      undefined,
-    ]);
+    expect(await found.check(signal)).toEqual({ afterMs: 60_000 });
+    expect(found.lastCheck).toEqual({ found: 1, of: 1 });
+    expect(waits.disk.mock.lastCall).toBeUndefined();
     expect(await withBlobs().found.check(signal)).toBe("idle");
   });
 });

@@ -219,5 +219,7 @@ test("a completion that has waited too long for an earlier one is not made, and 
   results.push(uploads.inTurn("1", later));
   expect(later).not.toHaveBeenCalled();
   first.resolve("first");
-  expect([await results[0], await results[2], later.mock.calls.length]).toEqual(["first", "later", 1]);
+  expect(await results[0]).toBe("first");
+  expect(await results[2]).toBe("later");
+  expect(later.mock.calls.length).toBe(1);
 });

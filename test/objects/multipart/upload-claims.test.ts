@@ -37,7 +37,8 @@ async function staged() {
 test("an abort works and can be repeated while a node is down", async () => {
   const { stage, at, run, id, complete } = await staged();
   stage.only("23");
-  expect([await run(at(2).abort(id)), await run(at(3).abort(id))]).toEqual(["done", "done"]);
+  expect(await run(at(2).abort(id))).toBe("done");
+  expect(await run(at(3).abort(id))).toBe("done");
   stage.heal();
   expect(await run(complete())).toBe("NOT_FOUND");
 });

@@ -169,7 +169,8 @@ describe("on a single node whose clock was a year ahead", () => {
     await skipDays(1);
     expect(objects.history.keptSinceMs(bucket)).toBeGreaterThan(beforeMs);
     expect(objects.history.keptSinceMs(bucket)).toBeLessThan(beforeMs + 60_000);
-    expect([purged(), soon()]).toEqual([false, true]);
+    expect(purged()).toBe(false);
+    expect(soon()).toBe(true);
     await skipDays(363);
     const late = await isKept("late");
     await skipDays(2);
@@ -183,7 +184,8 @@ describe("on a single node whose clock was a year ahead", () => {
     await skipDays(-365);
     expect(objects.status().begins_in_future).toBe(true);
     await skipDays(366);
-    expect([objects.status().begins_in_future, table.isDeleted(details.parts[0]!.key)]).toEqual([false, false]);
+    expect(objects.status().begins_in_future).toBe(false);
+    expect(table.isDeleted(details.parts[0]!.key)).toBe(false);
   });
 });
 

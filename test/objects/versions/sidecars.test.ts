@@ -76,7 +76,8 @@ test("a rebuild brings delete markers back at their places", async () => {
   await s3("DELETE", "docs/again");
   await s3("PUT", "docs/again", "2");
   expect(await rebuild()).toContainEqual(expect.objectContaining({ id: marker.id, delete_marker: true }));
-  expect([await read("docs/deleted"), await read("docs/again")]).toEqual([404, "2"]);
+  expect(await read("docs/deleted")).toBe(404);
+  expect(await read("docs/again")).toBe("2");
   expect(await read(`docs/deleted?versionId=${old.id}`)).toBe("old");
   expect(await scan("POST")).toMatchObject([{ found: 0 }]);
 });
@@ -107,7 +108,8 @@ test("a marker that was removed stays removed, also if a rebuild had brought it 
   await s3("DELETE", `docs/a?versionId=${markers[0]}`);
   await untilBlobs(3);
   await rebuild();
-  expect([await read("docs/a"), await read("docs/b")]).toEqual(["a", 404]);
+  expect(await read("docs/a")).toBe("a");
+  expect(await read("docs/b")).toBe(404);
   await s3("DELETE", `docs/b?versionId=${markers[1]}`);
   await untilBlobs(2);
 });

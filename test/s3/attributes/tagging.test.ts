@@ -44,8 +44,10 @@ it("keeps the tags of an upload, replaces them and deletes them, and nothing els
   await setTags("a", { Key: "k", Value: "" });
   expect(await tagsOf("a")).toEqual([{ Key: "k", Value: "" }]);
   const after = await client.send(new HeadObjectCommand({ Bucket, Key: "a" }));
-  expect([before.TagCount, after.TagCount]).toEqual([2, 1]);
-  expect([after.ETag, after.LastModified]).toEqual([before.ETag, before.LastModified]);
+  expect(before.TagCount).toBe(2);
+  expect(after.TagCount).toBe(1);
+  expect(after.ETag).toEqual(before.ETag);
+  expect(after.LastModified).toEqual(before.LastModified);
   await client.send(new DeleteObjectTaggingCommand({ Bucket, Key: "a" }));
   expect(await tagsOf("a")).toEqual([]);
 });

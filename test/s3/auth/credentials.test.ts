@@ -160,7 +160,8 @@ describe("a virtual-hosted style request", () => {
   });
 
   test("names its node and its object", () => {
-    expect([hostOf(request), locationOf(request, CONTEXT)]).toEqual(["node:1", "https://docs.node:1/a/b%20c"]);
+    expect(hostOf(request)).toBe("node:1");
+    expect(locationOf(request, CONTEXT)).toBe("https://docs.node:1/a/b%20c");
   });
 });
 

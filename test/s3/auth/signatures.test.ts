@@ -147,7 +147,8 @@ it("accepts a SigV2 signature in a header, for its request, its time and the per
     });
     return /<Code>(\w+)/.exec(body)?.[1] ?? status;
   };
-  expect([await send({}), await send({ name: "x-amz-date" })]).toEqual([200, 200]);
+  expect(await send({})).toBe(200);
+  expect(await send({ name: "x-amz-date" })).toBe(200);
   for (const changed of [{ secret: "x" }, { query: "?tagging" }, { more: { "x-amz-meta-a": "b" } }])
     expect(await send(changed)).toBe("SignatureDoesNotMatch");
   expect(await send({ ageMs: 16 * 60_000 })).toBe("RequestTimeTooSkewed");

@@ -60,9 +60,8 @@ describe.each([
 
   test("is not acknowledged if too few nodes have the change", async () => {
     jest.spyOn(BucketRequests.prototype, "set").mockRejectedValue(new CaskError("TOO_FEW_COPIES", ""));
-    expect([(await send(`PUT /docs?${name}`, body)).status, (await send(`DELETE /docs?${name}`)).status]).toEqual([
-      503, 503,
-    ]);
+    expect((await send(`PUT /docs?${name}`, body)).status).toBe(503);
+    expect((await send(`DELETE /docs?${name}`)).status).toBe(503);
   });
 });
 
@@ -182,7 +181,9 @@ test("an upload belongs to one object key, and lists its copied parts in pages",
       await send(`GET /docs/b?uploadId=${id}&max-parts=1&part-number-marker=${after}`),
       "(?:NextPartNumberMarker|IsTruncated|Size)",
     ).join();
-  expect([await page(0), await page(1), await page(10_000)]).toEqual(["1,true,1", "10000,false,5", "0,false"]);
+  expect(await page(0)).toBe("1,true,1");
+  expect(await page(1)).toBe("10000,false,5");
+  expect(await page(10_000)).toBe("0,false");
   expect((await send(`DELETE /docs/b?uploadId=${id}`)).status).toBe(204);
 });
 
@@ -225,11 +226,9 @@ test("a page of parts has at most 1,000 entries, and uploads of a prefix are one
   expect(textsIn(await send(`GET /list-b/f/2?uploadId=${id}&max-parts=1001`), "MaxParts")).toEqual(["1000"]);
   const page = async (query: string) =>
     textsIn(await send(`GET /list-b?uploads&${query}`), "(?:NextKeyMarker|Key|Prefix)").join();
-  expect([
-    await page("delimiter=/&max-uploads=2"),
-    await page("delimiter=/&key-marker=f/"),
-    await page("upload-id-marker=x"),
-  ]).toEqual(["f/,,e,f/", ",g", ",e,f/1,f/2,g"]);
+  expect(await page("delimiter=/&max-uploads=2")).toBe("f/,,e,f/");
+  expect(await page("delimiter=/&key-marker=f/")).toBe(",g");
+  expect(await page("upload-id-marker=x")).toBe(",e,f/1,f/2,g");
   expect(textsIn(await send("GET /list-b?max-keys=1001"), "MaxKeys")).toEqual(["1000"]);
 });
 
@@ -238,10 +237,8 @@ test("a repeated change of an object succeeds only when enough nodes have the fi
   await send("PUT /docs/same", "a");
   await send("PUT /docs/same?acl", "", PRIVATE);
   jest.spyOn(Settling.prototype, "settle").mockRejectedValue(new CaskError("TOO_FEW_COPIES", "too few"));
-  expect([
-    (await send("PUT /docs/same?acl", "", PRIVATE)).status,
-    (await send("DELETE /docs/same?tagging")).status,
-  ]).toEqual([503, 503]);
+  expect((await send("PUT /docs/same?acl", "", PRIVATE)).status).toBe(503);
+  expect((await send("DELETE /docs/same?tagging")).status).toBe(503);
 });
 
 test("an upload that another node has completed meanwhile succeeds, but only under its own object key", async () => {
@@ -253,11 +250,9 @@ test("an upload that another node has completed meanwhile succeeds, but only und
   const body = tag("CompleteMultipartUpload", tag("Part", tag("PartNumber", 1), tag("ETag", "e")));
   const complete = async (path: string, headers = {}) =>
     (await send(`POST ${path}?uploadId=${"0".repeat(32)}`, body, headers)).status;
-  expect([
-    await complete("/docs/done", { "if-match": "e" }),
-    await complete("/docs/other"),
-    await complete("/list-a/done"),
-  ]).toEqual([200, 404, 404]);
+  expect(await complete("/docs/done", { "if-match": "e" })).toBe(200);
+  expect(await complete("/docs/other")).toBe(404);
+  expect(await complete("/list-a/done")).toBe(404);
   expect(finished.mock.calls.map(([, isConditional]) => isConditional)).toEqual([
     true,
     true,
@@ -282,7 +277,8 @@ test("a composite checksum needs no number of parts, and a copy gets the checksu
         "x-amz-checksum-sha1": hash("sha1", sum, "base64") + more,
       })
     ).code;
-  expect([await complete("-2"), await complete("")]).toEqual(["BadDigest", ""]);
+  expect(await complete("-2")).toBe("BadDigest");
+  expect(await complete("")).toBe("");
   expect(textsIn(await send("PUT /docs/copy", "", { "x-amz-copy-source": "docs/summed" }), "Checksum\\w+")).toEqual([
     sum.toString("base64"),
     "FULL_OBJECT",

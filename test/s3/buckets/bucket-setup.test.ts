@@ -30,7 +30,8 @@ async function listed(prefix = ""): Promise<string[] | null> {
   const names = status === 403 ? null : [...body.matchAll(/<Key>(.*?)</g)].map(([, name = ""]) => name);
   const ofHttp = await fetch(`${node.url}/files/${bucket}/?prefix=${prefix}`);
   const { files, ttl } = (await ofHttp.json()) as { files?: { name: string }[]; ttl?: null };
-  expect([files?.map(({ name }) => name) ?? null, ttl]).toEqual([names, undefined]);
+  expect(files?.map(({ name }) => name) ?? null).toEqual(names);
+  expect(ttl).toBeUndefined();
   return names;
 }
 
@@ -61,10 +62,13 @@ const saveAccess = (fields: string) =>
 const isPublic = async () => (await send("GET", "?policyStatus")).body.includes("<IsPublic>true<");
 
 test("everybody may list a bucket only while its policy says so", async () => {
-  expect([await isPublic(), await listed()]).toEqual([false, null]);
+  expect(await isPublic()).toBe(false);
+  expect(await listed()).toBeNull();
   await send("PUT", "?acl", "", PUBLIC);
   await putPolicy(allow("s3:GetObject", "/*"));
-  expect([await isPublic(), await listed(), (await anonymous("?location")).status]).toEqual([true, null, 403]);
+  expect(await isPublic()).toBe(true);
+  expect(await listed()).toBeNull();
+  expect((await anonymous("?location")).status).toBe(403);
   expect(await download()).toBe("ok");
   expect(await listed()).toEqual(["a", "pub/a", "pub/b/c"]);
   for (const rest of ["", "?location"]) expect((await anonymous(rest)).status).toBe(200);
@@ -98,7 +102,9 @@ test.each([
   { StringLike: { "s3:prefix": "*/public/*" } },
 ])("the condition %j allows no other lists", async (condition) => {
   expect(await putPolicy(allow("s3:ListBucket", "", condition))).toBe("ok");
-  expect([await listed(), await listed("a"), await listed("pub/")]).toEqual([null, null, null]);
+  expect(await listed()).toBeNull();
+  expect(await listed("a")).toBeNull();
+  expect(await listed("pub/")).toBeNull();
 });
 
 test("BlockPublicAcls and BlockPublicPolicy refuse new ways to read, and keep those that exist", async () => {
@@ -123,51 +129,51 @@ test("BlockPublicAcls and BlockPublicPolicy refuse new ways to read, and keep th
   expect(refused).toEqual(refused.map(() => "AccessDenied"));
   const posted = await fetch(`${node.s3Url}/${bucket}`, { method: "POST", body: form, headers: AUTHORIZED });
   expect(await posted.text()).toContain("BlockPublicAcls");
-  expect([await saveAccess("public=all"), await isReadable("a"), await download()]).toEqual([400, true, "ok"]);
+  expect(await saveAccess("public=all")).toBe(400);
+  expect(await isReadable("a")).toBe(true);
+  expect(await download()).toBe("ok");
   await block("BlockPublicPolicy");
-  expect([await download(), await saveAccess("public=some&prefixes=a")]).toEqual(["AccessDenied", 400]);
-  expect([await isReadable("pub/a"), await saveAccess("public=none")]).toEqual([true, 303]);
+  expect(await download()).toBe("AccessDenied");
+  expect(await saveAccess("public=some&prefixes=a")).toBe(400);
+  expect(await isReadable("pub/a")).toBe(true);
+  expect(await saveAccess("public=none")).toBe(303);
 });
 
 test("IgnorePublicAcls and RestrictPublicBuckets switch off what is public, until they are removed", async () => {
   await send("PUT", "/a?acl", "", PUBLIC);
   await send("PUT", "?acl", "", PUBLIC);
   await block("IgnorePublicAcls");
-  expect([await isReadable("a"), await isReadable("pub/a"), await isPublic()]).toEqual([false, false, false]);
+  expect(await isReadable("a")).toBe(false);
+  expect(await isReadable("pub/a")).toBe(false);
+  expect(await isPublic()).toBe(false);
   expect((await send("GET", "?publicAccessBlock")).body).toContain(
     "<BlockPublicAcls>false</BlockPublicAcls><IgnorePublicAcls>true<",
   );
   await send("PUT", "?acl", "", { "x-amz-acl": "private" });
   await download();
   await block("RestrictPublicBuckets");
-  expect([await isReadable("pub/a"), await listed(), (await anonymous("?location")).status]).toEqual([
-    false,
-    null,
-    403,
-  ]);
+  expect(await isReadable("pub/a")).toBe(false);
+  expect(await listed()).toBeNull();
+  expect((await anonymous("?location")).status).toBe(403);
   await send("DELETE", "?publicAccessBlock");
-  expect([await isReadable("pub/a"), await outcome("GET", "?publicAccessBlock")]).toEqual([
-    true,
-    "NoSuchPublicAccessBlockConfiguration",
-  ]);
-  expect([await block("BlockPublicAcls", "yes"), await block("BlockAll")]).toEqual(["MalformedXML", "NotImplemented"]);
+  expect(await isReadable("pub/a")).toBe(true);
+  expect(await outcome("GET", "?publicAccessBlock")).toBe("NoSuchPublicAccessBlockConfiguration");
+  expect(await block("BlockPublicAcls", "yes")).toBe("MalformedXML");
+  expect(await block("BlockAll")).toBe("NotImplemented");
 });
 
 test("BucketOwnerEnforced lets no ACL make an object public", async () => {
   await send("PUT", "/a?acl", "", PUBLIC);
   await send("PUT", "?acl", "", PUBLIC);
-  expect([await own("BucketOwnerEnforced"), await own("Other")]).toEqual([
-    "InvalidBucketAclWithObjectOwnership",
-    "MalformedXML",
-  ]);
+  expect(await own("BucketOwnerEnforced")).toBe("InvalidBucketAclWithObjectOwnership");
+  expect(await own("Other")).toBe("MalformedXML");
   await send("PUT", "?acl", "", { "x-amz-acl": "private" });
-  expect([await own("BucketOwnerEnforced"), await isReadable("a")]).toEqual(["ok", false]);
+  expect(await own("BucketOwnerEnforced")).toBe("ok");
+  expect(await isReadable("a")).toBe(false);
   expect(await outcome("PUT", "/b", "", PUBLIC)).toBe("AccessControlListNotSupported");
   await send("DELETE", "?ownershipControls");
-  expect([await isReadable("a"), await outcome("GET", "?ownershipControls")]).toEqual([
-    true,
-    "OwnershipControlsNotFoundError",
-  ]);
+  expect(await isReadable("a")).toBe(true);
+  expect(await outcome("GET", "?ownershipControls")).toBe("OwnershipControlsNotFoundError");
   bucket = "owned";
   expect(await outcome("PUT", "", "", { "x-amz-object-ownership": "Other" })).toBe("InvalidArgument");
   await send("PUT", "", "", { "x-amz-object-ownership": "ObjectWriter" });
@@ -178,7 +184,8 @@ test("versioning can be suspended before it was ever enabled", async () => {
   const set = (elements: string) =>
     outcome("PUT", "?versioning", `<VersioningConfiguration>${elements}</VersioningConfiguration>`);
   expect(await set("<Status>Suspended</Status><MfaDelete>Enabled</MfaDelete>")).toBe("NotImplemented");
-  expect([await set(""), (await send("GET", "?versioning")).body.includes("Status")]).toEqual(["MalformedXML", false]);
+  expect(await set("")).toBe("MalformedXML");
+  expect((await send("GET", "?versioning")).body.includes("Status")).toBe(false);
   expect(await set("<Status>Suspended</Status>")).toBe("ok");
   expect((await send("GET", "?versioning")).body).toContain("<Status>Suspended</Status>");
 });

@@ -16,10 +16,8 @@ test("a bucket that an upload made keeps its old versions reachable", async () =
   await setVersioning(bucket, "Enabled");
   const marker = (await s3(`DELETE /${bucket}/first`)).headers["x-amz-version-id"];
   expect(textsIn(await s3(`GET /${bucket}?versions`), "Key")).toEqual(["first", "first"]);
-  expect([(await s3(`PUT /${bucket}`)).code, (await s3(`DELETE /${bucket}`)).code]).toEqual([
-    "BucketAlreadyOwnedByYou",
-    "BucketNotEmpty",
-  ]);
+  expect((await s3(`PUT /${bucket}`)).code).toBe("BucketAlreadyOwnedByYou");
+  expect((await s3(`DELETE /${bucket}`)).code).toBe("BucketNotEmpty");
   await s3(`DELETE /${bucket}/first?versionId=${marker}`);
   expect((await s3(`GET /${bucket}/first`)).body).toBe("x");
 });
@@ -38,8 +36,10 @@ test.each<[string, (bucket: string) => Promise<unknown>]>([
   const bucket = await madeByUpload();
   await configure(bucket);
   await s3(`DELETE /${bucket}/first?versionId=null`);
-  expect([await isListed(bucket), (await s3(`PUT /${bucket}`)).status]).toEqual([true, 409]);
-  expect([(await s3(`DELETE /${bucket}`)).status, await isListed(bucket)]).toEqual([204, false]);
+  expect(await isListed(bucket)).toBe(true);
+  expect((await s3(`PUT /${bucket}`)).status).toBe(409);
+  expect((await s3(`DELETE /${bucket}`)).status).toBe(204);
+  expect(await isListed(bucket)).toBe(false);
   expect((await s3(`PUT /${bucket}`)).status).toBe(200);
   await s3(`PUT /${bucket}/salaries`, "x");
   expect((await clientOf(null).s3(`GET /${bucket}/salaries`)).status).toBe(403);

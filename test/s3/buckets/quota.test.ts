@@ -21,8 +21,11 @@ const put = async (path: string, size: number) => (await send("PUT", path, "x".r
 
 test("refuses what exceeds the quota, and counts neither replaced nor deleted objects", async () => {
   await set("small", { quota_bytes: 10 });
-  expect([await put("small/a", 6), await put("small/b", 5), await put("small/b", 4)]).toEqual([201, 413, 201]);
-  expect([await put("small/a", 7), await put("small/a", 6)]).toEqual([413, 200]);
+  expect(await put("small/a", 6)).toBe(201);
+  expect(await put("small/b", 5)).toBe(413);
+  expect(await put("small/b", 4)).toBe(201);
+  expect(await put("small/a", 7)).toBe(413);
+  expect(await put("small/a", 6)).toBe(200);
   const withoutLength = await send("PUT", "small/c", new Blob(["x"]).stream());
   expect(await withoutLength.json()).toMatchObject({ error: { code: "QUOTA_EXCEEDED" } });
   expect((await send("GET", "small/c")).status).toBe(404);

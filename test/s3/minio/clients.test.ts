@@ -102,7 +102,8 @@ test("aws:kms can be a bucket's default, and an unknown key id is refused", asyn
       `PUT /${bucket}?encryption`,
       `<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>${id}</KMSMasterKeyID></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>`,
     );
-  expect([(await setDefault("arn:aws:kms:old")).status, (await setDefault("other")).status]).toEqual([200, 400]);
+  expect((await setDefault("arn:aws:kms:old")).status).toBe(200);
+  expect((await setDefault("other")).status).toBe(400);
   expect(textsIn(await boss.s3(`GET /${bucket}?encryption`), "KMSMasterKeyID")).toEqual(["arn:aws:kms:old"]);
   await boss.s3(`PUT /${bucket}/a`, "x");
   await boss.s3(`PUT /${bucket}/b`, "x", { [SSE]: "aws:kms" });

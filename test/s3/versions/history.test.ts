@@ -52,18 +52,18 @@ describe("versions", () => {
     const one = await put("one");
     const two = await put("two");
     const { DeleteMarker, VersionId: marker = "" } = await writer.deleteObject({ Bucket, Key });
-    expect([DeleteMarker, await get(), await get(one), await get(marker)]).toEqual([
-      true,
-      "NoSuchKey",
-      "one",
-      "MethodNotAllowed",
-    ]);
+    expect(DeleteMarker).toBe(true);
+    expect(await get()).toBe("NoSuchKey");
+    expect(await get(one)).toBe("one");
+    expect(await get(marker)).toBe("MethodNotAllowed");
     expect((await writer.listObjectsV2({ Bucket })).KeyCount).toBe(0);
     expect(await codeOf(writer.deleteBucket({ Bucket }))).toBe("BucketNotEmpty");
     await destroy(marker);
     expect(await get()).toBe("two");
     await destroy(two);
-    expect([await get(), await get(two), await destroy(two)]).toEqual(["one", "NoSuchVersion", ""]);
+    expect(await get()).toBe("one");
+    expect(await get(two)).toBe("NoSuchVersion");
+    expect(await destroy(two)).toBe("");
     await destroy(one);
     expect(await codeOf(writer.deleteBucket({ Bucket }))).toBe("");
   });
@@ -166,7 +166,9 @@ describe("versions", () => {
 
 test("only an administrator changes the period for which a bucket keeps its past", async () => {
   const set = async (keep: unknown, key: string) => (await http("PUT", "/files/period/", { keep }, key)).status;
-  expect([await set(1e6, "writer"), await set(null, "writer"), await set(-1, "boss")]).toEqual([403, 403, 400]);
+  expect(await set(1e6, "writer")).toBe(403);
+  expect(await set(null, "writer")).toBe(403);
+  expect(await set(-1, "boss")).toBe(400);
   expect(await (await http("PUT", "/files/period/", { keep: 60 })).json()).toMatchObject({ keep: 60 });
 });
 
@@ -185,17 +187,16 @@ describe("object lock", () => {
     ];
     for (const retention of weaker) expect(await retain(retention)).toBe("AccessDenied");
     expect(await retain({ Mode: "COMPLIANCE", RetainUntilDate: inDays(3) })).toBe("");
-    expect([await destroy(VersionId, boss, bypass), await codeOf(set("Suspended"))]).toEqual([
-      "AccessDenied",
-      "InvalidBucketState",
-    ]);
+    expect(await destroy(VersionId, boss, bypass)).toBe("AccessDenied");
+    expect(await codeOf(set("Suspended"))).toBe("InvalidBucketState");
     const lines = (await (await http("GET", "/backup/")).text()).trim().split("\n");
     const { file } = JSON.parse(lines.find((line) => line.includes(VersionId)) as string);
     expect((await http("DELETE", `/file/${file.details.parts[0].key}/`)).status).toBe(403);
     await http("DELETE", `/files/${Bucket}/k`);
     expect((await http("POST", `/files/${Bucket}/?delete`)).status).toBe(412);
     await http("DELETE", "/files/?deleted");
-    expect([await get(), await get(VersionId)]).toEqual(["NoSuchKey", "kept"]);
+    expect(await get()).toBe("NoSuchKey");
+    expect(await get(VersionId)).toBe("kept");
   });
 
   test("only an administrator bypasses the default retention in the mode GOVERNANCE, and nobody a legal hold", async () => {
@@ -212,11 +213,9 @@ describe("object lock", () => {
     });
     expect(await destroy(id, boss, bypass)).toBe("AccessDenied");
     await writer.putObjectLegalHold({ Bucket, Key, LegalHold: { Status: "OFF" } });
-    expect([await destroy(id, writer, bypass), await destroy(id, boss), await destroy(id, boss, bypass)]).toEqual([
-      "AccessDenied",
-      "AccessDenied",
-      "",
-    ]);
+    expect(await destroy(id, writer, bypass)).toBe("AccessDenied");
+    expect(await destroy(id, boss)).toBe("AccessDenied");
+    expect(await destroy(id, boss, bypass)).toBe("");
   });
 
   test("a bucket without object lock refuses a lock", async () => {

@@ -28,7 +28,8 @@ describe("a filter", () => {
     expect((await setRules(bucket, ruleOf(filter))).status).toBe(200);
     await s3(`PUT /${bucket}/keep`, "x");
     await s3(`PUT /${bucket}/logs/a`, "xx", { "x-amz-tagging": "tmp=1" });
-    expect([await daysLeft(`${bucket}/keep`), await daysLeft(`${bucket}/logs/a`)]).toEqual([null, expect.any(Number)]);
+    expect(await daysLeft(`${bucket}/keep`)).toBeNull();
+    expect(await daysLeft(`${bucket}/logs/a`)).toEqual(expect.any(Number));
   });
 
   test.each([
@@ -82,7 +83,8 @@ describe("rules that are read and written back", () => {
     const respelled = (await read(bucket)).join("").replace("<Prefix></Prefix>", "");
     expect((await setRules(bucket, respelled + ruleOf("<Prefix>tmp/</Prefix>"))).status).toBe(200);
     expect((await setRules(bucket, (await read(bucket)).join(""))).status).toBe(200);
-    expect([await ttlOf(bucket), await daysLeft(`${bucket}/contract`)]).toEqual([3_600, 300]);
+    expect(await ttlOf(bucket)).toBe(3_600);
+    expect(await daysLeft(`${bucket}/contract`)).toBe(300);
   });
 
   test("remove the ttl if its rule is missing or disabled", async () => {
@@ -104,7 +106,8 @@ describe("the console", () => {
     for (const name of ["plain", "own"]) {
       await http(`POST /files/${bucket}/?details=tmp/${name}`, `action=${action}&bucket=${bucket}&name=${name}`, FORM);
     }
-    expect([await daysLeft(`${bucket}/plain`), await daysLeft(`${bucket}/own`)]).toEqual([null, 300]);
+    expect(await daysLeft(`${bucket}/plain`)).toBeNull();
+    expect(await daysLeft(`${bucket}/own`)).toBe(300);
   });
 
   test("asks before a ttl deletes objects that a rule would delete later", async () => {
@@ -124,7 +127,8 @@ test("an incomplete multipart upload names the rule that aborts it", async () =>
   const { id } = await beginUpload(boss, `/${bucket}/a/k`);
   for (const { headers } of [await s3(`POST /${bucket}/a/k?uploads`), await s3(`GET /${bucket}/a/k?uploadId=${id}`)]) {
     const days = (Date.parse(String(headers["x-amz-abort-date"])) - Date.now()) / 1_000 / DAY_SECONDS;
-    expect([headers["x-amz-abort-rule-id"], days > 6.99 && days <= 8]).toEqual(["f%C3%BCr a", true]);
+    expect(headers["x-amz-abort-rule-id"]).toBe("f%C3%BCr a");
+    expect(days > 6.99 && days <= 8).toBe(true);
   }
   expect((await s3(`POST /${bucket}/b?uploads`)).headers["x-amz-abort-date"]).toBeUndefined();
 });

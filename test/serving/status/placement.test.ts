@@ -52,7 +52,8 @@ test("changes need the secret, a valid table, and a node that uses tables", asyn
   expect((await send(node, {})).status).toBe(403);
   expect((await send(node, { secret: SECRET, table: { version: 1 } })).status).toBe(400);
   const refused = await send(ring, { secret: SECRET });
-  expect([refused.status, await refused.text()]).toEqual([400, expect.stringContaining("CASK_PLACEMENT=table")]);
+  expect(refused.status).toBe(400);
+  expect(await refused.text()).toEqual(expect.stringContaining("CASK_PLACEMENT=table"));
   expect(await show(ring)).toMatchObject({ placement: "ring", id: null, table: { version: 0 } });
 });
 
@@ -64,5 +65,6 @@ test("browsers get a page with a button for the next table, which asks for the s
   expect(page).toContain('formaction="/placement/"');
   expect(page).toContain("room-b");
   const refused = await fetch(`${node.url}/placement/`, { method: "POST", headers });
-  expect([refused.status, await refused.text()]).toEqual([403, expect.stringContaining('name="secret"')]);
+  expect(refused.status).toBe(403);
+  expect(await refused.text()).toEqual(expect.stringContaining('name="secret"'));
 });
