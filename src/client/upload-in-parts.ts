@@ -29,7 +29,8 @@ async function* partsOf(source: Source): AsyncGenerator<Uint8Array> {
     for (let rest = chunk; rest.length > 0; ) {
       if (filled === buffer.length) {
         yield buffer;
-        [filled, total] = [0, total + filled];
+        total += filled;
+        filled = 0;
         if (total * PART_SHARE >= 2 * buffer.length) buffer = new Uint8Array(2 * buffer.length);
       }
       const taken = rest.subarray(0, buffer.length - filled);
@@ -69,7 +70,9 @@ export async function uploadInParts<T>(
       const part = rest.subarray(0, maxBytes);
       try {
         await parts.store(count, (path) => upload(requests, path, { ...sending, content: viewOf(part) }));
-        [count, storedBytes, rest] = [count + 1, storedBytes + part.length, rest.subarray(part.length)];
+        count++;
+        storedBytes += part.length;
+        rest = rest.subarray(part.length);
       } catch (error) {
         if (!hasCode(error, "TOO_LARGE") || part.length === 1) throw error;
         maxBytes = Math.ceil(part.length / 2);

@@ -69,7 +69,8 @@ class DriveKeys {
   private entries: readonly string[];
 
   constructor(entries: readonly string[]) {
-    [this.entries, this.keyring] = [entries, new Keyring(entries)];
+    this.entries = entries;
+    this.keyring = new Keyring(entries);
   }
 
   /** Entries that have none of the former keys are probably a mistake, so the former keys stay valid beside them. */

@@ -22,7 +22,8 @@ let parent = "";
 let to = "";
 
 beforeEach(async () => {
-  [target, parent] = [new MemoryTarget(), await folders.make()];
+  target = new MemoryTarget();
+  parent = await folders.make();
   to = join(parent, "out");
 });
 afterAll(() => folders.removeAll());

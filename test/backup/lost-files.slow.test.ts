@@ -18,7 +18,8 @@ let client: Cask;
 let root: string;
 let target: string;
 beforeEach(async () => {
-  [root, target] = [await folders.make(), await folders.make()];
+  root = await folders.make();
+  target = await folders.make();
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
   node = await startNode({
     ...disk,

@@ -50,7 +50,8 @@ async function measure(what: string, path: string, body?: string): Promise<strin
   let longestMs = 0;
   const timer = setInterval(() => {
     const { user, system } = process.threadCpuUsage(last);
-    [last, longestMs] = [process.threadCpuUsage(), Math.max(longestMs, (user + system) / 1_000)];
+    last = process.threadCpuUsage();
+    longestMs = Math.max(longestMs, (user + system) / 1_000);
   }, 1);
   const { stdout } = await sent.finally(() => clearInterval(timer));
   console.log(`${what.padEnd(44)} ${longestMs.toFixed(0)} ms`);

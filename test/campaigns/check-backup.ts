@@ -34,7 +34,8 @@ if (values.only !== "faults") await withFiles(Number(values.files), [loseAllDisk
 if (values.only !== "size") await withFiles(FAULT_FILES, [killBackups, killRestores, runTogether, damage, keepNewer]);
 
 async function withFiles(count: number, checks: ReadonlyArray<() => Promise<void>>): Promise<void> {
-  [cluster, folder] = [new FilledCluster(), await mkdtemp(join(tmpdir(), "cask-target-"))];
+  cluster = new FilledCluster();
+  folder = await mkdtemp(join(tmpdir(), "cask-target-"));
   try {
     await cluster.renew();
     await cluster.fill(count);

@@ -41,7 +41,9 @@ let root: string;
 /** Whether new nodes report that they are ready, and have met one other. */
 let becomeReady: boolean;
 beforeEach(async () => {
-  [children, root, becomeReady] = [[], await folders.make(), true];
+  children = [];
+  root = await folders.make();
+  becomeReady = true;
   jest.mocked(spawn).mockImplementation(() => {
     const child = new Child();
     children.push(child);

@@ -236,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: "src/cluster/heartbeat.ts",
-        from: "return answer.uuid === known.uuid && isSameProcess(answer, known);",
+        from: "return answer.uuid === known.uuid && !isSameProcess(answer, nodeInfo);",
         to: 'return answer.uuid === "";',
       },
     ],

@@ -36,7 +36,8 @@ async function showSize(button) {
       bytes += file.size;
       if (files % 1_000 === 0) count.value = formatFiles(files);
     }
-    [size.value, count.value] = [formatBytes(bytes), formatFiles(files)];
+    size.value = formatBytes(bytes);
+    count.value = formatFiles(files);
   } catch (error) {
     count.value = `unknown: ${messageOf(error)}`;
     size.replaceWith(button);

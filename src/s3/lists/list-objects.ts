@@ -62,7 +62,8 @@ export const listObjectsV2: Answer = async (exchange) => {
 export const listVersions: Answer = async (exchange) => {
   const { context, request } = exchange;
   const { query, bucket } = request;
-  const [marker = "", id = ""] = [query.get("key-marker"), query.get("version-id-marker")];
+  const marker = query.get("key-marker") ?? "";
+  const id = query.get("version-id-marker") ?? "";
   if (id !== "" && (!isVersionId(id) || marker === "")) {
     throw invalidArgument("version-id-marker must be the id of a version, and needs key-marker");
   }

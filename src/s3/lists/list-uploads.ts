@@ -45,7 +45,8 @@ export const listUploads: Answer = async (exchange) => {
   const { context, request } = exchange;
   const { query } = request;
   const limit = Math.min(countIn(query, "max-uploads") ?? PAGE_COUNT, PAGE_COUNT);
-  const [prefix = "", delimiter = ""] = [query.get("prefix"), query.get("delimiter")];
+  const prefix = query.get("prefix") ?? "";
+  const delimiter = query.get("delimiter") ?? "";
   await mustExist(exchange);
   const uploads = (await context.multipart.list(request.bucket)).filter((upload) => isVisible(exchange, upload));
   const entries = groupByPrefix(uploadsAfter(uploads, query), prefix, delimiter);
@@ -95,7 +96,8 @@ function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
 }
 
 function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVersion[] {
-  const [key = "", id = ""] = [query.get("key-marker"), query.get("upload-id-marker")];
+  const key = query.get("key-marker") ?? "";
+  const id = query.get("upload-id-marker") ?? "";
   if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
     throw invalidArgument("upload-id-marker is not the id of an upload");
   }

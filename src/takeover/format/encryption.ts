@@ -43,7 +43,8 @@ export class MasterKeys {
     const bytes = (name: string) => Buffer.from(field(name) ?? "", "base64");
     if (field("sealed-key")) throw new Error("it is encrypted with a customer-provided key (SSE-C)");
     if (field("seal-algorithm") !== SEAL) throw unknownCipher();
-    const [kind, keyId = ""] = [field("kms-sealed-key") ? "kms" : "s3", field("s3-kms-key-id")];
+    const kind = field("kms-sealed-key") ? "kms" : "s3";
+    const keyId = field("s3-kms-key-id") ?? "";
     const context = kind === "kms" && field("context") ? contextIn(bytes("context")) : {};
     const dataKey = this.dataKey(bytes("s3-kms-sealed-key"), keyId, path, context);
     const sealingKey = hmac(

@@ -52,7 +52,8 @@ async function fullNode(CASK_HISTORY_GIVES_WAY: string) {
     await send("DELETE", name);
   }
   await node.stop();
-  [roomBytes, names] = [(1.1 + 32 + 1) * MIB, readdirSync(root, { recursive: true, encoding: "utf8" })];
+  roomBytes = (1.1 + 32 + 1) * MIB;
+  names = readdirSync(root, { recursive: true, encoding: "utf8" });
   node = await start();
   return () => Promise.all(paths.map(async (path) => (await send("GET", path)) === 200));
 }

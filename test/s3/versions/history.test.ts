@@ -11,7 +11,8 @@ beforeAll(async () => {
   const options = { endpoint: node.s3Url, region: "us-east-1", forcePathStyle: true, maxAttempts: 1 };
   const as = (name: string) =>
     new S3({ ...options, credentials: { accessKeyId: name, secretAccessKey: `secret-of-${name}` } });
-  [writer, boss] = [as("writer"), as("boss")];
+  writer = as("writer");
+  boss = as("boss");
 });
 afterAll(() => node.stop());
 
@@ -156,7 +157,8 @@ describe("versions", () => {
   test("old versions count for the quota, and exclude max_bytes", async () => {
     const { Bucket, put, destroy } = await bucket();
     await http("PUT", `/files/${Bucket}/`, { quota_bytes: 10 });
-    const [first] = [await put("1234"), await put("1234")];
+    const first = await put("1234");
+    await put("1234");
     expect(await codeOf(put("1234"))).toBe("QuotaExceeded");
     await destroy(first);
     expect(await codeOf(put("1234"))).toBe("");

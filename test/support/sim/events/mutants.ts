@@ -68,7 +68,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
       "time: { endedMs, endTimesMs }",
     ],
   ],
-  ["marks-expanded", "a page leaves out retired series", [PAGES, "expanded(db, end)]", "end]"]],
+  ["marks-expanded", "a page leaves out retired series", [PAGES, "expanded(db, end);", "end;"]],
   [
     "mark-when-covered",
     "a cursor takes a mark in the middle of its series",

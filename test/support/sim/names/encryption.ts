@@ -48,7 +48,8 @@ export async function tryWrongKey(cluster: SimCluster): Promise<void> {
     cluster.kill(wrong, "it gets other keys", 500);
     await cluster.pass(10_000);
   };
-  const [{ settings }, newest = "a key"] = [wrong, right.run?.objects.keyring.ids[0]];
+  const { settings } = wrong;
+  const newest = right.run?.objects.keyring.ids[0] ?? "a key";
   await demand(right, put, newest);
   await restart({ ...settings, encryptionKeys: [keyOf("mistyped")] });
   await demand(wrong, get, `the key ${newest}, which this node lacks`);
