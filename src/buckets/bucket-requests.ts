@@ -4,6 +4,7 @@ import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { EventReader } from "../notifications/reader.ts";
+import type { SetOptions } from "./buckets.ts";
 import type { DeletedBucket } from "./deleted-buckets.ts";
 import { type EndingParts, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
@@ -59,7 +60,7 @@ export class BucketRequests {
   }
 
   /** Changes some settings of a bucket. The others are written again, so they must be current. */
-  async set(bucket: string, asked: Partial<BucketSettings>, how?: { yields: boolean }): Promise<void> {
+  async set(bucket: string, asked: Partial<BucketSettings>, how?: SetOptions): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {
       const changes = withRule(buckets.settings(bucket), asked);
@@ -91,7 +92,7 @@ export class BucketRequests {
     const needed = strictest(bucket, settings, deleted.settings);
     if (!haveSameAccess(settings, needed)) {
       if (buckets.exists(bucket)) checkChange();
-      await this.set(bucket, needed);
+      await this.set(bucket, needed, { basedOn: settings });
     }
     await replicator.write({ needs: "nothing", store: () => buckets.deleted.markInherited(bucket, deleted) });
   }

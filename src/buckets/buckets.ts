@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
@@ -37,6 +38,13 @@ import {
 
 interface StoredSettings extends BucketSettings, Rule {
   readonly corrupt: Pick<SettingsRecord, "prefix" | "ifCorrupt">[];
+}
+
+export interface SetOptions {
+  /** As in `Records.put`. */
+  readonly yields?: boolean;
+  /** The settings from which the changes were derived. The write is refused if it would undo a change since then. */
+  readonly basedOn?: BucketSettings;
 }
 
 /** The buckets and their settings as this node knows them. `BucketRequests` adds consistency across the cluster. */
@@ -286,8 +294,8 @@ export class Buckets {
     return record.state === "present" || isCorrupt(record);
   }
 
-  /** Changes some settings. Resolves when this node has stored them. `yields`: as in `Records.put`. */
-  async set(bucket: string, changes: Partial<BucketSettings>, { yields = false } = {}): Promise<void> {
+  /** Changes some settings. Resolves when this node has stored them. */
+  async set(bucket: string, changes: Partial<BucketSettings>, { yields, basedOn }: SetOptions = {}): Promise<void> {
     checkBucket(bucket);
     for (const name of ["ttlSeconds", "maxBytes", "quotaBytes", "createdMs"] as const) {
       const value = changes[name] ?? null;
@@ -298,7 +306,21 @@ export class Buckets {
       throw new CaskError("BAD_REQUEST", `ttlSeconds: expected at most ${TTL_MAX_SECONDS}, or null`);
     }
     // Serialised, because each write replaces all settings of a record.
-    await this.mutex.run(bucket, () => this.write(bucket, changes, yields));
+    await this.mutex.run(bucket, () => {
+      if (basedOn) this.assertNoConflict(bucket, changes, basedOn);
+      return this.write(bucket, changes, yields);
+    });
+  }
+
+  /** Two requests don't conflict if they set the same value, or if both create the bucket. */
+  private assertNoConflict(bucket: string, changes: Partial<BucketSettings>, basedOn: BucketSettings): void {
+    const current = this.stored(bucket);
+    for (const name of Object.keys(changes) as (keyof BucketSettings)[]) {
+      const isExpected =
+        isDeepStrictEqual(current[name], basedOn[name]) || isDeepStrictEqual(current[name], changes[name]);
+      if (isExpected || name === "createdMs") continue;
+      throw new CaskError("DONT_KNOW", `another request has just changed the settings of ${bucket}: try again`);
+    }
   }
 
   private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {

@@ -87,7 +87,7 @@ export class DeclaredBuckets {
     if (exists && !policy) return;
     const created = exists ? {} : { createdMs: clock.wallMs() };
     // Nodes with new disks may take themselves for a new cluster, while a node that is down has a policy with a Deny.
-    const how = { yields: !settings.policy };
+    const how = { yields: !settings.policy, basedOn: settings };
     try {
       // In one change, because other nodes may make the same one at the same time.
       await objects.bucketRequests.set(bucket, { ...created, ...policy }, how);

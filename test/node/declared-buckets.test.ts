@@ -141,7 +141,8 @@ test("a bucket whose policy is refused is created, and stays private", async () 
     settings: { publicAccessBlock: { BlockPublicPolicy: true } },
   });
   expect(await declared.step()).toBe("idle");
-  expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true }]]);
+  const basedOn = { publicAccessBlock: { BlockPublicPolicy: true } };
+  expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true, basedOn }]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
 });
 

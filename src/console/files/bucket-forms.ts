@@ -112,7 +112,8 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
   fields.delete("confirmed");
   try {
     const former = await objects.bucketRequests.settings(bucket);
-    if (section !== "policy") objects.buckets.assertIntact(bucket); // other forms build on the former value
+    const buildsOnFormer = section !== "policy";
+    if (buildsOnFormer) objects.buckets.assertIntact(bucket);
     const changes = await changesBy(context, { topic, fields }, bucket, former);
     if (changes.acl)
       access.admit(req, withConditions(access.callerOf(req), { acl: changes.acl }), {
@@ -130,7 +131,7 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
       return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));
     }
     const created = (await objects.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
-    await objects.bucketRequests.set(bucket, { ...created, ...changes });
+    await objects.bucketRequests.set(bucket, { ...created, ...changes }, buildsOnFormer ? { basedOn: former } : {});
     redirect(res, `${path}&saved=${section}#${section}`);
   } catch (error) {
     const { status, problem } = correctable(error);

@@ -38,7 +38,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "rollback-keeps-restrictions",
     "a deleted bucket's objects return without its restrictions",
-    ["buckets/bucket-requests.ts", "await this.set(bucket, needed);", ""],
+    ["buckets/bucket-requests.ts", "await this.set(bucket, needed, { basedOn: settings });", ""],
   ],
   [
     "refill-obeys-block",
