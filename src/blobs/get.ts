@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import { abortable, withTimeout } from "../core/async/deadlines.ts";
 import { type HedgeOptions, hedge } from "../core/async/hedge.ts";
@@ -62,7 +63,7 @@ interface SharedFetch {
 export class Get {
   private readonly options: GetOptions;
   private readonly inFlight = new Map<Key, SharedFetch>();
-  private readonly tried = new Map<Key, Tried>();
+  private readonly tried = new LRUCache<Key, Tried>({ max: TRIED_MAX_COUNT });
 
   constructor(options: GetOptions) {
     this.options = options;
@@ -80,7 +81,6 @@ export class Get {
   async tryOpenSmall(key: Key): Promise<OpenedWhole | null> {
     const result = await this.tryQuickRead(key);
     if ("bytes" in result) return result;
-    if (this.tried.size >= TRIED_MAX_COUNT) this.tried.clear(); // their callers did not come back
     this.tried.set(key, result);
     return null;
   }

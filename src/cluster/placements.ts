@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import type { PlacedNode, Placement } from "../placement/placement.ts";
@@ -20,7 +21,7 @@ export class Placements {
   private readonly mutex = new KeyedMutex();
   private current: PlacementTable | null = null;
   private id = NO_TABLE;
-  private kept = new Map<string, TablePlacement>();
+  private readonly kept = new LRUCache<string, TablePlacement>({ max: KEPT_COUNT });
 
   /** `file`: where the table is saved. Null: this node uses the ring. */
   constructor(file: StateFile | null = null) {
@@ -86,7 +87,6 @@ export class Placements {
   private overRing(ring: Ring, nodes: readonly PlacedNode[], table: PlacementTable, digest: string): Placement {
     const placement = this.kept.get(digest) ?? new TablePlacement(ring, nodes, table);
     this.kept.set(digest, placement);
-    if (this.kept.size > KEPT_COUNT) this.kept.delete(this.kept.keys().next().value as string);
     return placement;
   }
 }

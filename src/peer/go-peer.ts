@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { IdleTimeout } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type Key, KeyHasher } from "../core/key.ts";
@@ -33,7 +34,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
   readonly isGo = true;
   private readonly random: Pick<Random, "hex">;
   /** Sizes of blobs that were read completely and matched their key, so they can't change. */
-  private readonly sizes = new Map<Key, number>();
+  private readonly sizes = new LRUCache<Key, number>({ maxSize: GO_SIZES_MAX_COUNT, sizeCalculation: () => 1 });
 
   constructor({ secret, random, ...options }: GoPeerOptions) {
     super({ ...options, headers: () => (secret === undefined ? {} : { [HEADER.secret]: secret }) });
@@ -159,7 +160,6 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     if (digest !== key)
       throw new CaskError("CORRUPT", `the replica of ${key} at ${this.baseUrl} has the hash ${digest}`);
     if (parts) return { sizeBytes, bytes: Buffer.concat(parts, sizeBytes) };
-    if (this.sizes.size >= GO_SIZES_MAX_COUNT) this.sizes.clear();
     this.sizes.set(key, sizeBytes);
     return { sizeBytes, bytes: null };
   }

@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { LRUCache } from "lru-cache";
 import { hexOf, type Key } from "../core/key.ts";
 import { type PlacedNode, type Placement, type Segment, segmentOf } from "./placement.ts";
 
@@ -98,15 +99,13 @@ const KEPT_COUNT = 4;
 
 /** Caches the rings of recent node lists. Most changes of the cluster do not change the ring. */
 export class Rings {
-  private readonly kept = new Map<string, Ring>();
+  private readonly kept = new LRUCache<string, Ring>({ max: KEPT_COUNT });
 
   /** `digest` is the same for the same nodes and points, in any order. */
   of(nodes: readonly PlacedNode[]): { readonly ring: Ring; readonly digest: string } {
     const digest = digestOf(nodes);
     const ring = this.kept.get(digest) ?? new Ring(nodes);
-    this.kept.delete(digest); // moves it to the end of the eviction order
     this.kept.set(digest, ring);
-    if (this.kept.size > KEPT_COUNT) this.kept.delete(this.kept.keys().next().value as string);
     return { ring, digest };
   }
 }

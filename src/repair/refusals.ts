@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import type { Key } from "../core/key.ts";
@@ -20,14 +21,13 @@ interface Refusal {
  */
 export class Refusals {
   private readonly clock: Pick<Clock, "nowMs">;
-  private readonly refusals = new Map<string, Refusal>();
+  private readonly refusals = new LRUCache<string, Refusal>({ maxSize: REFUSALS_MAX_COUNT, sizeCalculation: () => 1 });
 
   constructor(clock: Pick<Clock, "nowMs">) {
     this.clock = clock;
   }
 
   note(key: Key, { uuid, shortage }: ViewNode, purpose: ReplicaPurpose): void {
-    if (this.refusals.size >= REFUSALS_MAX_COUNT) this.refusals.clear();
     this.refusals.set(`${key} ${uuid}`, { purpose, shortage, untilMs: this.clock.nowMs() + REFUSAL_REMEMBERED_MS });
   }
 
