@@ -1,5 +1,6 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
+import { inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
@@ -13,7 +14,6 @@ import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
 import { type ClusterFacts, clusterFacts } from "./cluster-facts.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { Contents, isUnreadable } from "./contents.ts";
-import { inOrder, weightOfSize } from "./in-order.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { type Saved, type SavedFile, type SavedOld, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
@@ -24,6 +24,7 @@ import { nextHeader } from "./snapshots/next-header.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
+import { weightOfSize } from "./transfer-weight.ts";
 
 const FILES_CONCURRENCY = 32;
 /** Their sizes are not known in advance. */

@@ -1,10 +1,10 @@
 import { SystemClock } from "../core/async/clock.ts";
+import { inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
-import { inOrder } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
 import { readCatalog } from "./snapshots/catalog.ts";

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { DEFAULTS } from "../buckets/settings.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
+import { inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
@@ -13,7 +14,6 @@ import type { KeyTable } from "../storage/key-table.ts";
 import { clusterFacts } from "./cluster-facts.ts";
 import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
-import { inOrder, weightOfSize } from "./in-order.ts";
 import { hashesIn } from "./keep.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
 import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
@@ -42,6 +42,7 @@ import { findSnapshot } from "./snapshots/find-snapshot.ts";
 import { paced } from "./streams/paced.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import type { Target } from "./target.ts";
+import { weightOfSize } from "./transfer-weight.ts";
 
 /** Uploads at the same moment share syncs, and requests between nodes. */
 const CONCURRENCY = 128;

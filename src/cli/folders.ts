@@ -2,6 +2,7 @@ import { mkdir, readdir, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { Readable } from "node:stream";
 import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
@@ -45,10 +46,14 @@ export async function put(cask: Cask, terminal: Terminal, paths: readonly string
 
 function putFolder(cask: Cask, terminal: Terminal, folder: string, to: string): Promise<number> {
   const { bucket, name: prefix } = placeIn(to);
-  return forAll(terminal, { done: "stored", place: to, items: filesIn(terminal, folder) }, async (item, onProgress) => {
-    const { content } = await sourceOf(join(folder, item.name));
-    return cask.bucket(bucket).put(prefix + item.name, content, { onProgress });
-  });
+  return runWithProgress(
+    terminal,
+    { done: "stored", place: to, items: filesIn(terminal, folder) },
+    async (item, onProgress) => {
+      const { content } = await sourceOf(join(folder, item.name));
+      return cask.bucket(bucket).put(prefix + item.name, content, { onProgress });
+    },
+  );
 }
 
 /** Follows links to files, but not to folders, which may contain themselves. */
@@ -77,7 +82,7 @@ export async function getFolder(
   if (to === "-") throw new CaskError("BAD_REQUEST", `${from} is a folder: name a folder to store it in, not -`);
   const own = from.split("/").at(-2) as string;
   const batch = { done: "fetched", place: from, items: some(cask.bucket(bucket).list({ prefix, at }), from) };
-  await forAll(terminal, batch, async ({ name, size, uncertain }, advance) => {
+  await runWithProgress(terminal, batch, async ({ name, size, uncertain }, advance) => {
     if (uncertain) return leaveOut(terminal, `${bucket}/${name}`, "a clock was wrong: choose its version by the id");
     const isFolder = name.endsWith("/") && size === 0; // clients of S3 store an empty folder that way
     const relative = `${own}/${name.slice(prefix.length)}`.slice(0, isFolder ? -1 : undefined);
@@ -107,7 +112,7 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
   if (!isSure && !(await terminal.confirm(`delete ${amountOf(items)} in ${place}?`))) {
     throw new CaskError("BAD_REQUEST", "nothing was deleted");
   }
-  await forAll(terminal, { done: "deleted", place, items }, async ({ name }) => {
+  await runWithProgress(terminal, { done: "deleted", place, items }, async ({ name }) => {
     await cask.bucket(bucket).delete(name);
     return { deleted: `${bucket}/${name}` };
   });
@@ -117,7 +122,7 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
   const items = some(deletedFiles(cask, bucket, prefix), place, "deleted objects that can be restored");
-  await forAll(terminal, { done: "restored", place, items }, async ({ name }) => {
+  await runWithProgress(terminal, { done: "restored", place, items }, async ({ name }) => {
     try {
       const restored = await cask.bucket(bucket).undelete(name);
       return restored ?? leaveOut(terminal, `${bucket}/${name}`, "its bytes are gone (CASK_FILES_KEEP)");
@@ -161,13 +166,12 @@ interface Batch<Each> {
  * Works on a few items at a time, with one bar for all, and returns how many were done. After a failure
  * it begins no more. `work` returns what `--json` prints, or null for an item that it left out.
  */
-export async function forAll<Each extends Item>(
+export async function runWithProgress<Each extends Item>(
   terminal: Terminal,
   { done: verb, place, items, atOnceCount = FILES_CONCURRENCY }: Batch<Each>,
   work: (item: Each, advance: (bytes: number) => void) => Promise<object | null>,
 ): Promise<number> {
   const all = await allOf(items);
-  const waiting = all.values();
   const done: Item[] = [];
   const errors: unknown[] = [];
   let doneBytes = 0;
@@ -184,10 +188,8 @@ export async function forAll<Each extends Item>(
       if (result) done.push(item);
       if (result && terminal.isJson) await terminal.result(result, "");
     };
-    const run = async () => {
-      for (const item of waiting) if (errors.length === 0) await one(item).catch((error) => errors.push(error));
-    };
-    return Promise.all(Array.from({ length: atOnceCount }, run));
+    // The summary says what was done, also after a failure.
+    return forEachOf(all, atOnceCount, one).catch((error: unknown) => void errors.push(error));
   });
   if (!terminal.isJson) await terminal.result({}, `${place}  ${verb} ${amountOf(done)}`);
   if (errors.length > 0) throw errors[0];

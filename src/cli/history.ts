@@ -2,7 +2,7 @@ import { ROLLBACK_CONCURRENCY } from "../client/cask.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
-import { forAll, leaveOut } from "./folders.ts";
+import { leaveOut, runWithProgress } from "./folders.ts";
 import type { Terminal } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
@@ -73,17 +73,21 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
   terminal.note(`to repeat it and spare newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
   terminal.note(`to undo it, roll back to ${localTime((await files.times(prefix)).now)}`);
-  await forAll(terminal, { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
-    const outcome = await files.undo(item).catch((error: unknown) => {
-      if (hasCode(error, "FORBIDDEN")) return error; // a Deny may cover only some of the objects
-      throw error;
-    });
-    if (typeof outcome !== "string") return leaveOut(terminal, `${bucket}/${item.name}`, outcome.message);
-    if (outcome === "undone") return item;
-    return leaveOut(
-      terminal,
-      `${bucket}/${item.name}`,
-      outcome === "tooOld" ? "its bytes are gone" : "it has changed meanwhile",
-    );
-  });
+  await runWithProgress(
+    terminal,
+    { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY },
+    async (item) => {
+      const outcome = await files.undo(item).catch((error: unknown) => {
+        if (hasCode(error, "FORBIDDEN")) return error; // a Deny may cover only some of the objects
+        throw error;
+      });
+      if (typeof outcome !== "string") return leaveOut(terminal, `${bucket}/${item.name}`, outcome.message);
+      if (outcome === "undone") return item;
+      return leaveOut(
+        terminal,
+        `${bucket}/${item.name}`,
+        outcome === "tooOld" ? "its bytes are gone" : "it has changed meanwhile",
+      );
+    },
+  );
 }

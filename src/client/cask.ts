@@ -1,6 +1,6 @@
+import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { forEachOf } from "./for-each.ts";
 import { NodeRequests, type NodesOptions } from "./node-requests.ts";
 import { type Content, sourceOf, type UploadOptions, upload, wasRead } from "./upload.ts";
 import { uploadInParts } from "./upload-in-parts.ts";

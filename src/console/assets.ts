@@ -16,10 +16,10 @@ const UPLOT = { file: "uplot/dist/uPlot.iife.min.js", end: "\nexport default uPl
 
 /** The modules of `cask/client`, which the scripts import. Browsers get `client/cask.ts` as `lib-cask.js`. */
 const LIBRARY = [
-  ...["cask", "for-each", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
+  ...["cask", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
     (name) => `../client/${name}`,
   ),
-  ...["errors", "format", "async/clock"].map((name) => `../core/${name}`),
+  ...["errors", "format", "async/clock", "async/concurrently"].map((name) => `../core/${name}`),
   ...["legacy", "utils", "_md", "_u64"].map((name) => `@noble/hashes/${name}`),
 ];
 

@@ -1,5 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { IdleTimeout } from "../core/async/clock.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type Key, KeyHasher } from "../core/key.ts";
 import { PEER_ASK_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
@@ -85,20 +86,15 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     return this.run("existence", { stallMs: PEER_ASK_TIMEOUT_MS, signal }, async (stall) => {
       const statuses: ReplicaStatus[] = [];
       const failures: unknown[] = [];
-      const waiting = [...keys.entries()];
-      const ask = async () => {
-        for (let next = waiting.shift(); next; next = waiting.shift()) {
-          const [i, key] = next;
-          try {
-            statuses[i] = await this.head(key, stall);
-          } catch (error) {
-            failures.push(error);
-            const failure = this.failure("existence", error, stall.signal);
-            statuses[i] = { state: "unknown", reason: messageOf(failure) };
-          }
+      await forEachOf([...keys.entries()], GO_HEADS_CONCURRENCY, async ([i, key]) => {
+        try {
+          statuses[i] = await this.head(key, stall);
+        } catch (error) {
+          failures.push(error);
+          const failure = this.failure("existence", error, stall.signal);
+          statuses[i] = { state: "unknown", reason: messageOf(failure) };
         }
-      };
-      await Promise.all(Array.from({ length: GO_HEADS_CONCURRENCY }, ask));
+      });
       signal?.throwIfAborted();
       if (failures.length > 0 && failures.length === keys.length) throw failures[0];
       return statuses;

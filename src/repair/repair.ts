@@ -1,4 +1,5 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import type { RateLimit } from "../core/async/rate-limit.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -47,16 +48,11 @@ export class Repair {
     const { view: current, log } = this.options;
     const view = current();
     const statuses = await askForReplicas(keys, (key) => this.askedFor(key, view), { log, signal });
-    const waiting = [...keys.entries()];
     const outcomes: RepairOutcome[] = [];
-    const work = async () => {
-      for (let next = waiting.shift(); next; next = waiting.shift()) {
-        const [i, key] = next;
-        await this.options.foreground.yieldTo(signal);
-        outcomes[i] = await this.one(key, view, statuses.get(key) as ReplicaStatuses, signal);
-      }
-    };
-    await Promise.all(Array.from({ length: REPAIR_CONCURRENCY }, work));
+    await forEachOf([...keys.entries()], REPAIR_CONCURRENCY, async ([i, key]) => {
+      await this.options.foreground.yieldTo(signal);
+      outcomes[i] = await this.one(key, view, statuses.get(key) as ReplicaStatuses, signal);
+    });
     signal.throwIfAborted();
     return outcomes;
   }

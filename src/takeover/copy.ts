@@ -1,5 +1,5 @@
 /** Stores a volume in a node that no client can reach. Each step skips what an interrupted run has stored. */
-import { inOrder } from "../backup/in-order.ts";
+import { inOrder } from "../core/async/concurrently.ts";
 import { messageOf } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
 import type { OfflineNode } from "../node/offline-node.ts";

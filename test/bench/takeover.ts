@@ -3,7 +3,7 @@ import { mkdir, readFile, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
-import { inOrder } from "../../src/backup/in-order.ts";
+import { inOrder } from "../../src/core/async/concurrently.ts";
 import { INHERITED } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { noise, Writer } from "../support/takeover/sample.ts";

@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join, resolve } from "node:path";
 import { isDeepStrictEqual, promisify } from "node:util";
-import { forEachOf } from "../../src/client/for-each.ts";
+import { forEachOf } from "../../src/core/async/concurrently.ts";
 import { ROOT, startServerWith } from "../support/differential/servers.ts";
 import { visibleState } from "../support/mc/visible-state.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";

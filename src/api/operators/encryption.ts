@@ -1,4 +1,5 @@
 import type { Request, Response } from "express";
+import { forEachOf } from "../../core/async/concurrently.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
@@ -69,24 +70,21 @@ class Pass {
   private async *encryptPage(page: readonly ListedVersion[]): AsyncGenerator<EncryptionLine> {
     const { objects, clock } = this.context;
     const { progress, signal } = this;
-    const queue = page.values();
     const problems: EncryptionLine[] = [];
-    const work = async () => {
-      for (const version of queue) {
-        progress.checked++;
-        try {
-          if (signal.aborted || !(await objects.reencryption.reencrypt(version, progress.key, signal))) continue;
-          progress.encrypted++;
-          progress.bytes += version.sizeBytes;
-        } catch (error) {
-          progress.problems++;
-          if (!version.isLatest) progress.old_versions++;
-          const which = version.isLatest ? "" : ` (version ${versionIdOf(version)})`;
-          problems.push({ problem: `${version.bucket}/${version.name}${which}: ${messageOf(error)}` });
-        }
+    const work = async (version: ListedVersion) => {
+      progress.checked++;
+      try {
+        if (signal.aborted || !(await objects.reencryption.reencrypt(version, progress.key, signal))) return;
+        progress.encrypted++;
+        progress.bytes += version.sizeBytes;
+      } catch (error) {
+        progress.problems++;
+        if (!version.isLatest) progress.old_versions++;
+        const which = version.isLatest ? "" : ` (version ${versionIdOf(version)})`;
+        problems.push({ problem: `${version.bucket}/${version.name}${which}: ${messageOf(error)}` });
       }
     };
-    const working = Promise.all(Array.from({ length: CONCURRENCY }, work)).then(() => true);
+    const working = forEachOf(page, CONCURRENCY, work).then(() => true);
     for (let isDone = false; !isDone; ) {
       isDone = await withTimeout(clock, PROGRESS_EVERY_MS, working, () => new Error("late")).catch(() => false);
       yield* [...problems.splice(0), progress];

@@ -1,12 +1,13 @@
 import { SystemClock } from "../../core/async/clock.ts";
+import { inOrder } from "../../core/async/concurrently.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
-import { inOrder, weightOfSize } from "../in-order.ts";
 import type { RestoreOptions } from "../restore.ts";
 import { readSnapshot, type Saved, type SavedBlob, type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
 import { findSnapshot } from "../snapshots/find-snapshot.ts";
+import { weightOfSize } from "../transfer-weight.ts";
 import { inTheWay, OutputFolder } from "./output-folder.ts";
 import { Paths } from "./paths.ts";
 import { SavedContent, type Source } from "./saved-content.ts";

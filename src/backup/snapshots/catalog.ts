@@ -1,5 +1,5 @@
+import { inOrder } from "../../core/async/concurrently.ts";
 import { CaskError } from "../../core/errors.ts";
-import { inOrder } from "../in-order.ts";
 import { type Header, listSnapshots, readBeginning, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 

@@ -1,4 +1,4 @@
-import { forEachOf } from "../../client/for-each.ts";
+import { forEachOf } from "../../core/async/concurrently.ts";
 import { messageOf } from "../../core/errors.ts";
 import { button, folder, message, refresh, say } from "./list.js";
 import { filesBelow, pathOf, REQUESTS_CONCURRENCY, RESTORE_MAX_MS, sendPatiently, statusOf } from "./requests.js";

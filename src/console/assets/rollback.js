@@ -1,5 +1,5 @@
 import { Bucket } from "../../client/cask.ts";
-import { forEachOf } from "../../client/for-each.ts";
+import { forEachOf } from "../../core/async/concurrently.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
 import { button, message, refresh, say } from "./list.js";

@@ -1,5 +1,5 @@
-import { forEachOf } from "../../client/for-each.ts";
 import { checkPartCount, PART_BYTES, PARTS_MAX_COUNT, PartsUpload } from "../../client/upload-in-parts.ts";
+import { forEachOf } from "../../core/async/concurrently.ts";
 import { hasCode } from "../../core/errors.ts";
 import { bucket, folder } from "./list.js";
 import { PageRequests, pathOf, REQUESTS_CONCURRENCY, sendPatiently, statusOf } from "./requests.js";

@@ -1,6 +1,6 @@
 import { mkdir, readdir } from "node:fs/promises";
 import type { ObjectCannedACL, StorageClass } from "@aws-sdk/client-s3";
-import { forEachOf } from "../../../client/for-each.ts";
+import { forEachOf } from "../../../core/async/concurrently.ts";
 import { type Call, unless } from "../call.ts";
 import { type Attributes, type Entry, HEADER_FIELDS, type Place, placeAt } from "../places.ts";
 import { bucketsOf, hasObjects, refuseEmptyFolder, withoutEmptyFolders, withSlash } from "../remote.ts";
