@@ -1,6 +1,9 @@
 import { isUtf8 } from "node:buffer";
+import { booleanOf, integerOf, readToken, type Token } from "../../core/msgpack.ts";
 import { MsgpackScanner } from "./msgpack-scanner.ts";
 import { Refused } from "./refused.ts";
+
+const RAW_TYPES: readonly Token["type"][] = ["nil", "bytes", "array"];
 
 /**
  * Reads MessagePack like hashicorp/go-msgpack: integers of any width if the value fits, bytes and
@@ -18,40 +21,32 @@ export class MsgpackReader {
 
   /** Reads the head of a map or an array. */
   container() {
-    const type = this.byte();
-    if (type === 0xc0) return null;
-    if (type >= 0x80 && type < 0x90) return { kind: "map", count: type & 15 };
-    if (type >= 0x90 && type < 0xa0) return { kind: "array", count: type & 15 };
-    if (type === 0xdc) return { kind: "array", count: this.bytes.readUInt16BE(this.take(2)) };
-    if (type === 0xdd) return { kind: "array", count: this.bytes.readUInt32BE(this.take(4)) };
-    if (type === 0xde) return { kind: "map", count: this.bytes.readUInt16BE(this.take(2)) };
-    if (type === 0xdf) return { kind: "map", count: this.bytes.readUInt32BE(this.take(4)) };
-    throw new Refused("msgpack", "neither a map nor an array");
+    const { type, valueCount } = this.next(["nil", "map", "array"], "neither a map nor an array");
+    if (type === "nil") return null;
+    return { kind: type, count: type === "map" ? valueCount / 2 : valueCount };
   }
 
   uint(max: number): number {
-    const value = this.integer();
+    const value = Number(this.integer());
     if (value < 0 || value > max) throw new Refused("msgpack", `a number outside of 0 to ${max}`);
     return value;
   }
 
   /** Go's `int`. Unsigned values above 2^63 become negative, as in Go. */
   int(): number {
-    return this.integer(true);
+    const value = this.integer();
+    return typeof value === "bigint" ? Number(BigInt.asIntN(64, value)) : value;
   }
 
   bool(): boolean {
-    const type = this.byte();
-    if (type === 0xc3 || type === 1) return true;
-    if (type === 0xc2 || type === 0 || type === 0xc0) return false;
-    throw new Refused("msgpack", "not a boolean");
+    const tag = this.bytes[this.position];
+    if (tag === 0 || tag === 1) return this.integer() === 1;
+    return booleanOf(this.bytes, this.next(["nil", "boolean"], "not a boolean"));
   }
 
   /** Returns a copy, so that the packet can be freed. Accepts a map too, like Go. */
   raw(): Uint8Array | null {
-    const type = this.bytes[this.position] ?? 0;
-    const isMap = (type >= 0x80 && type < 0x90) || type === 0xde || type === 0xdf;
-    const view = isMap ? this.numbers(2 * (this.container()?.count ?? 0)) : this.rawView();
+    const view = this.rawView([...RAW_TYPES, "map"]);
     return view && new Uint8Array(view);
   }
 
@@ -78,17 +73,10 @@ export class MsgpackReader {
     this.position += length;
   }
 
-  private rawView(): Buffer | null {
-    const type = this.byte();
-    if (type === 0xc0) return null;
-    if (type >= 0xa0 && type < 0xc0) return this.view(type & 31);
-    if (type === 0xc4 || type === 0xd9) return this.view(this.byte());
-    if (type === 0xc5 || type === 0xda) return this.view(this.bytes.readUInt16BE(this.take(2)));
-    if (type === 0xc6 || type === 0xdb) return this.view(this.bytes.readUInt32BE(this.take(4)));
-    if (type >= 0x90 && type < 0xa0) return this.numbers(type & 15);
-    if (type === 0xdc) return this.numbers(this.bytes.readUInt16BE(this.take(2)));
-    if (type === 0xdd) return this.numbers(this.bytes.readUInt32BE(this.take(4)));
-    throw new Refused("msgpack", "neither bytes nor text");
+  private rawView(types = RAW_TYPES): Buffer | null {
+    const { type, start, end, valueCount } = this.next(types, "neither bytes nor text");
+    if (type === "nil") return null;
+    return type === "bytes" ? this.bytes.subarray(start, end) : this.numbers(valueCount);
   }
 
   private numbers(count: number): Buffer {
@@ -98,39 +86,18 @@ export class MsgpackReader {
     return bytes;
   }
 
-  private integer(wrap = false): number {
-    const type = this.byte();
-    if (type < 0x80) return type;
-    if (type >= 0xe0) return type - 256;
-    if (type === 0xc0) return 0;
-    if (type === 0xcc) return this.byte();
-    if (type === 0xcd) return this.bytes.readUInt16BE(this.take(2));
-    if (type === 0xce) return this.bytes.readUInt32BE(this.take(4));
-    if (type === 0xcf) {
-      const value = this.bytes.readBigUInt64BE(this.take(8));
-      return Number(wrap ? BigInt.asIntN(64, value) : value);
-    }
-    if (type === 0xd0) return this.bytes.readInt8(this.take(1));
-    if (type === 0xd1) return this.bytes.readInt16BE(this.take(2));
-    if (type === 0xd2) return this.bytes.readInt32BE(this.take(4));
-    if (type === 0xd3) return Number(this.bytes.readBigInt64BE(this.take(8)));
-    throw new Refused("msgpack", "not an integer");
+  private integer(): number | bigint {
+    const token = this.next(["nil", "unsigned", "signed"], "not an integer");
+    return token.type === "nil" ? 0 : integerOf(this.bytes, token);
   }
 
-  private byte(): number {
-    return this.bytes[this.take(1)] as number;
-  }
-
-  private view(bytes: number): Buffer {
-    const start = this.take(bytes);
-    return this.bytes.subarray(start, start + bytes);
-  }
-
-  private take(bytes: number): number {
-    const start = this.position;
-    if (bytes > this.bytes.length - start) throw short();
-    this.position = start + bytes;
-    return start;
+  /** Consumes a token of one of these types. `complaint` is the error message for any other. */
+  private next(types: readonly Token["type"][], complaint: string): Token {
+    const token = readToken(this.bytes, this.position);
+    if (token && !types.includes(token.type)) throw new Refused("msgpack", complaint);
+    if (!token || token.end > this.bytes.length) throw short();
+    this.position = token.end;
+    return token;
   }
 }
 

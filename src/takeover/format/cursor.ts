@@ -24,10 +24,6 @@ export class Cursor {
     return this.bytes.readUIntLE(this.skip(length), length);
   }
 
-  bigEndian(length: number): number {
-    return this.bytes.readUIntBE(this.skip(length), length);
-  }
-
   varint(): number {
     for (let value = 0, shift = 0; shift < 35; shift += 7) {
       const byte = this.byte();

@@ -1,8 +1,5 @@
-/**
- * Decodes MessagePack. The usual libraries allocate arrays by their announced length and nest without limit, so a small
- * file could use up the memory.
- */
-import { Cursor } from "./cursor.ts";
+/** Builds values from the MessagePack in MinIO's files, within limits on their number and depth. */
+import { booleanOf, integerOf, readToken } from "../../core/msgpack.ts";
 
 const DEPTH_MAX = 8;
 const VALUES_MAX_COUNT = 500_000;
@@ -15,34 +12,41 @@ export function unpackAll(bytes: Buffer): unknown[] {
   return values;
 }
 
-class Unpacker extends Cursor {
+class Unpacker {
+  private readonly bytes: Buffer;
+  private position = 0;
   private count = 0;
 
-  value(depth: number): unknown {
-    if (depth > DEPTH_MAX || ++this.count > VALUES_MAX_COUNT) throw new Error("it has too many values");
-    const tag = this.byte();
-    if (tag < 0x80) return tag;
-    if (tag < 0x90) return this.map(tag - 0x80, depth);
-    if (tag < 0xa0) return this.array(tag - 0x90, depth);
-    if (tag < 0xc0) return this.take(tag - 0xa0);
-    if (tag < 0xdc) return this.scalar(tag);
-    if (tag < 0xde) return this.array(this.bigEndian(2 << (tag - 0xdc)), depth);
-    return tag < 0xe0 ? this.map(this.bigEndian(2 << (tag - 0xde)), depth) : tag - 0x100;
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
   }
 
-  /** Within each family of tags, the width doubles from one to the next. */
-  private scalar(tag: number): unknown {
-    if (tag < 0xc2) return null;
-    if (tag < 0xc4) return tag === 0xc3;
-    if (tag < 0xc7) return this.take(this.bigEndian(1 << (tag - 0xc4)));
-    if (tag < 0xca) return this.take(1 + this.bigEndian(1 << (tag - 0xc7))).subarray(1);
-    if (tag < 0xcc) return this.take(4 << (tag - 0xca));
-    if (tag < 0xcf) return this.bigEndian(1 << (tag - 0xcc));
-    if (tag === 0xcf) return this.take(8).readBigUInt64BE();
-    if (tag < 0xd3) return this.take(1 << (tag - 0xd0)).readIntBE(0, 1 << (tag - 0xd0));
-    if (tag === 0xd3) return this.take(8).readBigInt64BE();
-    if (tag < 0xd9) return this.take(1 + (1 << (tag - 0xd4))).subarray(1);
-    return this.take(this.bigEndian(1 << (tag - 0xd9)));
+  get hasMore(): boolean {
+    return this.position < this.bytes.length;
+  }
+
+  value(depth: number): unknown {
+    const { bytes } = this;
+    if (depth > DEPTH_MAX || ++this.count > VALUES_MAX_COUNT) throw new Error("it has too many values");
+    const token = readToken(bytes, this.position);
+    if (!token || token.end > bytes.length) throw new Error("it is truncated");
+    this.position = token.end;
+    switch (token.type) {
+      case "nil":
+      case "invalid":
+        return null;
+      case "boolean":
+        return booleanOf(bytes, token);
+      case "unsigned":
+      case "signed":
+        return integerOf(bytes, token);
+      case "array":
+        return this.array(token.valueCount, depth);
+      case "map":
+        return this.map(token.valueCount / 2, depth);
+      default:
+        return bytes.subarray(token.start, token.end);
+    }
   }
 
   private array(length: number, depth: number): unknown[] {
