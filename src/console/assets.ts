@@ -6,9 +6,10 @@ import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { lookup } from "mime-types";
 import { CaskError } from "../core/errors.ts";
+import { programFile } from "../core/program-files.ts";
 import { isWanted } from "../http/transfer/preconditions.ts";
 
-const FOLDER = new URL("./assets/", import.meta.url);
+const FOLDER = programFile("console/assets/");
 const OWN = readdirSync(FOLDER);
 
 /** uPlot's minified build is not an ES module, so an export is appended. */
@@ -17,9 +18,9 @@ const UPLOT = { file: "uplot/dist/uPlot.iife.min.js", end: "\nexport default uPl
 /** The modules of `cask/client`, which the scripts import. Browsers get `client/cask.ts` as `lib-cask.js`. */
 const LIBRARY = [
   ...["cask", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
-    (name) => `../client/${name}`,
+    (name) => `./client/${name}`,
   ),
-  ...["errors", "format", "async/clock", "async/concurrently"].map((name) => `../core/${name}`),
+  ...["errors", "format", "async/clock", "async/concurrently"].map((name) => `./core/${name}`),
   ...["legacy", "utils", "_md", "_u64"].map((name) => `@noble/hashes/${name}`),
 ];
 
@@ -57,10 +58,10 @@ function read(name: string): string {
   const path = LIBRARY.find((each) => name === `lib-${basename(each)}.js`);
   if (!path) throw new CaskError("NOT_FOUND", "the pages have no such file");
   const built = path.startsWith(".")
-    ? new URL(`${path}.js`, import.meta.url)
+    ? programFile(`${path}.js`)
     : join(resolve("@noble/hashes/legacy.js"), `../${basename(path)}.js`);
   // Tests run the node from its source.
-  const text = existsSync(built) ? textAt(built) : stripTypeScriptTypes(textAt(new URL(`${path}.ts`, import.meta.url)));
+  const text = existsSync(built) ? textAt(built) : stripTypeScriptTypes(textAt(programFile(`${path}.ts`)));
   return text.replaceAll(/ from ["']\S+\/([\w-]+)\.[jt]s["']/g, ' from "./lib-$1.js"');
 }
 

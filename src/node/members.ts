@@ -14,9 +14,7 @@ import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
 import { type CaskError, messageOf } from "../core/errors.ts";
-import { late } from "../core/late.ts";
 import type { Metrics } from "../core/metrics.ts";
-import { programBeside } from "../core/threads/thread.ts";
 import { VERSION } from "../core/version.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { formatEndpoint } from "../gossip/wire/endpoint.ts";
@@ -24,8 +22,6 @@ import { deriveNodeSecret } from "../peer/protocol.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { GossipPort } from "./machine.ts";
 import type { Replicas } from "./replicas.ts";
-
-const gossipModule = late<typeof import("../gossip/gossip.ts")>(programBeside(import.meta.url, "../gossip/gossip"));
 
 export interface MembersInput {
   readonly replicas: Replicas;
@@ -72,7 +68,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       onClusterId,
       log,
     });
-    const gossip = port && buildGossip(dependencies, { cluster, heartbeat, port });
+    const gossip = port && (await buildGossip(dependencies, { cluster, heartbeat, port }));
     const forget = new Forget({ cluster, client, log });
     return {
       cluster,
@@ -191,14 +187,15 @@ function buildCluster(
   });
 }
 
-function buildGossip(
+async function buildGossip(
   { config, clock, random, log }: Required<NodeDependencies>,
   { cluster, heartbeat, port }: { cluster: Cluster; heartbeat: Heartbeat; port: GossipPort },
 ) {
   const { CASK_GOSSIP_ENCRYPTION: encryption, CASK_GOSSIP_PROFILE: profile } = config;
   const secretInClear = encryption === "true" ? undefined : config.CASK_CLUSTER_SECRET;
   const metadata = () => encodeMetadata(cluster.nodeInfo(), secretInClear);
-  const gossip = new (gossipModule().Gossip)({
+  const { Gossip } = await import("../gossip/gossip.ts"); // a lone node never loads it
+  const gossip = new Gossip({
     name: cluster.uuid,
     ...port,
     profile,

@@ -11,9 +11,8 @@ import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
 import { HASH_POOL } from "../core/hashing/hash-pool.ts";
-import { late, loadLateModules } from "../core/late.ts";
+import { loadLateModules } from "../core/late.ts";
 import { SystemRandom } from "../core/random.ts";
-import { programBeside } from "../core/threads/thread.ts";
 import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
@@ -38,12 +37,9 @@ import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 import type { Condition, Supervisable } from "./supervised.ts";
 
-const mainApi = late<typeof import("../api/request-handler.ts")>(
-  programBeside(import.meta.url, "../api/request-handler"),
-);
-const cockatielApi = late<typeof import("../api/files/cockatiel.ts")>(
-  programBeside(import.meta.url, "../api/files/cockatiel"),
-);
+/** A lone node often needs only the S3 API, so it loads the others at their first request. */
+const loadMainApi = () => import("../api/request-handler.ts");
+const loadCockatielApi = () => import("../api/files/cockatiel.ts");
 
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
@@ -90,12 +86,18 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
 }
 
 /** Opens the data folder and builds the parts. Releases the folder if that or `complete` fails. */
-export async function withParts<T>(dependencies: NodeDependencies, complete: (parts: NodeParts) => T): Promise<T> {
+export async function withParts<T>(
+  dependencies: NodeDependencies,
+  complete: (parts: NodeParts) => T | Promise<T>,
+): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
   HASH_POOL.maxThreads = Math.min(HASH_THREADS_MAX_COUNT, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
-  if (config.CASK_GOSSIP_PORT !== "off") loadLateModules();
+  if (config.CASK_GOSSIP_PORT !== "off") {
+    await Promise.all([loadMainApi(), loadCockatielApi()]);
+    loadLateModules();
+  }
   const opened = await openBackend(config, {
     uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
     clock,
@@ -107,7 +109,7 @@ export async function withParts<T>(dependencies: NodeDependencies, complete: (pa
   try {
     metastore = await openMetadataStore(all);
     new Keyring().renew(config.CASK_ENCRYPTION_KEYS, metastore.table.keyUses().keys());
-    return complete(await buildParts(all, opened, metastore));
+    return await complete(await buildParts(all, opened, metastore));
   } catch (error) {
     await metastore?.close();
     await opened.backend.close();
@@ -115,7 +117,7 @@ export async function withParts<T>(dependencies: NodeDependencies, complete: (pa
   }
 }
 
-function withServers(built: NodeParts): CaskNode {
+async function withServers(built: NodeParts): Promise<CaskNode> {
   const guards = buildAccess(built);
   const { lostFiles, worker } = buildLostFiles(built);
   const { cluster, gossip } = built.members;
@@ -141,7 +143,7 @@ function withServers(built: NodeParts): CaskNode {
   };
   const base = baseContext(parts);
   const status = statusContext(parts, base);
-  const servers = buildServers(parts, base, status);
+  const servers = await buildServers(parts, base, status);
   const onKeysChange = () => {
     servers.dashboard.stop(); // its viewers are checked when they reconnect
     built.objectLayer.objects.feed.recheck();
@@ -220,32 +222,27 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
   return { port, s3ApiPort };
 }
 
-type Servers = ReturnType<typeof buildServers>;
+type Servers = Awaited<ReturnType<typeof buildServers>>;
 
 function listening({ main, cockatiel, s3 }: Servers): HttpServer[] {
   return [main, cockatiel, s3].filter((server) => server !== undefined);
 }
 
-function builtAtFirstUse(build: () => RequestListener): RequestListener {
+/** Calls `build` at the first request. Requests wait until it has resolved. */
+function builtAtFirstUse(build: () => Promise<RequestListener>): RequestListener {
+  let building: Promise<RequestListener> | undefined;
   let handler: RequestListener | undefined;
   return (req, res) => {
-    handler ??= build();
-    handler(req, res);
+    if (handler) return handler(req, res);
+    building ??= build();
+    void building.then((built) => {
+      handler = built;
+      handler(req, res);
+    });
   };
 }
 
-function heldUntil(release: Promise<void>, handler: RequestListener): RequestListener {
-  let isReleased = false;
-  void release.then(() => {
-    isReleased = true;
-  });
-  return (req, res) => {
-    if (isReleased) handler(req, res);
-    else void release.then(() => handler(req, res));
-  };
-}
-
-function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
+async function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
   const dashboard = new Dashboard(status);
@@ -262,12 +259,14 @@ function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
       ? undefined
       : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler, ...(address && BEHIND_SUPERVISOR) });
   };
-  const mainHandler = builtAtFirstUse(() => mainApi().createRequestHandler(contexts));
-  const cockatielHandler = builtAtFirstUse(() => cockatielApi().cockatielHandler(contexts.files));
+  const mainHandler = builtAtFirstUse(async () => (await loadMainApi()).createRequestHandler(contexts));
+  const cockatielHandler = builtAtFirstUse(async () => (await loadCockatielApi()).cockatielHandler(contexts.files));
   const handler = wrapped("main", mainHandler);
-  const fastPath = base.access.isPublic && !auditFile ? mainApi().fastPathOf(contexts.blobs) : undefined;
+  const fastPath = base.access.isPublic && !auditFile ? (await loadMainApi()).fastPathOf(contexts.blobs) : undefined;
   const s3Release = Promise.withResolvers<void>();
-  const s3 = wrapped("s3", heldUntil(s3Release.promise, s3Handler(s3Context(parts, base, status))));
+  const s3Api = s3Handler(s3Context(parts, base, status));
+  const heldS3Api = builtAtFirstUse(() => s3Release.promise.then(() => s3Api));
+  const s3 = wrapped("s3", heldS3Api);
   const onStop = () => dashboard.stop();
   return {
     dashboard,

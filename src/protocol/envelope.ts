@@ -2,11 +2,13 @@
  * MinIO's admin clients encrypt messages with their secret key. The format is a salt, an algorithm byte, a nonce, and
  * fragments as in github.com/secure-io/sio-go.
  */
+
 import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError } from "../core/errors.ts";
+import { programModule } from "../core/program-files.ts";
 import type { Random } from "../core/random.ts";
-import { programBeside, Thread } from "../core/threads/thread.ts";
+import { Thread } from "../core/threads/thread.ts";
 
 const SALT_BYTES = 32;
 const NONCE_BYTES = 8;
@@ -89,7 +91,7 @@ async function keyOf(head: Buffer, password: string): Promise<Uint8Array> {
   const salt = Uint8Array.from(head.subarray(0, SALT_BYTES));
   if (head[SALT_BYTES] === PBKDF_AES) return pbkdf2Sync(password, salt, 8_192, 32, "sha256");
   return DERIVATIONS.run(() => {
-    const thread = new Thread<object, Uint8Array>(programBeside(import.meta.url, "argon-thread-entry"));
+    const thread = new Thread<object, Uint8Array>(programModule("protocol/argon-thread-entry"));
     return thread.ask({ password, salt }).finally(() => thread.close());
   });
 }

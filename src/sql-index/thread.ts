@@ -1,6 +1,7 @@
 import type { Clock } from "../core/async/clock.ts";
 import { abortable, withTimeout } from "../core/async/deadlines.ts";
-import { programBeside, Thread } from "../core/threads/thread.ts";
+import { programModule } from "../core/program-files.ts";
+import { Thread } from "../core/threads/thread.ts";
 import type { IndexTables } from "./tables.ts";
 
 type Name = "write" | "compare" | "nodes" | "removeNode";
@@ -12,7 +13,7 @@ export interface IndexCall {
 
 export type IndexResult = { readonly value: unknown } | { readonly error: string };
 
-const ENTRY = programBeside(import.meta.url, "thread-entry");
+const ENTRY = programModule("sql-index/thread-entry");
 
 /** Also for a database that has stopped without closing its connections. */
 const CALL_TIMEOUT_MS = 30_000;

@@ -1,6 +1,7 @@
 import { MIB } from "../limits.ts";
 import { isPooled, releaseBuffer, retainBuffer } from "../memory/buffer-pool.ts";
-import { programBeside, Thread } from "../threads/thread.ts";
+import { programModule } from "../program-files.ts";
+import { Thread } from "../threads/thread.ts";
 import { LocalHash, type RunningHash } from "./running-hash.ts";
 
 /** Smaller streams are hashed in less time than their messages would take. */
@@ -23,7 +24,7 @@ interface Slot {
 }
 
 export function newHashThread(): Thread<HashQuestion, unknown> {
-  return new Thread(programBeside(import.meta.url, "thread-entry"));
+  return new Thread(programModule("core/hashing/thread-entry"));
 }
 
 /** Hashes large streams beside the main thread. Threads start on demand, and each hash stays on one. */

@@ -1,7 +1,8 @@
 import type { FileHandle } from "node:fs/promises";
 import { KIB } from "../limits.ts";
+import { programModule } from "../program-files.ts";
 import type { BatchAnswer, BatchedRead, ReadBatch } from "./read-thread-entry.ts";
-import { programBeside, Thread } from "./thread.ts";
+import { Thread } from "./thread.ts";
 
 /** After two slow batches in a row, this many reads bypass the thread before the next attempt. */
 export const READ_SLOW_REST_COUNT = 1_000;
@@ -21,7 +22,7 @@ const READ_BATCH_MAX_BYTES = 272 * KIB;
 /** A read into its own buffer counts like this, so that the main thread gets work before all are done. */
 const OWN_BUFFER_BYTES = READ_BATCH_MAX_BYTES / 8;
 
-const ENTRY = programBeside(import.meta.url, "read-thread-entry");
+const ENTRY = programModule("core/threads/read-thread-entry");
 
 interface Waiting extends BatchedRead {
   readonly resolve: (bytes: Buffer | null) => void;

@@ -1,10 +1,4 @@
-import { extname } from "node:path";
 import { parentPort, Worker } from "node:worker_threads";
-
-/** The program `name` in the folder of a module, as source or as built. */
-export function programBeside(moduleUrl: string, name: string): URL {
-  return new URL(`./${name}${extname(moduleUrl)}`, moduleUrl);
-}
 
 /** For the program of a `Thread`. If `answer` throws or rejects, the thread ends with that error. */
 export function answerEach<Question, Answer>(answer: (question: Question) => Answer | Promise<Answer>): void {

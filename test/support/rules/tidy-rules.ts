@@ -30,6 +30,11 @@ const BANS: readonly Ban[] = [
     reason: "return, or throw",
     allowed: ["src/core/check-node.ts", "src/node/run-node.ts", "src/cli/output.ts"],
   },
+  {
+    pattern: /(?<!createRequire\()\bimport\.meta\b/,
+    reason: "in the server's bundle, only programFile finds a file",
+    allowed: ["src/core/program-files.ts", "src/cli/local-cluster.ts"],
+  },
   { pattern: /\bexport default\b/, reason: "use named exports", allowed: [] },
   { pattern: /\bexport \* from\b/, reason: "barrel files are not allowed", allowed: [] },
   { pattern: /:\s*any\b|\bas any\b|<any>/, reason: "use a precise type", allowed: [] },

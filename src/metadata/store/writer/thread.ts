@@ -1,6 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../../core/errors.ts";
-import { programBeside, Thread } from "../../../core/threads/thread.ts";
+import { programModule } from "../../../core/program-files.ts";
+import { Thread } from "../../../core/threads/thread.ts";
 import type { MetadataTable } from "../table.ts";
 import { isMaintenance, WRITES, type WriteName } from "../writes.ts";
 
@@ -61,7 +62,7 @@ export class WriterThread implements TableWriter {
   private sending: Promise<void> | undefined;
 
   private constructor(path: string, series: string) {
-    this.thread = new Thread(programBeside(import.meta.url, "thread-entry"), { path, series });
+    this.thread = new Thread(programModule("metadata/store/writer/thread-entry"), { path, series });
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */
