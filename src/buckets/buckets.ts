@@ -23,7 +23,8 @@ import type { Place } from "../peer/metadata-protocol.ts";
 import { DeletedBuckets } from "./deleted-buckets.ts";
 import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
-import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect, TTL_MAX_SECONDS } from "./settings.ts";
+import { TTL_MAX_SECONDS } from "./setting-values.ts";
+import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect } from "./settings.ts";
 import {
   COMMON,
   KEEP,

@@ -4,7 +4,8 @@ import { isDeepStrictEqual } from "node:util";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { asBucketPolicyOfMinio, isMarked } from "../iam/policy/minio.ts";
 import { denialsIn, isCovered, statementsIn } from "../iam/policy/statement-json.ts";
-import { BLOCKS, type BucketSettings, type PublicAccessBlock } from "./settings.ts";
+import { BLOCKS, type PublicAccessBlock } from "./setting-values.ts";
+import type { BucketSettings } from "./settings.ts";
 
 /** The settings that decide who may use a bucket's objects. They are always written and carried along together. */
 export type AccessSettings = Pick<

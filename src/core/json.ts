@@ -40,3 +40,8 @@ export function parserOf<Schema extends v.GenericSchema>(
     throw new CaskError("BAD_REQUEST", explain(String(path?.[0].key ?? "").slice(0, 100), message.slice(0, 200)));
   };
 }
+
+/** The compiler demands a schema for each field of `T`. Other fields are refused. */
+export function fields<T>(entries: Record<keyof T, v.GenericSchema>): v.GenericSchema<unknown, T> {
+  return v.strictObject(entries as v.ObjectEntries) as v.GenericSchema as v.GenericSchema<unknown, T>;
+}

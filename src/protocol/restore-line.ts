@@ -1,15 +1,13 @@
-import { validateHeaderName, validateHeaderValue } from "node:http";
 import * as v from "valibot";
-import type { LifecycleRule } from "../buckets/lifecycle-rules.ts";
-import { BLOCKS, type BucketSettings, type CorsRule, EXPIRY_MAX_MS, OWNERSHIPS } from "../buckets/settings.ts";
+import { type BucketSettings, EXPIRY_MAX_MS } from "../buckets/settings.ts";
+import { ALL_SETTINGS } from "../buckets/settings-table.ts";
 import { RIGHTS } from "../core/access-key.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
-import { count, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
+import { headers } from "../core/header-schema.ts";
+import { count, fields, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import { FOREIGN_ID } from "../metadata/foreign-ids.ts";
 import { RETENTION_MODES } from "../metadata/object-version.ts";
-import type { EventRule } from "../metadata/store/events/event.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 
 const { optional, nullable, array, picklist } = v;
@@ -20,80 +18,6 @@ const maybeNumber = optional(number);
 const time = count(0, EXPIRY_MAX_MS);
 const mode = picklist(RETENTION_MODES);
 const id = v.pipe(text, v.regex(/^[0-9a-f]{32}$/));
-
-/** They are sent with each download. */
-const headers = v.pipe(mapOf(text), v.check(areHeaders));
-
-/** Throws BAD_REQUEST with the name of the wrong header. */
-function areHeaders(given: Readonly<Record<string, string>>): boolean {
-  try {
-    for (const [name, value] of Object.entries(given)) {
-      validateHeaderName(name);
-      validateHeaderValue(name, value);
-    }
-    return true;
-  } catch (error) {
-    throw new CaskError("BAD_REQUEST", messageOf(error), error);
-  }
-}
-
-/** The compiler demands a schema for each field of `T`, so a restore forgets none. */
-function fields<T>(entries: Record<keyof T, v.GenericSchema>): v.GenericSchema<unknown, T> {
-  return v.strictObject(entries as v.ObjectEntries) as v.GenericSchema as v.GenericSchema<unknown, T>;
-}
-
-const RULE = fields<CorsRule>({
-  id: optional(text),
-  origins: array(text),
-  methods: array(text),
-  headers: array(text),
-  exposed: array(text),
-  maxAgeSeconds: v.nullish(v.pipe(v.number(), v.finite())), // older versions of cask accepted any value
-});
-
-const LIFECYCLE_RULE = fields<LifecycleRule>({
-  id: text,
-  isEnabled: flag,
-  form: picklist(["rule", "filter", "and"]),
-  prefix: optional(text),
-  tags: optional(array(array(text))),
-  endsMarkers: optional(flag),
-  ...{ aboveBytes: maybeNumber, belowBytes: maybeNumber, days: maybeNumber, dateMs: maybeNumber },
-  ...{ oldDays: maybeNumber, oldKeptCount: maybeNumber, uploadDays: maybeNumber },
-});
-
-const EVENT_RULE = fields<EventRule>({
-  id: text,
-  arn: text,
-  target: text,
-  events: array(text),
-  prefix: text,
-  suffix: text,
-});
-
-const headerValue = v.custom((value) => v.is(headers, { value }));
-
-const SETTINGS = fields<BucketSettings>({
-  ttlSeconds: nullable(number),
-  maxBytes: nullable(number),
-  quotaBytes: v.nullish(number),
-  createdMs: nullable(number),
-  cors: array(RULE),
-  acl,
-  publicPrefixes: array(text),
-  publicLists: optional(array(text)),
-  policy: nullable(text),
-  tags: nullable(mapOf(text)),
-  publicAccessBlock: optional(fields(v.entriesFromList(BLOCKS, flag))),
-  isEncrypted: optional(v.literal(true)),
-  kmsKeyId: optional(text),
-  ownership: optional(picklist(OWNERSHIPS)),
-  versioning: optional(picklist(["Enabled", "Suspended"])),
-  objectLock: optional(fields({ byDefault: optional(fields({ mode, days: maybeNumber, years: maybeNumber })) })),
-  eventRules: optional(listOf(EVENT_RULE, 100)),
-  keep: optional(fields({ seconds: nullable(number), sinceMs: number })),
-  lifecycle: optional(fields({ rules: array(LIFECYCLE_RULE), minimumSize: optional(headerValue) })),
-});
 
 const FILE = fields<RestoredObject>({
   bucket: text,
@@ -171,9 +95,13 @@ function checked<T>(what: string, schema: v.GenericSchema<unknown, T>): (given: 
   };
 }
 
+const SETTINGS = v.strictObject(Object.fromEntries(ALL_SETTINGS.map(({ name, schema }) => [name, schema])));
+
+/** Returns the change that restores these settings. A field that is present but undefined clears its setting. */
 export function settingsIn(given: unknown): BucketSettings {
-  const unset = { publicAccessBlock: undefined, ownership: undefined, lifecycle: undefined, eventRules: undefined };
-  return { ...unset, ...checked("settings", SETTINGS)(given) };
+  const cleared = ALL_SETTINGS.filter((setting) => "ifNotInBackup" in setting && setting.ifNotInBackup === "clear");
+  const unset = Object.fromEntries(cleared.map(({ name }) => [name, undefined]));
+  return { ...unset, ...(checked<unknown>("settings", SETTINGS)(given) as BucketSettings) };
 }
 
 export const fileIn = checked("file", FILE);

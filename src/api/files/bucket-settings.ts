@@ -1,5 +1,6 @@
 import { effectiveTtl } from "../../buckets/lifecycle-rules.ts";
-import { type BucketSettings, TTL_MAX_SECONDS } from "../../buckets/settings.ts";
+import { TTL_MAX_SECONDS } from "../../buckets/setting-values.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import type { FileExchange, FilesContext } from "../../serving/context.ts";

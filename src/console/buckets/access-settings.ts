@@ -1,5 +1,5 @@
 import { type BucketAccess, OPERATIONS } from "../../access/effective-access.ts";
-import { BLOCKS, OWNERSHIPS } from "../../buckets/settings.ts";
+import { BLOCKS, OWNERSHIPS } from "../../buckets/setting-values.ts";
 import { type Html, html } from "../../http/html.ts";
 import { CORS_METHODS, corsInEffect } from "../../http/transfer/cors-rules.ts";
 import { isMarked } from "../../iam/policy/minio.ts";

@@ -1,5 +1,6 @@
-import type { BucketSettings, CorsRule } from "../../buckets/settings.ts";
-import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/settings.ts";
+import type { CorsRule } from "../../buckets/setting-values.ts";
+import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/setting-values.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";

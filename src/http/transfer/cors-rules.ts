@@ -1,4 +1,4 @@
-import type { CorsRule } from "../../buckets/settings.ts";
+import type { CorsRule } from "../../buckets/setting-values.ts";
 
 export const CORS_METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 export const RULES_MAX_COUNT = 100;

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
-import { type BucketSettings, OWNERSHIPS } from "../../buckets/settings.ts";
+import { OWNERSHIPS } from "../../buckets/setting-values.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";

@@ -1,5 +1,5 @@
 import type { ServerResponse } from "node:http";
-import type { CorsRule } from "../../buckets/settings.ts";
+import type { CorsRule } from "../../buckets/setting-values.ts";
 import {
   CORS_METHODS,
   corsInEffect,

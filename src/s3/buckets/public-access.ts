@@ -1,11 +1,5 @@
-import {
-  BLOCKS,
-  type BucketSettings,
-  blocksPublicAcls,
-  isPublicBucket,
-  OWNERSHIPS,
-  type PublicAccessBlock,
-} from "../../buckets/settings.ts";
+import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/setting-values.ts";
+import { type BucketSettings, blocksPublicAcls, isPublicBucket } from "../../buckets/settings.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";

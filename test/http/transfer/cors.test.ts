@@ -1,4 +1,4 @@
-import type { CorsRule } from "../../../src/buckets/settings.ts";
+import type { CorsRule } from "../../../src/buckets/setting-values.ts";
 import { problemOfRules } from "../../../src/http/transfer/cors-rules.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 
