@@ -14,7 +14,7 @@ await build({
   // CommonJS has no import.meta. src/core/program-files.ts finds all other files from this URL.
   define: { "import.meta.url": "bundleUrl" },
   banner: { js: '"use strict"; const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
-  // This drops the comments. V8 keeps the source in memory, and one character beyond Latin-1 would double its size.
+  // V8 keeps the source in memory.
   minifyWhitespace: true,
   lineLimit: 200,
   logOverride: { "empty-import-meta": "error" },

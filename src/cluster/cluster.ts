@@ -46,6 +46,7 @@ export interface ClusterOptions extends Services {
     | "gossip_address"
     | "machine"
     | "mount_depth"
+    | "moved_ms"
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];

@@ -18,8 +18,6 @@ export interface HeartbeatOptions {
   readonly onConflict: () => void;
   /** Called with the cluster id of each accepted node that has one. */
   readonly onClusterId?: (id: string) => void;
-  /** This process runs at another address than the last one did, so its data folder may be a copy. */
-  readonly hasMoved?: boolean;
   readonly log: Logger;
 }
 
@@ -156,14 +154,14 @@ export class Heartbeat {
 
   /** The newcomer stops. If both processes are established, both become read-only. */
   private conflict(other: NodeInfo | null, message: string): CaskError {
-    const { log, onRefused, onConflict } = this.options;
+    const { cluster, log, onRefused, onConflict } = this.options;
     const error = new CaskError(
       "UUID_IN_USE",
-      `${message}. Set a different CASK_UUID for each node, or stop the other one`,
+      `${message}. If one is a copy of the other, see "Clone production for staging" in docs/clusters.md. Otherwise, set a different CASK_UUID for each node`,
     );
     if (this.isNewcomer(other)) {
       onRefused(error);
-    } else if (other === null || other.joined) {
+    } else if (other === null || (other.joined && !movedLater(other, cluster.nodeInfo()))) {
       onConflict();
       log.error({}, `${error.message}. This node is read-only until the other one is gone`);
     }
@@ -172,13 +170,20 @@ export class Heartbeat {
 
   /** `other`: the second process with this UUID, or null if a third node has refused this one in its favor. */
   private isNewcomer(other: NodeInfo | null): boolean {
-    const { cluster, hasMoved = false } = this.options;
+    const { cluster } = this.options;
     const own = cluster.nodeInfo();
-    if (!own.joined) return other === null || other.joined || startedLater(own, other);
-    if (other !== null) return false;
     // A node also counts as joined if it has no neighbors, or has met only other copies.
-    return hasMoved || !cluster.members().some(({ isMet }) => isMet);
+    if (other === null)
+      return !own.joined || own.moved_ms !== undefined || !cluster.members().some(({ isMet }) => isMet);
+    if (movedLater(other, own)) return false;
+    if (other.joined) return !own.joined || movedLater(own, other);
+    return !own.joined && (movedLater(own, other) || startedLater(own, other));
   }
+}
+
+/** A copy inherits the time of its original's last move, and then moves once more. */
+function movedLater(a: NodeInfo, b: NodeInfo): boolean {
+  return (a.moved_ms ?? 0) > (b.moved_ms ?? 0);
 }
 
 function startedLater(a: NodeInfo, b: NodeInfo): boolean {

@@ -16,6 +16,8 @@ export interface KnownCluster {
   readonly removals?: RemovalRecords | undefined;
   /** The base URL of the node that saved these members. Empty: some other address than the present one. */
   readonly ownUrl?: string | undefined;
+  /** See `NodeInfo.moved_ms`. */
+  readonly movedMs?: number | undefined;
 }
 
 export class KnownMembers {
@@ -40,7 +42,7 @@ export class KnownMembers {
     }
   }
 
-  async save({ members, forgotten, leastReplicas, haveData, removals, ownUrl }: KnownCluster): Promise<void> {
+  async save({ members, forgotten, leastReplicas, haveData, removals, ownUrl, movedMs }: KnownCluster): Promise<void> {
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
     const content: KnownCluster = {
       members: sorted,
@@ -49,6 +51,7 @@ export class KnownMembers {
       ...(haveData && { haveData }),
       removals,
       ownUrl,
+      movedMs,
     };
     const text = JSON.stringify(content);
     if (text === this.written || this.isClosed) return;
@@ -65,7 +68,7 @@ export class KnownMembers {
 
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
-  const { members, forgotten = [], leastReplicas = null, haveData, removals, ownUrl } = fieldsOf(value);
+  const { members, forgotten = [], leastReplicas = null, haveData, removals, ownUrl, movedMs } = fieldsOf(value);
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
@@ -75,6 +78,7 @@ function parseKnown(value: object): KnownCluster {
     ...(haveData === true && { haveData }),
     ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
     ...(typeof ownUrl === "string" && { ownUrl }),
+    ...(typeof movedMs === "number" && { movedMs }),
   };
 }
 

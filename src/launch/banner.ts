@@ -16,5 +16,5 @@ export function logBanner(config: Config, log: Logger): void {
   log.info({}, `Console: ${consoleUrl === "off" ? urlOf(host, config.CASK_PORT) : consoleUrl}`);
   log.info({}, `Root user: ${config.CASK_ADMIN_KEY?.name ?? "none; use a key of CASK_ACCESS_KEYS"}`);
   // Testcontainers waits for "API:" in the standard error, where MinIO prints it.
-  console.error(readyLine);
+  process.stderr.write(`${readyLine}\n`);
 }

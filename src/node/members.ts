@@ -41,7 +41,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
   const { identity, writes } = input.replicas;
   assertNotDuplicate(config.CASK_STATE_DIR, identity.uuid);
   const isMoved = hasMoved(input.known.ownUrl, config.CASK_BASE_URL);
-  const known = isMoved ? membersAfterMove(dependencies, input.known) : input.known;
+  const known = isMoved ? { ...membersAfterMove(dependencies, input.known), movedMs: clock.wallMs() } : input.known;
   const port = config.CASK_CLUSTER_SECRET === undefined ? null : await machine.bindGossipPort(config);
   try {
     // Without a secret, a random one ensures that no other node is accepted.
@@ -62,7 +62,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       cluster,
       client,
       identity,
-      hasMoved: isMoved,
+
       onRefused,
       onConflict,
       onClusterId,
@@ -155,6 +155,7 @@ function buildCluster(
       gossip_address: port ? formatEndpoint(port.endpoint) : "",
       machine: drive?.attributes.machine,
       mount_depth: drive?.attributes.mountDepth,
+      moved_ms: known.movedMs,
     },
     accessKeys: keyDigests,
     state: () => ({
@@ -180,7 +181,7 @@ function buildCluster(
     makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
     known,
     isNew: identity.isNew,
-    save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL }),
+    save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL, movedMs: known.movedMs }),
     onChange: (change) => countChange(metrics, change),
     clock,
     log,

@@ -165,6 +165,8 @@ const NODE_INFO = v.object({
   drained: v.optional(v.boolean()),
   /** Each of its blobs was in at least so many failure domains when it last compared them with their owners. */
   spread: v.optional(count(1)),
+  /** When its data folder last started at a new address, if ever. Only in heartbeats. */
+  moved_ms: v.optional(v.number()),
   /** Only in heartbeats. */
   removals: v.optional(REMOVAL_RECORDS),
   replication: replicas,

@@ -90,6 +90,16 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
   const withFile = (text: string) => ({ ...ROOT, MINIO_CONFIG_ENV_FILE: write("env", text) });
 
   test.each([
+    ['MINIO_VOLUMES="/data" # disk', "/data"],
+    ["MINIO_VOLUMES=/a /b  # two's enough", "/a /b"],
+    ['MINIO_VOLUMES="/a #b"', "/a #b"],
+    ["MINIO_VOLUMES=/a#b", "/a#b"],
+    ["MINIO_ROOT_PASSWORD=one # two", "one # two"],
+  ])("allows a comment after any value but a credential: %s", (line, value) => {
+    expect(new MinioVariables(withFile(line)).get(line.split("=")[0] as string)).toBe(value);
+  });
+
+  test.each([
     ["MINIO_A=one#two # three", "one#two # three"],
     ["MINIO_B= \r\n  # comment\r\n export MINIO_A=a=b \r\n", "a=b"],
     ['MINIO_A="one\\n"two"', 'one\\n"two'],

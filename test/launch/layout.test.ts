@@ -258,7 +258,7 @@ test("servers that start at once on empty drives run only with the names and the
 test.each(["d1", "d{1...2}"])("%s is refused without the setting that put its data elsewhere", async (pattern) => {
   mkdirSync(at("d1"));
   const { names } = await open("d1", { CASK_DISK_BACKEND_ROOT: at("elsewhere") });
-  await expect(open(pattern)).rejects.toThrow(`is in ${at("elsewhere")}`);
+  await expect(open(pattern)).rejects.toThrow(`belongs in ${at("elsewhere")}`);
   cpSync(at("elsewhere"), at("d1/.cask"), { recursive: true });
   expect((await open(pattern)).names[0]).toBe(names[0]);
 });
@@ -281,4 +281,14 @@ test("a drive of version 0.5, and a new drive beside it, learn that their member
   await open("d{1...2}", { CASK_BASE_URL: "http://staging:9001" });
   expect(savedIn("d1").ownUrl).toBe("http://m1:9001");
   expect(savedIn("d2").ownUrl).toBe("");
+});
+
+test("a server is refused if its data folder is newly set, mistyped or not mounted", async () => {
+  await open("d1");
+  await expect(open("d1", { CASK_DISK_BACKEND_ROOT: at("disk") })).rejects.toThrow(`is in ${at("d1/.cask")}`);
+  move("d1/.cask", "disk");
+  await open("d1", { CASK_DISK_BACKEND_ROOT: at("disk") });
+  await expect(open("d1", { CASK_DISK_BACKEND_ROOT: at("typo") })).rejects.toThrow(`belongs in ${at("disk")}`);
+  remove("disk");
+  await expect(open("d1", { CASK_DISK_BACKEND_ROOT: at("disk") })).rejects.toThrow("Mount its disk");
 });

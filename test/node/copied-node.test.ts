@@ -5,6 +5,8 @@ import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
+const SECRET = "the secret of both clusters";
+
 const folders = new TemporaryFolders();
 const running = new Set<StartedNode>();
 let witness: StartedNode;
@@ -23,7 +25,7 @@ async function start(uuid: string, folder: string, neighbor = "", givenPort?: nu
     CASK_BASE_URL: `http://127.0.0.1:${port}`,
     CASK_GOSSIP_PORT: "0",
     CASK_GOSSIP_PROFILE: "local",
-    CASK_CLUSTER_SECRET: "the secret of both clusters",
+    CASK_CLUSTER_SECRET: SECRET,
     CASK_NEIGHBORS: neighbor,
   });
   running.add(node);
@@ -66,6 +68,8 @@ beforeAll(async () => {
   await stop(await startOriginal());
 });
 
+afterEach(() => Promise.all([...running].filter((node) => node !== witness).map(stop)));
+
 afterAll(async () => {
   await Promise.all([...running].map(stop));
   await folders.removeAll();
@@ -93,3 +97,21 @@ test("a copy that was refused stays out while the original is down, until its ma
   rmSync(marker);
   await untilAlive(await start("original", folder), witness);
 });
+
+test.each(["the original", "another member"])(
+  "a copy with a cluster of its own stops when it meets %s after a restart",
+  async (whom) => {
+    const folder = await copyOfOriginal();
+    const [port] = await freePorts(1);
+    const neighbor = await start("staging", await folders.make());
+    await stop(await start("original", folder, neighbor.url, port));
+    const copy = await start("original", folder, neighbor.url, port);
+    await untilAlive(neighbor, copy);
+    const original = await startOriginal();
+
+    const { url } = whom === "the original" ? original : witness;
+    await fetch(`${copy.url}/join/`, { method: "POST", body: new URLSearchParams({ url, secret: SECRET }) });
+    await until("the copy is refused", async () => existsSync(join(folder, "duplicate-of-original")));
+    expect((await fetch(`${original.url}/readyz`)).status).toBe(200);
+  },
+);

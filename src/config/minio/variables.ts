@@ -101,7 +101,13 @@ export class MinioVariables {
   }
 }
 
-/** As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. */
+/** The variables whose value may be any text. */
+const CREDENTIAL = /_(PASSWORD|USER|ACCESS_KEY|(?<!KMS_)SECRET_KEY)$|_AUTH_TOKEN/;
+
+/**
+ * As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. Unlike MinIO, cask
+ * allows a comment after a value that is no credential: `MINIO_VOLUMES="/data" # disk` would name three empty drives.
+ */
 function parseConfigFile(text: string): Environment {
   const variables: Record<string, string> = {};
   for (const [index, untrimmed] of text.split("\n").entries()) {
@@ -110,7 +116,8 @@ function parseConfigFile(text: string): Environment {
     const [, name, value = ""] = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s.exec(line) ?? [];
     // The message omits the line, which may have a secret.
     if (!name) throw cannotStart(`MINIO_CONFIG_ENV_FILE, line ${index + 1}: expected NAME=VALUE, or # for a comment`);
-    variables[name] = value.replace(/^(["'])(.*)\1$/s, "$2");
+    const [, beforeComment = value] = /^("[^"]*"|'[^']*'|[^"']*?)(?:^|\s+)#/.exec(value) ?? [];
+    variables[name] = (CREDENTIAL.test(name) ? value : beforeComment).replace(/^(["'])(.*)\1$/s, "$2");
   }
   return variables;
 }

@@ -10,7 +10,7 @@ import { StateFile } from "../../storage/fs/state-file.ts";
 import { type Mount, mountOf } from "./mount.ts";
 import { type LayoutRecord, readRecord } from "./record.ts";
 import { readSecrets, type SecretFiles } from "./secrets.ts";
-import { dataIsElsewhere, LOCATION_FILE } from "./state-location.ts";
+import { assertStateIsThere } from "./state-location.ts";
 
 /** With this file, an operator says that an empty folder is meant to replace a drive. */
 export const REBUILD_MARKER = "cask-rebuild";
@@ -62,13 +62,7 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     const mount = await mountOf(isElsewhere ? stateFolder : folder);
     const takeover = await takeoverOf(place, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
     const found = { ...place, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
-    if (
-      !isElsewhere &&
-      inner.includes(LOCATION_FILE) &&
-      !inner.includes("layout.json") &&
-      !inner.includes("files.sqlite")
-    )
-      throw await dataIsElsewhere(folder);
+    await assertStateIsThere(folder, stateFolder);
     if (signs.some((name) => inner.includes(name))) {
       const state = await readState(stateFolder);
       const isDuplicate = state.node !== undefined && inner.includes(markerName(state.node));

@@ -200,6 +200,11 @@ export class MachineLayout {
     if (drive.state === "empty") {
       const isReplacement = known.members.some(({ uuid, store }) => uuid === record.node && store !== "");
       if (isReplacement) log.warn({}, `the drive ${folder} is empty, and is rebuilt as the node ${record.node}`);
+      // Up to version 0.5, the secret was the only trace of a server whose data was elsewhere.
+      if (drive.secrets?.generated !== undefined && this.address === "") {
+        const advice = "If it ran with CASK_DISK_BACKEND_ROOT before, stop it and set that again";
+        log.warn({}, `${folder} has a cluster secret but no data, and starts empty. ${advice}`);
+      }
       await mkdir(stateFolder, { recursive: true });
       // Before the record: a node that knows these members can never found another cluster with other empty nodes.
       if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);
@@ -209,13 +214,13 @@ export class MachineLayout {
     if (drive.known && ownUrl !== drive.known.ownUrl)
       await new KnownMembers(stateFolder).save({ ...drive.known, ownUrl });
     await (this.enrollment as Enrollment).saveSecrets(folder);
+    if (!isDeepStrictEqual(record, drive.record)) await writeRecord(stateFolder, record);
     if (path.resolve(stateFolder) !== path.join(folder, OWN_FOLDER) && existsSync(folder)) {
       // The folder may be a MinIO volume that is mounted read-only.
       await saveLocation(folder, stateFolder).catch((error: unknown) => {
         log.warn({}, `could not note in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
       });
     }
-    if (!isDeepStrictEqual(record, drive.record)) await writeRecord(stateFolder, record);
     if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
   }
 

@@ -243,7 +243,7 @@ export function accountPolicyIn(given: Record<string, unknown> | null | undefine
 function policyTextOf(document: unknown): string {
   try {
     return JSON.stringify(document);
-  } catch {
+  } catch (_stackOverflow) {
     // Unlike JSON.parse, JSON.stringify is recursive and can overflow the stack.
     throw new CaskError("BAD_REQUEST", "the policy is nested too deeply");
   }

@@ -25,7 +25,8 @@ type Elements = Readonly<Record<string, unknown>>;
 const TTL_ID = "expiration";
 
 const ID_MAX_CHARS = 255;
-const KEPT_MAX_COUNT = 100;
+/** Amazon S3 allows 100, but MinIO has no limit, and its rules must be taken over. */
+const KEPT_MAX_COUNT = 2 ** 31 - 1;
 
 const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
 const MINIMUM_SIZES = ["all_storage_classes_128K", "varies_by_storage_class"];
@@ -193,7 +194,7 @@ function actionsIn(rule: Elements) {
   const old = elementsIn(rule["NoncurrentVersionExpiration"], ["NoncurrentDays", "NewerNoncurrentVersions"]);
   const uploads = elementsIn(rule["AbortIncompleteMultipartUpload"], ["DaysAfterInitiation"]);
   const markers = textIn(expiration["ExpiredObjectDeleteMarker"]);
-  const oldKeptCount = numberIn(old, "NewerNoncurrentVersions", 1, KEPT_MAX_COUNT);
+  const oldKeptCount = numberIn(old, "NewerNoncurrentVersions", 0, KEPT_MAX_COUNT) || undefined;
   const actions = {
     days: numberIn(expiration, "Days"),
     dateMs: dateIn(expiration),

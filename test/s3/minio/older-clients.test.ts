@@ -64,3 +64,11 @@ test("a fan-out upload is refused by name", async () => {
   expect(response.status).toBe(501);
   expect(await response.text()).toContain("fan-out");
 });
+
+test("a rule may keep more than 100 versions, and a count of 0 alone is refused instead of deleting all", () => {
+  const ruleWith = (NoncurrentVersionExpiration: object) =>
+    lifecycleRuleIn({ Status: "Enabled", NoncurrentVersionExpiration }, 0);
+  expect(ruleWith({ NewerNoncurrentVersions: "200" }).oldKeptCount).toBe(200);
+  expect(ruleWith({ NewerNoncurrentVersions: "0", NoncurrentDays: "3" }).oldDays).toBe(3);
+  expect(() => ruleWith({ NewerNoncurrentVersions: "0" })).toThrow();
+});
