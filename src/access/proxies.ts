@@ -27,8 +27,8 @@ export class Proxies {
    */
   clientAddress(peer: string, headers: IncomingHttpHeaders): string | undefined {
     if (!isIP(peer)) return undefined;
-    if (this.isTrusted(peer)) return this.forwardedAddress(peer, headers);
     if (!Object.keys(headers).some((name) => FORWARDING_HEADER.test(name))) return peer;
+    if (this.isTrusted(peer)) return this.forwardedAddress(peer, headers);
     this.warnOnce(peer, "If that is your proxy, add it to CASK_TRUSTED_PROXIES, and let it set X-Forwarded-For");
     return undefined;
   }

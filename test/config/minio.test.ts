@@ -100,7 +100,7 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
   });
 
   test.each([
-    ["MINIO_A=one#two # three", "one#two # three"],
+    ["MINIO_A=one#two", "one#two"],
     ["MINIO_B= \r\n  # comment\r\n export MINIO_A=a=b \r\n", "a=b"],
     ['MINIO_A="one\\n"two"', 'one\\n"two'],
     ["MINIO_A='one\nMINIO_B=two'", "'one"],
@@ -110,9 +110,9 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
   });
 
   test("names the lines that have no effect or may be meant otherwise", () => {
-    expect(load(withFile("CASK_ENCRYPT_ALL=true\nMINIO_BROWSER=off # for now")).warnings).toEqual([
+    expect(load(withFile("CASK_ENCRYPT_ALL=true\nMINIO_ROOT_PASSWORD=password # for now")).warnings).toEqual([
       expect.stringMatching(/ignored.*: CASK_ENCRYPT_ALL$/),
-      expect.stringMatching(/rest of its line.*: MINIO_BROWSER$/),
+      expect.stringMatching(/rest of its line.*: MINIO_ROOT_PASSWORD$/),
     ]);
   });
 

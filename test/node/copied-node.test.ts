@@ -51,7 +51,7 @@ function untilAlive(node: StartedNode, seenBy: StartedNode) {
 async function startOriginal() {
   const original = await start("original", originalFolder, witness.url, originalPort);
   await untilAlive(original, witness);
-  await untilAlive(witness, original);
+  await until("the original is ready", async () => (await fetch(`${original.url}/readyz`)).ok);
   return original;
 }
 
