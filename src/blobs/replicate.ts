@@ -32,12 +32,13 @@ export interface Replicated {
   readonly noSpace: boolean;
 }
 
+/** An upload that has its quorum waits this long for the remaining replicas. */
 const EXTRA_REPLICAS_WAIT_MS = 1_000;
 
-/** The same for blobs that can be made again. */
+/** Blobs that can be made again, such as cache entries, wait only this long for replicas beyond the quorum. */
 const SPARE_REPLICAS_WAIT_MS = 250;
 
-/** The same for nodes that are known to be busy. */
+/** An upload that has its quorum waits only this long for nodes that are known to be busy. */
 const BUSY_NODES_WAIT_MS = 20;
 
 /** If gossip reports too few live nodes, other nodes that have answered within this time get replicas, too. */
@@ -76,7 +77,7 @@ class Copying {
   private readonly wanted: number;
   private readonly quorum: number;
   private readonly copies = new Map<string, Copy>();
-  /** Those of the copies. */
+  /** The zones that have a replica so far. */
   private readonly zones = new Set<string>();
   private readonly zonesNeeded: number;
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];

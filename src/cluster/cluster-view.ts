@@ -14,7 +14,7 @@ import type { Placement } from "../placement/placement.ts";
 export interface ViewNode {
   readonly uuid: string;
   readonly baseUrl: string;
-  /** Of cask. Empty if it is unknown until the node responds. */
+  /** The node's version of cask. Empty if it is unknown until the node responds. */
   readonly version: string;
   /** Empty if it has none. */
   readonly zone: string;

@@ -144,7 +144,7 @@ export class Cluster {
     return this.membership.hasForgotten(uuid);
   }
 
-  /** As it was set. Nodes with other settings disagree with this one. */
+  /** The replica counts as they are configured. Nodes with other settings disagree with this one. */
   private get announced() {
     return replicasOf(this.options.settings, this.membership.all().length === 0 && !this.hasNeighbors);
   }

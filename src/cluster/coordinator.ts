@@ -26,7 +26,7 @@ export interface CoordinatorOptions extends Pick<Services, "clock" | "log"> {
   readonly placements: Placements;
   /** CASK_TRIM_GRACE: the cluster must be unchanged for this time. */
   readonly graceMs: number;
-  /** As `makeTables` does. */
+  /** Computes the next placement tables, like the function `makeTables`. */
   readonly makeTables: (current: PlacementTable | null, wanted: Wanted) => Promise<Tables>;
 }
 

@@ -164,7 +164,7 @@ export class GossipMembers {
     this.introducing.set(uuid, asked);
   }
 
-  /** Until the other process ends. After a restart it is the one that asks. */
+  /** Retries the introduction until the other process ends. After a restart, that node is the one that asks. */
   private introduceLater({ uuid, start_nonce }: NodeInfo): void {
     const { cluster, clock } = this.options;
     clock.timer(INTRODUCTION_RETRY_MS, () => {

@@ -15,7 +15,7 @@ import { type NeighborAddress, readHostPort } from "./neighbor-address.ts";
 /** Addresses that the name of one neighbor may resolve to. */
 const SEED_ADDRESSES_MAX_COUNT = 64;
 
-/** Interval between attempts to reach a neighbor, doubled up to the second value. */
+/** The interval between attempts to reach a neighbor. It doubles up to SEED_RETRY_MAX_MS. */
 export const SEED_RETRY_MS = 500;
 export const SEED_RETRY_MAX_MS = 10_000;
 

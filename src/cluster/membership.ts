@@ -28,7 +28,7 @@ export interface KnownMember {
   readonly leastReplicas: number;
   /** See `digestKeys`. Missing if the member does not report it. */
   readonly accessKeys?: string;
-  /** Of cask. Missing in files of version 0.1. */
+  /** The member's version of cask. Missing in files of version 0.1. */
   readonly version?: string;
   /** See `NodeInfo`. */
   readonly drained?: boolean;

@@ -96,7 +96,7 @@ function complete(values: Values, env: Environment) {
     CASK_BASE_URL: values.CASK_BASE_URL ?? `${scheme}://localhost:${values.CASK_PORT}`,
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
-    /** For people. Secrets appear as "set". */
+    /** The settings as people get to see them. Secrets appear as "set". */
     shown: Object.entries(ROWS).map(([name, { shown, secret, desc: meaning }]) => {
       const value = env[name]?.trim() ? env[name] : undefined;
       return { name, meaning, value: value === undefined ? `${shown} (default)` : secret ? "set" : value };

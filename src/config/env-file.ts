@@ -17,7 +17,7 @@ const COMMENT = /^([#;]|$)/;
 const PORTABLE = /^[ \t]*(?:'[^'\\\n]*'|"[^"\\$`\n]*"|[^'"\\$`#]*)\s*$/;
 
 export interface EnvFile {
-  /** As a node with `--env-file` and `cask start` read it. */
+  /** The variables, as a node with `--env-file` and `cask start` read them. */
   readonly env: Variables;
   /** As systemd reads it: a comment after a value is a part of it. */
   readonly verbatim: Variables;
@@ -101,7 +101,7 @@ function namesForSystemd(bytes: Buffer): Map<string, "plain" | "exported"> {
 interface Entry {
   readonly number: number;
   readonly name: string;
-  /** With its quotes and its comment. */
+  /** The text after the equals sign, with its quotes and its comment. */
   readonly value: string;
   readonly problem: string | undefined;
 }

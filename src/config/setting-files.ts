@@ -17,11 +17,11 @@ const IN_FILES = [...SECRETS, ...CHANGEABLE];
 /** The names of all variables that a node reads. */
 export const VARIABLES = [...Object.keys(SETTINGS), ...IN_FILES.map((name) => `${name}_FILE`)];
 
-/** Its file may be missing or empty, so that it can appear while the secret is being changed. */
+/** This setting's file may be missing or empty, so that it can appear while the secret is being changed. */
 const MAY_BE_MISSING = "CASK_CLUSTER_SECRET_OLD";
 
 export interface ReadEnvironment {
-  /** With the content of the files in place of their names. */
+  /** The variables, with the content of each file in place of its name. */
   readonly env: Variables;
   /** What is wrong, by the name of the setting. */
   readonly problems: ReadonlyMap<string, string>;

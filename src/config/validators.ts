@@ -22,7 +22,7 @@ export interface Setting {
 }
 
 interface Row extends Omit<Setting, "shown"> {
-  /** As an operator would write it. */
+  /** The default value, as an operator would write it. */
   readonly default?: string;
   /** Describes a default that is not constant. */
   readonly shown?: string;
@@ -128,7 +128,7 @@ export const seconds = (min: number) => validator(readSeconds(min, TIMER_MAX_SEC
 /** Like `seconds`, for times that are only compared with a clock. */
 export const period = validator(readSeconds(0, 100 * YEAR_SECONDS, "100 years"));
 
-/** As in Kubernetes: G is decimal, and Gi is binary. */
+/** Units are as in Kubernetes: G is decimal, and Gi is binary. */
 const DECIMAL_UNITS = { "": 1, b: 1, "k kb": 1e3, "m mb": 1e6, "g gb": 1e9, "t tb": 1e12 };
 const BINARY_UNITS = { "ki kib": 2 ** 10, "mi mib": 2 ** 20, "gi gib": 2 ** 30, "ti tib": 2 ** 40 };
 const BYTE_UNITS = unitsOf({ ...DECIMAL_UNITS, ...BINARY_UNITS });
@@ -251,7 +251,7 @@ export const certificates = validator((file) => {
 
 export const prefix = validator((text) => text.replace(/^\/+|\/+$/g, ""));
 
-/** Without a slash at the end. */
+/** Parses a URL path, and drops a slash at its end. */
 export const path = validator((text) => {
   if (/^\/([\w.~-]+(\/[\w.~-]+)*\/?)?$/.test(text)) return text.replace(/\/$/, "");
   throw new Error("expected a path such as /storage, of letters, digits, dots, dashes and underscores");

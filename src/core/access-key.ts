@@ -10,7 +10,7 @@ export type Right = (typeof RIGHTS)[number];
 export interface AccessKey extends Rights {
   /** The access key id of S3 clients, and the user name of basic authentication. */
   readonly name: string;
-  /** Also accepted as a bearer token. */
+  /** The secret key, which is also accepted as a bearer token. */
   readonly secret: string;
   /** When a stored key stops working. */
   readonly endsMs?: number | undefined;

@@ -1,7 +1,7 @@
 /** Ends messages about full disks. */
 export const SPACE_ADVICE = "delete objects and run `cask purge`, which frees their space at once, or add a node";
 
-/** Their meaning never changes. `retry`: the same request may succeed later. */
+/** The error codes, whose meaning never changes. `retry`: the same request may succeed later. */
 export const ERROR_CODES = {
   BAD_KEY: { retry: false, meaning: "The blob hash is not `sha1:` and 40 lowercase hexadecimal digits." },
   BAD_REQUEST: { retry: false, meaning: "The request is malformed. The message names the problem." },

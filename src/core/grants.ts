@@ -1,6 +1,6 @@
 import { CaskError } from "./errors.ts";
 
-/** Each includes those before it. `add` reads and creates files, but never replaces or deletes one. */
+/** Each permission includes those before it. `add` reads and creates objects, but never replaces or deletes one. */
 export const GRANTED_RIGHTS = ["read", "add", "write", "admin"] as const;
 export type GrantedRight = (typeof GRANTED_RIGHTS)[number];
 

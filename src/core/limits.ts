@@ -14,10 +14,10 @@ export const CACHED_UPLOAD_MAX_BYTES = 64 * KIB;
 export const STAGED_IN_MEMORY_MAX_BYTES = 32 * MIB;
 /** Size of one disk read. Each slow reader of a large blob holds one such buffer. */
 export const READ_CHUNK_BYTES = 64 * KIB;
-/** Readers of large blobs use buffers of this size while their total is within the second limit. */
+/** Readers of large blobs use buffers of this size while their total is within READ_LARGE_CHUNKS_MAX_BYTES. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
 export const READ_LARGE_CHUNKS_MAX_BYTES = 32 * MIB;
-/** Large uploads are collected in buffers of this size; the second constant is their number. */
+/** Large uploads are collected in a pool of buffers of this size. */
 export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
 export const UPLOAD_BUFFERS_MAX_COUNT = 24;
 /** Free space is checked after this much was written, counting all small uploads together. */
@@ -45,7 +45,7 @@ export const HAS_KEYS_MAX_COUNT = 1_000;
 export const VOUCH_KEYS_MAX_COUNT = 200;
 /** Total size of these blobs, because each asked node reads them all. */
 export const VOUCH_BYTES_MAX = 64 * MIB;
-/** Time limit for a confirmation request, plus the size divided by the second rate. */
+/** The time limit for a request to vouch for replicas. The time to read them at VOUCH_MIN_BYTES_PER_MS is added. */
 export const VOUCH_TIMEOUT_MS = 10_000;
 export const VOUCH_MIN_BYTES_PER_MS = 10_000;
 /** Key ranges per digest request. */

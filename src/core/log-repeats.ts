@@ -16,7 +16,7 @@ interface Written {
 export class LogRepeats {
   private readonly write: (line: string) => void;
   private readonly clock = new SystemClock();
-  /** By the line without its time. */
+  /** The recently written lines, keyed by their text without the time. */
   private readonly recent = new Map<string, Written>();
 
   constructor(write: (line: string) => void) {

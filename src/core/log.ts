@@ -138,7 +138,7 @@ const COLOURS: Readonly<Record<string, "red" | "yellow" | "green">> = {
   info: "green",
 };
 
-/** For people at a terminal. */
+/** Formats a JSON log line for people at a terminal. */
 export function readableLine(json: string): string {
   const { level, time, msg, rest } = partsOf(json);
   const shown = styleText(COLOURS[level] ?? "gray", level.padEnd(5));

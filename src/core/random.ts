@@ -9,7 +9,7 @@ export interface Random {
   hex(bytes: number): string;
 }
 
-/** To ask the system takes as long for these as for a few. */
+/** Random bytes are fetched in advance, because asking the system for this many takes no longer than asking for a few. */
 const STOCK_BYTES = 1_024;
 
 export class SystemRandom implements Random {

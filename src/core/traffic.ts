@@ -2,7 +2,7 @@ import type { Clock } from "./async/clock.ts";
 
 export const STEP_SECONDS = 20;
 
-/** One hour. */
+/** This many steps cover one hour. */
 export const STEPS_COUNT = 180;
 
 /** The first class of durations ends here, and each next one at twice the time. */

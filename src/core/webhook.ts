@@ -2,7 +2,7 @@
 export interface Webhook {
   readonly name: string;
   readonly url: string;
-  /** For `Authorization`. A single word is sent after `Bearer`. */
+  /** The value of the `Authorization` header. A single word is sent after `Bearer`. */
   readonly token?: string;
   /** Signs each request. After `whsec_`, it is in base64. */
   readonly secret?: string;

@@ -8,7 +8,7 @@ export interface OwnEndpointOptions {
   readonly advertise: { readonly host: string; readonly port: number } | undefined;
   readonly host: string;
   readonly port: number;
-  /** Its host is where other nodes reach this one. */
+  /** The node's base URL, whose host is where other nodes reach it. */
   readonly baseUrl: string;
 }
 

@@ -19,9 +19,9 @@ const ALL_INTERFACES = ["::", "0.0.0.0"];
 
 interface Host {
   readonly scheme: string;
-  /** As in a URL. */
+  /** The host name as in a URL, so an IPv6 address has brackets. */
   readonly name: string;
-  /** Of S3. */
+  /** The port of the S3 API. */
   readonly port: number;
   readonly folders: string[];
 }

@@ -9,7 +9,7 @@ const DRIVE_UP = "cask_drive_up";
 
 interface DrivePage {
   readonly folder: string;
-  /** In the text format of Prometheus. Null if the node did not answer. */
+  /** The node's metrics in the text format of Prometheus. Null if it did not answer. */
   readonly text: string | null;
   readonly hasFailed: boolean;
 }

@@ -30,7 +30,7 @@ function smallHeapFlags(index: number): string[] {
   return ["--max-semi-space-size=4", `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
 }
 
-/** Otherwise glibc keeps freed memory for each thread. */
+/** Limits the arenas of malloc, because glibc would otherwise keep freed memory for each thread. */
 const FEW_ARENAS = { MALLOC_ARENA_MAX: "2" };
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;

@@ -6,7 +6,7 @@ import type { Logger } from "../core/log.ts";
 
 export interface Renewed {
   readonly config: Pick<Config, "CASK_SSL_CERT" | "CASK_SSL_KEY" | "CASK_SSL_CA">;
-  /** From `readAuthorities`. Updated in place, because new connections to nodes read the list. */
+  /** The trusted certificate authorities. The list is updated in place, because new connections to nodes read it. */
   readonly authorities: string[] | undefined;
   readonly servers: ReadonlyArray<{ renew(tls: { readonly cert: string; readonly key: string }): void }>;
   readonly log: Logger;

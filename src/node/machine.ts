@@ -24,9 +24,9 @@ export interface Machine {
   readonly bindGossipPort: (config: Config) => Promise<GossipPort | null>;
   readonly makeClient: (parts: PeerParts) => Pick<NodeClient, "exchange" | "forget" | "close">;
   readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
-  /** Only with `cask server`. */
+  /** The node's drive, if `cask server` has started it. */
   readonly drive?: OwnDrive | undefined;
-  /** Only with `cask server` and several drives. */
+  /** The address that the machine's nodes share, if `cask server` runs several drives. */
   readonly address?: MachineAddress | undefined;
 }
 

@@ -52,7 +52,7 @@ const DAY_MS = 86_400_000;
 /** These workers look often, because other nodes may change. A node that must stay alone lets them sleep. */
 const FOR_CLUSTERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
 const ALONE_WAIT_MS = 60_000;
-/** Between two passes of the scrub. Even a pass without blobs takes 40 ms of processor time. */
+/** A lone node waits this long between scrub passes, because even a pass without blobs takes 40 ms of CPU time. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
 
 export interface CaskNode extends Supervisable {

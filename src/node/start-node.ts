@@ -9,7 +9,7 @@ import { createNode } from "./node.ts";
 
 export interface StartedNode {
   readonly url: string;
-  /** Of the S3 API. Empty unless `buckets` or `CASK_S3_API_PORT` is set. */
+  /** The URL of the S3 API. Empty unless `buckets` or `CASK_S3_API_PORT` is set. */
   readonly s3Url: string;
   stop(): Promise<void>;
 }

@@ -81,7 +81,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     });
   }
 
-  /** One request per key. Rejects if none was answered: then the node is down. */
+  /** Sends one request per blob. Rejects if none was answered, because the node is down then. */
   has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
     return this.run("existence", { stallMs: PEER_ASK_TIMEOUT_MS, signal }, async (stall) => {
       const statuses: ReplicaStatus[] = [];

@@ -17,7 +17,7 @@ const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(am
 export type NodeSpace = Parsed<typeof SPACE>;
 const SPACE = v.object({
   replicas: v.nullable(amount),
-  /** Those of them that are beyond CASK_REPLICATION. */
+  /** How many of its replicas are beyond CASK_REPLICATION. */
   extraReplicas: amount,
   /** Estimated size of all replicas. */
   storedBytes: v.nullable(amount),
@@ -64,7 +64,7 @@ const OVERVIEW = v.object({
   storedBytes: v.nullish(amount),
   /** Null while they are being counted. */
   replicas: v.nullable(amount),
-  /** Of the blobs that were queued since the queue was last empty. */
+  /** The progress of repair, counting the blobs that were queued since the queue was last empty. */
   repair: PROGRESS,
   scrub: PROGRESS,
   traffic: v.object({ end: amount, steps: v.array(v.array(amount)) }),

@@ -113,9 +113,9 @@ interface ReplicaRequests {
 
 /** What repair asks. Go nodes have no `vouch`, and reject the others with NOT_BUILT. */
 interface RepairRequests {
-  /** At most VOUCH_KEYS_MAX_COUNT keys. `sizeBytes` of all replicas determines the timeout. */
+  /** Asks the peer to verify and keep up to VOUCH_KEYS_MAX_COUNT replicas. Their total `sizeBytes` sets the timeout. */
   vouch?(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]>;
-  /** At most DIGEST_RANGES_MAX_COUNT. Rejects with DONT_KNOW while the peer lists its keys. */
+  /** Returns the digests of up to DIGEST_RANGES_MAX_COUNT ranges. Rejects with DONT_KNOW while the peer lists its blobs. */
   digests(ranges: readonly KeyRange[], signal?: AbortSignal): Promise<KeyDigest[]>;
   /** The first KEYS_PAGE_MAX_COUNT keys of a range. Rejects with DONT_KNOW, too. */
   keysIn(range: KeyRange, signal?: AbortSignal): Promise<KeysPage>;

@@ -111,7 +111,7 @@ const replicas = v.optional(count(1, ALL_NODES), GO_REPLICATION);
 export const NEIGHBOR = v.object({
   uuid: v.optional(v.pipe(v.unknown(), v.transform(parseNodeId)), ""),
   base_url: v.optional(v.pipe(v.unknown(), v.transform(parseBaseUrl)), ""),
-  /** Its volume, or the former one while it does not know that its disk was replaced. */
+  /** The node's volume id, or the former one while the node does not know that its disk was replaced. */
   store: shortText(64),
   /** Replicas of every acknowledged blob that the member may hold. 1 for Go nodes. */
   replication: replicas,
@@ -161,13 +161,13 @@ const NODE_INFO = v.object({
   incomplete: isTrue,
   /** The node is being drained: its replicas do not count any more. */
   draining: isTrue,
-  /** Its drain has ended. */
+  /** The node's drain has ended. */
   drained: v.optional(v.boolean()),
   /** Each of its blobs was in at least so many failure domains when it last compared them with their owners. */
   spread: v.optional(count(1)),
   /** When its data folder last started at a new address, if ever. Only in heartbeats. */
   moved_ms: v.optional(v.number()),
-  /** Only in heartbeats. */
+  /** The removals, returns and retirements that the node knows. Only heartbeats carry them. */
   removals: v.optional(REMOVAL_RECORDS),
   replication: replicas,
   /** Replicas that the node makes durable before it acknowledges an upload. */
@@ -186,7 +186,7 @@ const NODE_INFO = v.object({
   neighbors: v.nullish(listOf(NEIGHBOR, MEMBERS_MAX_COUNT), []),
   /** The node or one of its members has files or blobs. */
   has_data: isTrue,
-  /** Its neighbors as configured, base URLs or gossip addresses. */
+  /** The node's CASK_NEIGHBORS: base URLs or gossip addresses. */
   seeds: v.optional(v.pipe(v.unknown(), v.transform(textsIn)), []),
   /** See `digestKeys`; "" if the node does not report it. */
   access_keys: shortText(64),

@@ -20,7 +20,7 @@ export interface PlacementTable {
   readonly version: number;
   /** CASK_REPLICATION when it was made. */
   readonly copies: number;
-  /** All nodes for which it was made. */
+  /** All nodes for which the table was made. */
   readonly nodes: readonly PlacedNode[];
   /** Positions in `nodes`, in order of preference. */
   readonly partitions: ReadonlyArray<readonly number[]>;

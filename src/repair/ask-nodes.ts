@@ -8,7 +8,7 @@ import type { Logger } from "../core/log.ts";
 import type { Services } from "../core/services.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
 
-/** By UUID. A node that did not respond is missing. */
+/** What each node says about its replica, by UUID. A node that did not respond is missing. */
 export type ReplicaStatuses = ReadonlyMap<string, ReplicaStatus>;
 
 type NodesOf<T> = (item: T) => readonly ViewNode[];

@@ -7,7 +7,7 @@ import { ownersOf } from "./repair-plan.ts";
 interface Comparison {
   /** The other owners and, if this node is not one, those ahead of it. Never Go nodes. */
   readonly peers: readonly ViewNode[];
-  /** Those of the peers that should have the blobs of the range. */
+  /** The peers that should have the blobs of the range. */
   readonly owners: ReadonlySet<ViewNode>;
   readonly isOwner: boolean;
   /** This node would be an owner even if all nodes had room. */

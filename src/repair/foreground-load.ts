@@ -37,7 +37,7 @@ export class ForegroundLoad {
     this.transferMs = this.clock.nowMs();
   }
 
-  /** Also waits for transfers, which may serve the clients of another node. Not for repair, which causes transfers itself. */
+  /** Waits for clients, and for transfers that may serve another node's clients. Repair would wait for its own transfers. */
   yieldToAll(signal: AbortSignal, ms: number): Promise<void> {
     return this.clock.nowMs() < this.transferMs + ms ? this.clock.sleep(ms, signal) : this.yieldTo(signal, ms);
   }

@@ -6,7 +6,7 @@ import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 
-/** A search follows after so many times the duration of the last one: if there is a reason, and without one. */
+/** The pause between searches, as a multiple of the last one's duration: `soon` after a sign of loss, else `always`. */
 const PAUSE_FACTOR = { soon: 20, always: 1_000 };
 const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
 const PAUSE_MAX_MS = 86_400_000;
@@ -14,7 +14,7 @@ const PAUSE_MAX_MS = 86_400_000;
 /** What a search with unavailable files takes beyond this time for each file, it has waited for silent nodes. */
 const FILE_MAX_MS = 10;
 
-/** A search in the background works for a slice, and then rests so many times as long. A list outside the cache is slow. */
+/** A background search works for this long, and then rests REST_FACTOR times as long, because uncached listings are slow. */
 const SLICE_MS = 5;
 const REST_FACTOR = 4;
 const REST_MAX_MS = 500;

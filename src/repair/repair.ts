@@ -43,7 +43,7 @@ export class Repair {
     this.options = options;
   }
 
-  /** At most HAS_KEYS_MAX_COUNT keys. Rejects only if the signal is aborted. */
+  /** Repairs up to HAS_KEYS_MAX_COUNT blobs. Rejects only if the signal is aborted. */
   async repair(keys: readonly Key[], signal: AbortSignal): Promise<RepairOutcome[]> {
     const { view: current, log } = this.options;
     const view = current();

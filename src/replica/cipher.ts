@@ -7,10 +7,10 @@ import type { ByteRange } from "../peer/peer.ts";
 
 export const KEY_BYTES = 32;
 
-/** Its own length, a salt, and the beginning of all nonces. */
+/** The header holds its own length, a salt, and the prefix of all nonces. */
 export const HEADER_BYTES = 40;
 
-/** With its tag. The header counts as a part of the first one. */
+/** The size of a ciphertext segment with its tag. The header counts as a part of the first segment. */
 export const SEGMENT_BYTES = 65_536;
 
 const TAG_BYTES = 16;
@@ -44,7 +44,7 @@ export function segmentsOf({ start, end }: ByteRange, plainBytes: number): ByteR
 }
 
 export interface Decrypting {
-  /** Of the whole plaintext. */
+  /** The size of the whole plaintext. */
   readonly plainBytes: number;
   /** Default: all. The chunks must begin at `segmentsOf(range)`. */
   readonly range?: ByteRange;
@@ -202,7 +202,7 @@ function joined<Piece extends Uint8Array>(pieces: readonly Piece[]): Piece | Buf
   return pieces.length === 1 ? (pieces[0] as Piece) : Buffer.concat(pieces);
 }
 
-/** Not CORRUPT: the replica matches its hash, so no other one is better. */
+/** A failed decryption is not reported as CORRUPT: the replica matches its hash, so no other one is better. */
 function notAuthentic(cause?: unknown): CaskError {
   return new CaskError("INTERNAL", "the encrypted content was changed, or has another key: restore the object", cause);
 }

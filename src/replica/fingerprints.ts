@@ -131,7 +131,7 @@ export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefin
     : undefined;
 }
 
-/** For the row of a file: 22 characters. */
+/** Returns the fingerprint that an object's row stores, which has 22 characters. */
 export function fingerprintOf(bytes: Uint8Array): string {
   return fingerprintOfParts([bytes]).toString("base64url");
 }

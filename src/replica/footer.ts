@@ -31,7 +31,7 @@ export interface Encrypted {
 
 export interface Footer {
   readonly id: string;
-  /** From 1. */
+  /** The part number, counted from 1. */
   readonly part: number;
   readonly bucket: string;
   readonly name: string;

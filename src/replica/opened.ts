@@ -82,7 +82,7 @@ export async function bytesOf(opened: Opened): Promise<Buffer> {
   }
 }
 
-/** The same bytes for another user. */
+/** Shares the bytes of an opened blob with another reader. */
 export function sharedWhole(opened: OpenedWhole): OpenedWhole {
   return { ...opened, bytes: retainBuffer(opened.bytes) };
 }

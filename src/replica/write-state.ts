@@ -29,7 +29,7 @@ export const DISK_STALL_MS = 5_000;
 /** Before an upload, free space is checked again if the last check is older. */
 const SPACE_LOOK_MAX_AGE_MS = 1_000;
 
-/** `testDrive` trusts a write for this time, and waits for its own at most for the second one. */
+/** `testDrive` trusts a completed write for this time. It waits TEST_WAIT_MS for a write of its own. */
 const WRITE_TRUSTED_MS = 1_000;
 const TEST_WAIT_MS = 200;
 

@@ -67,7 +67,7 @@ CREATE VIEW cask_under_replicated AS
   HAVING count(cask_live_nodes.node) < (SELECT max(replication) FROM cask_live_nodes);
 `;
 
-/** Those that depend on others come first. */
+/** Drops all tables and views, beginning with those that depend on others. */
 export const DROP_SCHEMA = [...SCHEMA.matchAll(/CREATE (TABLE|VIEW) (\w+)/g)]
   .map(([, kind, name]) => `DROP ${kind} IF EXISTS ${name};`)
   .reverse()

@@ -15,7 +15,7 @@ export type IndexResult = { readonly value: unknown } | { readonly error: string
 
 const ENTRY = programModule("sql-index/thread-entry");
 
-/** Also for a database that has stopped without closing its connections. */
+/** Limits each call, because a database may stop without closing its connections. */
 const CALL_TIMEOUT_MS = 30_000;
 
 /**

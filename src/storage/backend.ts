@@ -21,7 +21,7 @@ export interface StoredFingerprints {
 export interface StoredBlob extends Stat {
   /** `end` is inclusive; default the last byte. Rejects if bytes are missing. */
   chunks(start?: number, end?: number): AsyncIterable<Uint8Array>;
-  /** Only if the volume keeps them for this replica. */
+  /** The replica's fingerprints, if the volume stores them. */
   readonly fingerprints?: StoredFingerprints;
   close(): Promise<void>;
 }

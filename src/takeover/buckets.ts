@@ -47,7 +47,7 @@ const quotaIn = jsonParser(v.object({ quota: v.optional(count()), size: v.option
 
 const LOCKED: Settings = { versioning: "Enabled", objectLock: {} };
 
-/** By their fields in `.metadata.bin`. */
+/** The bucket settings that are taken over, by their field names in `.metadata.bin`. */
 const SETTINGS: Readonly<Record<string, Setting>> = {
   VersioningConfigXML: {
     title: "versioning",

@@ -19,7 +19,7 @@ import { readXlMeta, type XlVersion } from "./format/xl-meta.ts";
 import type { Problems } from "./problems.ts";
 import type { Volume } from "./volume.ts";
 
-/** They must fit into a footer, and into a response that clients accept. */
+/** An object's headers must fit into a footer, and into a response that clients accept. */
 const HEADERS_MAX_BYTES = 32_768;
 
 const CHECKSUM_FLAGS = [
@@ -45,7 +45,7 @@ export interface SourceObject {
   readonly name: string;
   /** The oldest first. */
   readonly versions: readonly SourceVersion[];
-  /** Of all versions. */
+  /** The total size of all versions. */
   readonly sizeBytes: number;
   /** What it takes in memory until it is copied. */
   readonly metadataBytes: number;

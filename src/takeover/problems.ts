@@ -92,7 +92,7 @@ export function printable(text: string): string {
   return text.slice(0, LINE_MAX_CHARS).replaceAll(/\p{Cc}/gu, encodeURIComponent);
 }
 
-/** Its errors never repeat a value, which may be a secret. */
+/** Returns a parser whose errors never repeat a value, which may be a secret. */
 export function parser<Schema extends v.GenericSchema>(schema: Schema) {
   return (given: unknown): v.InferOutput<Schema> => {
     const { success, output, issues } = v.safeParse(schema, given, { abortEarly: true });

@@ -25,7 +25,7 @@ const serverConfigIn = jsonParser(
   v.object({ api: v.nullish(v.object({ _: v.nullish(v.array(v.object({ key: text, value: text }))) })) }),
 );
 
-/** By the folders that show them. */
+/** The features of MinIO that are not copied, by the folders that reveal their use. */
 const NOT_COPIED = {
   multipart: "unfinished multipart uploads are not copied",
   "config/iam/sts": "temporary credentials are not copied: clients must ask for new ones",

@@ -5,7 +5,7 @@
 export interface ObsoleteForm {
   readonly typed: string;
   readonly current: string;
-  /** That of MinIO's client. */
+  /** The exit code that MinIO's client has for this form. */
   readonly exitCode: 0 | 1;
 }
 

@@ -9,7 +9,7 @@ export const TAKEOVER_FILE = "takeover.json";
 
 const STATE = v.object({
   state: v.picklist(["running", "done"]),
-  /** Of MinIO's objects, settings and users. */
+  /** A digest of MinIO's objects, settings and users. */
   digest: v.string(),
   /** `activityOf` when the digest was made. */
   activity: v.string(),

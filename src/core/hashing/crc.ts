@@ -5,7 +5,7 @@ import { createCRC32, createCRC64, type IHasher } from "hash-wasm";
  * each upload. All checksums of one kind share an instance, because making one takes half a millisecond.
  */
 export class CrcKind {
-  /** In reversed bit order. */
+  /** The generator polynomial, in reversed bit order. */
   readonly polynomial: bigint;
   readonly bytes: 4 | 8;
   private readonly loading: Promise<IHasher>;

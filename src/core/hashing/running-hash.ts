@@ -22,7 +22,7 @@ export class LocalHash implements RunningHash {
     this.hasher = hasherOf(algorithm);
   }
 
-  /** It has read the bytes when it returns. */
+  /** Hashes further bytes. The caller may reuse them as soon as the call returns. */
   update(bytes: Uint8Array, cuts: readonly number[] = []): Promise<string[]> {
     const digests = cuts.map((cut, i) => {
       this.hasher.update(bytes.subarray(cuts[i - 1], cut));

@@ -33,7 +33,7 @@ interface Loan {
   users: number;
   /** How many bytes were written. Undefined until they are sealed. */
   sealedBytes?: number;
-  /** Of the whole memory when it was sealed, if `BufferPool.detectsWrites` is set. */
+  /** The checksum of the whole memory when it was sealed, if `BufferPool.detectsWrites` is set. */
   checksum?: number;
 }
 

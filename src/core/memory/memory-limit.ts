@@ -7,7 +7,7 @@ export interface MemoryUse {
 /** Limits the memory that many users hold together. Above it, the oldest must release theirs. */
 export class MemoryLimit {
   private readonly maxBytes: number;
-  /** In the order of their start. */
+  /** The current users of memory, in the order of their start. */
   private readonly uses = new Set<{ readonly giveUp: () => void }>();
   private usedBytes = 0;
 

@@ -1,6 +1,6 @@
 import { parentPort, Worker } from "node:worker_threads";
 
-/** For the program of a `Thread`. If `answer` throws or rejects, the thread ends with that error. */
+/** Answers the questions of a `Thread`, from within it. If `answer` throws or rejects, the thread ends with that error. */
 export function answerEach<Question, Answer>(answer: (question: Question) => Answer | Promise<Answer>): void {
   let last = Promise.resolve();
   parentPort?.on("message", (question: Question) => {

@@ -1,6 +1,6 @@
 import { Refused } from "./refused.ts";
 
-/** As memberlist uses it: 9 to 12 bits, least significant first. The writer clears a full table. */
+/** memberlist's LZW has codes of 9 to 12 bits, least significant bit first. The writer clears a full table. */
 export const LZW_CLEAR = 256;
 export const LZW_END = 257;
 export const LZW_MIN_BITS = 9;

@@ -24,7 +24,7 @@ interface Relay {
 /** Pings members on behalf of others. A nack shows the requester that its own network works. */
 export class IndirectProbes {
   private readonly options: SwimParts;
-  /** By the sequence number of this node's ping. */
+  /** The pings that this node relays for others, keyed by its own sequence number. */
   private readonly pending = new Map<number, Relay>();
 
   constructor(options: SwimParts) {

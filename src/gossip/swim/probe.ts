@@ -263,7 +263,7 @@ export class Prober {
     else this.foundTcpOnly(member, nowMs);
   }
 
-  /** It may have died before its UDP was checked. If most are TCP-only, it is taken for one. */
+  /** A member may have died before its UDP was checked. If most members answer only over TCP, assume that of it too. */
   private assumeTcpOnly(member: Member, nowMs: number): void {
     const { members, profile } = this.options;
     if (member.udp !== "unknown") return;

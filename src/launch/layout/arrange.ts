@@ -23,7 +23,7 @@ export type Verdict =
 
 export interface Arrangement {
   readonly layout: Layout;
-  /** In the order of the drives. */
+  /** One verdict for each drive, in the order of the drives. */
   readonly verdicts: readonly Verdict[];
   /** Slots for which the command line names no folder any more. */
   readonly dropped: readonly Slot[];

@@ -16,7 +16,7 @@ import { assertStateIsThere } from "./state-location.ts";
 export const REBUILD_MARKER = "cask-rebuild";
 
 export interface Place {
-  /** As the command line names it. */
+  /** The folder that the command line names. */
   readonly folder: string;
   /** `.cask` in that folder, unless a setting names another one. */
   readonly stateFolder: string;
@@ -39,7 +39,7 @@ export interface Drive extends Place {
   readonly node?: string | undefined;
   /** The cluster has refused its node, because another one with that name was running. */
   readonly isDuplicate?: boolean;
-  /** Its volume id, once its node has run. */
+  /** The drive's volume id, once its node has run. */
   readonly store?: string | undefined;
   readonly known?: KnownCluster | undefined;
   readonly secrets?: SecretFiles;

@@ -9,7 +9,7 @@ import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
 /** The ballast is released in steps, because the program that has filled the disk may take what cask leaves. */
 export const BALLAST_STEP_BYTES = MIB;
 
-/** It grows by at most this much at a time, so that a short-lived node writes little. */
+/** The ballast grows by at most this much at a time, so that a short-lived node writes little. */
 const GROWTH_MAX_BYTES = 8 * MIB;
 
 const CHUNK_BYTES = 256 * KIB;

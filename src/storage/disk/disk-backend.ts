@@ -38,7 +38,7 @@ export interface DiskBackendOptions extends FileStoreOptions {
 
 const READ_ATTEMPTS_MAX_COUNT = 3;
 
-/** Of a replica that is readable now, but not after a restart, so nobody relies on it. */
+/** The generation of a replica that is readable now but not after a restart, so that nobody relies on it. */
 const LOST_AT_RESTART = "lost at the next restart" as Generation;
 
 /** Small blobs are in segments, large ones are files. The index knows both once it has listed. */

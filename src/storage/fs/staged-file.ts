@@ -100,7 +100,7 @@ export class DiskStage implements Stage, StagedBytes {
     await this.track(this.append(chunk));
   }
 
-  /** Also allowed during `abort`: a running commit reads to the end. */
+  /** Reads the staged bytes. This is allowed during `abort`, because a running commit reads to the end. */
   async *read(): AsyncGenerator<Uint8Array> {
     if (this.released) throw ended();
     if (this.memory) {

@@ -60,7 +60,7 @@ const CONNECT_MS = 3_000;
 
 /** Each request has a timeout, a limited number of retries, and is counted. */
 export class S3Connection {
-  /** Only for its configuration. Requests must go through `send`. */
+  /** The SDK's client is exposed only for its configuration. Requests must go through `send`. */
   readonly client: S3Client;
   private readonly options: S3ConnectionOptions;
   private serverAheadMs = 0;

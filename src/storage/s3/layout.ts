@@ -6,7 +6,7 @@ export const S3_FORMAT = 1;
 
 /** The names below a prefix of a bucket. Does no I/O. */
 export class S3Layout {
-  /** Without slashes at its ends; empty for the whole bucket. */
+  /** The node's prefix, without slashes at its ends. Empty for the whole bucket. */
   readonly prefix: string;
   readonly all: string;
   readonly owner: string;

@@ -24,7 +24,7 @@ export interface S3Stat extends Stat {
   readonly modifiedMs: number;
   /** The id of the PUT that created it; undefined for objects of other programs. */
   readonly putTag: string | undefined;
-  /** In a bucket that keeps all versions. */
+  /** The object's version id, if the bucket is versioned. */
   readonly versionId: string | undefined;
 }
 

@@ -47,7 +47,7 @@ export class S3Owner {
   private readonly options: S3OwnerOptions;
   private readonly nonce: string;
   private record: OwnerRecord | undefined;
-  /** Of the record in S3. */
+  /** What S3 last reported about the lease record. */
   private stat: S3Stat | undefined;
   private conditionsWork = true;
   private renewedMs = Number.NEGATIVE_INFINITY;

@@ -48,7 +48,7 @@ export interface S3BackendOptions {
   readonly onLost: (error: CaskError) => void;
   readonly timing?: Partial<S3Timing>;
   readonly stageBudget?: ByteBudget;
-  /** For the state folder. Default: the real file system. */
+  /** The file system of the state folder. Default: the real one. */
   readonly files?: FileSystem;
   readonly takeLock?: TakeLock;
 }

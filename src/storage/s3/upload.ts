@@ -32,7 +32,7 @@ export interface UploadSource {
 export class S3Uploads {
   private readonly connection: S3Connection;
   private readonly objects: S3Objects;
-  /** Each holds one or two parts in memory. */
+  /** Limits concurrent uploads, because each holds one or two parts in memory. */
   private readonly gate = new Semaphore("uploads to S3", S3_UPLOADS_CONCURRENCY, CONNECTIONS_MAX_COUNT);
 
   constructor(connection: S3Connection, objects: S3Objects) {

@@ -68,7 +68,7 @@ export async function writeCheckpoint(
   }
 }
 
-/** It may hold the last space of the disk. Never rejects: the next checkpoint overwrites it. */
+/** An unfinished checkpoint may hold the last space of the disk. Never rejects, because the next one overwrites it. */
 async function removeUnfinishedCheckpoint(files: FileSystem, path: string): Promise<void> {
   await files.unlink(`${path}.new`).catch(() => undefined);
 }

@@ -28,7 +28,7 @@ export const SEGMENT_FORMAT = 1;
 const MAGIC = Buffer.from(`CASKSEG${SEGMENT_FORMAT}`, "latin1");
 const SALT_BYTES = 16;
 const MAGIC_BYTES = 8;
-/** Magic and salt. */
+/** The checksum of a segment's header covers this much: the magic number and the salt. */
 const HEADER_CHECKED_BYTES = 24;
 const CHECKED_BYTES = 44;
 const BLOB = 1;

@@ -167,7 +167,7 @@ export class Segments {
     await this.readers.use(path, (handle) => scanSegment(handle, { salt, sizeBytes: endBytes, onRecord }));
   }
 
-  /** Not verified, and shorter if the file is truncated. `isIntact`: recovery would find it. */
+  /** Reads a record without verifying it. A truncated file gives fewer bytes. `isIntact`: recovery would find the record. */
   async read(key: Key, place: RecordPlace, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
     const { segment, offset, sizeBytes } = place;
     const file = this.set.get(segment);

@@ -21,7 +21,7 @@ export interface XlVersion {
   readonly modifiedMs: number;
   /** By lower-case names, without `x-minio-internal-`. */
   readonly internal: ReadonlyMap<string, Buffer>;
-  /** By lower-case names. */
+  /** The version's headers, by their names in lower case. */
   readonly headers: ReadonlyMap<string, Buffer>;
   /** Missing in a delete marker. */
   readonly data?: {

@@ -37,7 +37,7 @@ export const list = forEachTarget(async (call, target) => {
     );
 });
 
-/** Their keys are relative to the folder that is listed. */
+/** Yields the entries of a prefix, with keys that are relative to it. */
 async function* entriesOf(remote: Remote, isRecursive: boolean): AsyncGenerator<Listed> {
   if (!remote.Bucket && !isRecursive) {
     const { Buckets = [] } = await remote.s3.listBuckets({});
