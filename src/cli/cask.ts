@@ -6,17 +6,17 @@ import { mapUncaughtErrors } from "../core/stack-traces.ts";
 mapUncaughtErrors();
 
 // MinIO's image also takes `minio server …`, and switches such as --quiet before `server`.
-const words = process.argv.slice(process.argv[2] === "minio" ? 3 : 2);
-const commandAt = words.findIndex((word) => !/^(-q|--quiet|--json|--anonymous|--(no-)?compat)$/.test(word));
+const args = process.argv.slice(process.argv[2] === "minio" ? 3 : 2);
+const commandAt = args.findIndex((arg) => !/^(-q|--quiet|--json|--anonymous|--(no-)?compat)$/.test(arg));
 
 // Imported only now: an old Node.js can't load the modules.
-if (words[commandAt] === "server") {
+if (args[commandAt] === "server") {
   keepYoungGenerationSmall(); // until the node serves: loading modules or a takeover would leave it large
   const { server } = await import("./server.ts");
-  await server(words.toSpliced(commandAt, 1));
-} else if (words[commandAt] === "mc") {
+  await server(args.toSpliced(commandAt, 1));
+} else if (args[commandAt] === "mc") {
   const { main } = await import("./mc/main.ts");
-  await main(words.toSpliced(commandAt, 1));
+  await main(args.toSpliced(commandAt, 1));
 } else {
   keepYoungGenerationSmall();
   const { run } = await import("./run.ts");

@@ -10,7 +10,7 @@ import { type Terminal, table } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
 
-export interface Parts {
+export interface CommandContext {
   readonly terminal: () => Terminal;
   readonly client: () => Cask;
   /** Sends the cluster's secret, if this shell has it. */
@@ -26,7 +26,7 @@ interface WatchFlags {
 
 const SINCE = ["--since <time>", "begin at a time, such as '2 hours ago' or 2026-12-24T09:00"] as const;
 
-export function addEventCommands(cask: Command, { terminal, client, admin }: Parts): void {
+export function addEventCommands(cask: Command, { terminal, client, admin }: CommandContext): void {
   cask
     .command("watch <place>")
     .description("print each creation and deletion in <bucket>/<prefix>")

@@ -8,7 +8,7 @@ import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
-import { addEventCommands, type Parts } from "./events.ts";
+import { addEventCommands, type CommandContext } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { listVersions, pastIn, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
@@ -87,7 +87,7 @@ function withSecrets(given: Environment): Environment {
   return env;
 }
 
-function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
+function addTransfers(cask: Command, { terminal, client, admin }: CommandContext): void {
   cask
     .command("put <files...>")
     .description("store files and folders: cask put a.jpg b.jpg photos/")
@@ -127,7 +127,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: Parts): void {
     .action((file, options) => share(client(), terminal(), file, options.for));
 }
 
-function addReading(cask: Command, { terminal, client }: Parts): void {
+function addReading(cask: Command, { terminal, client }: CommandContext): void {
   const when = "such as '2 hours ago' or 2026-12-24T09:00";
   const timeOf = async (place: string | undefined, text: string | undefined) => {
     if (text === undefined) return undefined;
@@ -163,7 +163,7 @@ function addReading(cask: Command, { terminal, client }: Parts): void {
     .action((place, options) => rollBack(client(), terminal(), place, options));
 }
 
-function addOperations(cask: Command, { terminal, client, admin }: Parts): void {
+function addOperations(cask: Command, { terminal, client, admin }: CommandContext): void {
   cask
     .command("status")
     .description("show the nodes and what needs attention; the exit code is 1 if there is a problem")
@@ -205,7 +205,7 @@ function addOperations(cask: Command, { terminal, client, admin }: Parts): void 
     .action((uuid) => removeNode(admin(), terminal(), uuid));
 }
 
-function addBackup(cask: Command, { terminal, admin }: Parts, env: Environment): void {
+function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;

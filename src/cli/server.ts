@@ -13,18 +13,18 @@ const EXIT_CODES: Partial<Record<CaskError["code"], number>> = {
   UUID_IN_USE: EXIT.refused,
 };
 
-/** `cask server`. `words`: those after `server`. */
-export async function server(words: readonly string[]): Promise<void> {
-  if (words.includes("--help") || words.includes("-h")) return void process.stdout.write(USAGE);
+/** `cask server`. `args`: the arguments after `server`. */
+export async function server(args: readonly string[]): Promise<void> {
+  if (args.includes("--help") || args.includes("-h")) return void process.stdout.write(USAGE);
   try {
-    if (words[0] === SUPERVISED) return await runDrive(words.slice(1), environment());
-    const { values: flags } = readCommandLine(words);
+    if (args[0] === SUPERVISED) return await runDrive(args.slice(1), environment());
+    const { values: flags } = readCommandLine(args);
     if (flags["dry-run"]) {
       const { dryRun } = await import("../takeover/dry-run.ts");
-      return await dryRun(words, environment(), (line) => process.stdout.write(`${line}\n`));
+      return await dryRun(args, environment(), (line) => process.stdout.write(`${line}\n`));
     }
     const level = flags.quiet ? "warn" : "info";
-    await runServer(words, environment(), createLogger({ level, ring: new LogRing() }));
+    await runServer(args, environment(), createLogger({ level, ring: new LogRing() }));
   } catch (error) {
     const exitCode = error instanceof CaskError ? EXIT_CODES[error.code] : undefined;
     if (exitCode === undefined) throw error;

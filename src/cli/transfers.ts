@@ -12,24 +12,24 @@ import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** A file in a bucket, or a folder of names if `name` is empty or ends with a slash. */
-interface Place {
+interface ObjectPath {
   readonly bucket: string;
   readonly name: string;
 }
 
-export function placeIn(text: string): Place {
+export function placeIn(text: string): ObjectPath {
   const [bucket = "", ...name] = text.split("/");
   return { bucket, name: name.join("/") };
 }
 
-interface Source {
+interface UploadSource {
   readonly name: string;
   readonly content: Content;
   readonly sizeBytes: number | null;
 }
 
 /** `-` is the standard input. Pipes, devices and files of the kernel have no known size. */
-export async function sourceOf(path: string): Promise<Source> {
+export async function sourceOf(path: string): Promise<UploadSource> {
   if (path === "-") return { name: "-", content: process.stdin, sizeBytes: null };
   const stats = await stat(path).catch((error: unknown) => {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);

@@ -1,5 +1,5 @@
 import { type Config, loadConfig } from "../config/config.ts";
-import { isSet, type Start, settingOf } from "../config/minio/translation.ts";
+import { isSet, type LocalCommand, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { hasCode } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
@@ -10,19 +10,19 @@ import type { MachineLayout } from "./layout/machine-layout.ts";
 import { damagedSecret, joinSecrets, lockedSecret, openSecrets, saveSecrets, setAside } from "./layout/secrets.ts";
 
 interface Choice {
-  readonly start: Start;
+  readonly start: LocalCommand;
   readonly config: Config;
   readonly layout: Pick<MachineLayout, "own" | "drives">;
   readonly random: Random;
   /** Whether the command line is a distributed one. */
-  readonly derives: boolean;
+  readonly isDistributedLine: boolean;
 }
 
 /** The operator's secret wins. A distributed command line derives one, and a lone server generates one. */
-export async function chooseSecrets({ start, config, layout, random, derives }: Choice) {
+export async function chooseSecrets({ start, config, layout, random, isDistributedLine }: Choice) {
   const drives = [...layout.own, ...layout.drives.filter(({ state }) => state === "empty")];
   const given = isSet(start.env, "CASK_CLUSTER_SECRET") ? config.CASK_CLUSTER_SECRET : undefined;
-  const root = derives && !given ? config.CASK_ADMIN_KEY : undefined;
+  const root = isDistributedLine && !given ? config.CASK_ADMIN_KEY : undefined;
   if (root && !config.CASK_CLUSTER_SECRET_OLD && hadGivenSecret(layout.own)) {
     throw cannotStart(
       "this machine last ran with CASK_CLUSTER_SECRET, which the stored access keys need. Keep it set, or start all machines once with it as CASK_CLUSTER_SECRET_OLD",
@@ -46,7 +46,7 @@ export async function chooseSecrets({ start, config, layout, random, derives }: 
     const damaged = copies.find(({ isDamaged }) => isDamaged);
     if (damaged) throw damagedSecret(damaged.folder);
     const hasNeighbors = isSet(start.env, "CASK_NEIGHBORS");
-    if (hasNeighbors && (derives || start.folders.length > 1))
+    if (hasNeighbors && (isDistributedLine || start.folders.length > 1))
       throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
     for (const { folder, files } of copies) {
       const [lostKey] = files.generated.lockedBy;
@@ -85,7 +85,7 @@ class DriveKeys {
  * Up to version 0.5, a root password in MINIO_CONFIG_ENV_FILE ended at its first `#`. Backups from then are encrypted
  * with the secret that was derived from it, and may be restored to empty drives.
  */
-function secretsOfCutPassword(start: Start): string[] {
+function secretsOfCutPassword(start: LocalCommand): string[] {
   if (start.minio.ambiguous.length === 0) return [];
   try {
     const given = settingOf({ ...start, minio: start.minio.asDotenv() }, "CASK_ADMIN_KEY");

@@ -2,7 +2,7 @@
 import { networkInterfaces } from "node:os";
 import type { Environment } from "../config/config.ts";
 import { expanded } from "../config/minio/folder.ts";
-import { isSet, type Line, settingOf } from "../config/minio/translation.ts";
+import { isSet, type ServerCommand, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { FIRST_PORTS } from "../config/start-defaults.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
@@ -33,12 +33,15 @@ export interface Network extends Services {
   readonly ownAddresses?: readonly string[];
 }
 
-export function isDistributed({ volumes }: Line): boolean {
-  return volumes.some((word) => /^https?:/i.test(word));
+export function isDistributed({ volumes }: ServerCommand): boolean {
+  return volumes.some((driveUrl) => /^https?:/i.test(driveUrl));
 }
 
 /** Returns this machine's folders, and the variables that stand for the rest of the line. Rejects with BAD_CONFIG. */
-export async function ownPartOf(line: Line, network: Network): Promise<{ folders: string[]; env: Environment }> {
+export async function ownPartOf(
+  line: ServerCommand,
+  network: Network,
+): Promise<{ folders: string[]; env: Environment }> {
   const { env, pages } = line;
   const hosts = hostsIn(line);
   const own = await findSelf(line, hosts, network);
@@ -75,14 +78,15 @@ export async function ownPartOf(line: Line, network: Network): Promise<{ folders
   return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() } };
 }
 
-function hostsIn(line: Line): Host[] {
+function hostsIn(line: ServerCommand): Host[] {
   const hosts = new Map<string, Host>();
-  const words = line.volumes.flatMap((word) => expanded(word, MEMBERS_MAX_COUNT));
-  if (words.length > MEMBERS_MAX_COUNT) throw cannotStart(`name at most ${MEMBERS_MAX_COUNT} drives`);
-  for (const word of words) {
-    const [, origin = "", portText, folder] = /^(https?:\/\/(?:\[.+?\]|[^/:@?#]+))(?::(\d+))?(\/.+)$/i.exec(word) ?? [];
+  const driveUrls = line.volumes.flatMap((driveUrl) => expanded(driveUrl, MEMBERS_MAX_COUNT));
+  if (driveUrls.length > MEMBERS_MAX_COUNT) throw cannotStart(`name at most ${MEMBERS_MAX_COUNT} drives`);
+  for (const driveUrl of driveUrls) {
+    const [, origin = "", portText, folder] =
+      /^(https?:\/\/(?:\[.+?\]|[^/:@?#]+))(?::(\d+))?(\/.+)$/i.exec(driveUrl) ?? [];
     const url = URL.parse(origin);
-    if (!url || !folder) throw cannotStart(`${word}: expected http://HOST/FOLDER. Name all drives by URL, or none`);
+    if (!url || !folder) throw cannotStart(`${driveUrl}: expected http://HOST/FOLDER. Name all drives by URL, or none`);
     const port = parsePort("CASK_S3_API_PORT", portText ?? settingOf(line, "CASK_S3_API_PORT"));
     const host = hosts.get(`${url.hostname}:${port}`) ?? {
       scheme: url.protocol.slice(0, -1),
@@ -93,12 +97,12 @@ function hostsIn(line: Line): Host[] {
     hosts.set(`${url.hostname}:${port}`, host);
     host.folders.push(folder);
   }
-  if (new Set(words.map((word) => /^https/i.test(word))).size > 1)
+  if (new Set(driveUrls.map((driveUrl) => /^https/i.test(driveUrl))).size > 1)
     throw cannotStart("write http:// or https:// for all machines");
   return [...hosts.values()];
 }
 
-async function findSelf(line: Line, hosts: readonly Host[], network: Network): Promise<Host> {
+async function findSelf(line: ServerCommand, hosts: readonly Host[], network: Network): Promise<Host> {
   const { clock, log, signal, resolve = addressesOf, ownAddresses = interfaceAddresses() } = network;
   const bound = settingOf(line, "CASK_S3_API_HOST") as string;
   const named = URL.parse(line.env["CASK_BASE_URL"] ?? "")?.hostname ?? (ALL_INTERFACES.includes(bound) ? null : bound);
@@ -131,7 +135,7 @@ async function findSelf(line: Line, hosts: readonly Host[], network: Network): P
 }
 
 /** Debian, for one, resolves a machine's own name to 127.0.1.1, which gossip would announce to the others. */
-function refuseLoopback({ env, pages }: Line, { name }: Host, [address = ""]: readonly string[]): void {
+function refuseLoopback({ env, pages }: ServerCommand, { name }: Host, [address = ""]: readonly string[]): void {
   const listensAt = env["CASK_HOST"]?.trim() || pages.host || "::";
   if (isLoopback(listensAt))
     throw cannotStart("the other machines need the console port: don't bind it to a loopback address");

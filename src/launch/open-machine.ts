@@ -2,9 +2,9 @@ import path from "node:path";
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { nameOf } from "../cluster/join.ts";
 import { type Config, type Environment, loadConfig } from "../config/config.ts";
-import { flagWords } from "../config/minio/command-line.ts";
+import { flagArgs } from "../config/minio/command-line.ts";
 import { OWN_FOLDER } from "../config/minio/folder.ts";
-import { isSet, readLine, readStart, type Start, serverSettings } from "../config/minio/translation.ts";
+import { isSet, type LocalCommand, readLine, readStart, serverSettings } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
 import type { Random } from "../core/random.ts";
@@ -16,19 +16,19 @@ import type { FoundCluster } from "./founding/decision.ts";
 import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
 import type { Founder } from "./founding/survey.ts";
 import { foreignDrive } from "./layout/arrange.ts";
-import type { Drive, Place } from "./layout/drive.ts";
+import type { Drive, DriveLocation } from "./layout/drive.ts";
 import { MachineLayout } from "./layout/machine-layout.ts";
 import { MinioVolumes } from "./minio-volumes.ts";
 import { withDefaults } from "./planner.ts";
 import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
 
-export interface Surroundings extends Network {
+export interface LaunchServices extends Network {
   readonly random: Random;
 }
 
-/** How to start the node of one drive: as `cask server` with these words and variables. */
+/** How to start the node of one drive: as `cask server` with these arguments and variables. */
 export interface DriveStart {
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly env: Environment;
   readonly drive: DriveAttributes;
 }
@@ -47,8 +47,8 @@ export interface OpenMachine {
 }
 
 /** What the steps of `openMachine` share. */
-interface Opening extends Surroundings {
-  readonly start: Start;
+interface InspectedMachine extends LaunchServices {
+  readonly start: LocalCommand;
   readonly config: Config;
   /** See `Layout`. */
   readonly address: string;
@@ -57,49 +57,50 @@ interface Opening extends Surroundings {
 
 /**
  * Does all that `cask server` must do before its first node starts: reads the drives, finds the cluster, records
- * the layout, and takes over a MinIO volume. `words`: those after `server`.
+ * the layout, and takes over a MinIO volume. `args`: the arguments after `server`.
  * Rejects with BAD_CONFIG, ROOT_IN_USE or UUID_IN_USE, or with the reason of the signal.
  */
 export async function openMachine(
-  words: readonly string[],
+  args: readonly string[],
   env: Environment,
-  surroundings: Surroundings,
+  services: LaunchServices,
 ): Promise<OpenMachine> {
-  const line = readLine(words, env);
-  const ownPart = isDistributed(line) ? await ownPartOf(line, surroundings) : null;
-  const start = ownPart
-    ? readStart([...flagWords(line.flags), ...ownPart.folders], ownPart.env)
-    : readStart(words, env);
+  const line = readLine(args, env);
+  const ownPart = isDistributed(line) ? await ownPartOf(line, services) : null;
+  const start = ownPart ? readStart([...flagArgs(line.flags), ...ownPart.folders], ownPart.env) : readStart(args, env);
   const nodes = await planAddresses(start);
-  const inspected = { ...surroundings, start, ...(await inspectMachine(start, nodes, surroundings)) };
-  const volumes = new MinioVolumes(surroundings);
+  const inspected = { ...services, start, ...(await inspectMachine(start, nodes, services)) };
+  const volumes = new MinioVolumes(services);
   try {
     const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config);
     if (mustCopy) await inspected.layout.inspect(); // an outdated copy may have been discarded
-    const machine = await enroll(inspected, { env, nodes, derives: ownPart !== null });
-    if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.words, only.env));
+    const machine = await enroll(inspected, { env, nodes, isDistributedLine: ownPart !== null });
+    if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.args, only.env));
     return machine;
   } finally {
     await volumes.close();
   }
 }
 
-interface Given {
+interface EnrollOptions {
   /** The operator's variables, and those of each drive's node. */
   readonly env: Environment;
   readonly nodes: readonly Environment[];
   /** See `chooseSecrets`. */
-  readonly derives: boolean;
+  readonly isDistributedLine: boolean;
 }
 
-async function enroll(inspected: Opening, { env, nodes, derives }: Given): Promise<OpenMachine> {
+async function enroll(
+  inspected: InspectedMachine,
+  { env, nodes, isDistributedLine }: EnrollOptions,
+): Promise<OpenMachine> {
   const { start, layout } = inspected;
   const { folders } = start;
-  const secrets = await chooseSecrets({ ...inspected, derives });
+  const secrets = await chooseSecrets({ ...inspected, isDistributedLine });
   const config = { ...inspected.config, CASK_CLUSTER_SECRET: secrets.current };
-  const opening = { ...inspected, config };
-  const { founder, newName } = introduce(opening);
-  const found = await findCluster(opening, founder);
+  const machineState = { ...inspected, config };
+  const { founder, newName } = introduce(machineState);
+  const found = await findCluster(machineState, founder);
   const fresh = {
     machine: founder.machine,
     cluster: found?.cluster ?? founder.cluster,
@@ -129,7 +130,7 @@ async function enroll(inspected: Opening, { env, nodes, derives }: Given): Promi
       const defaults = { ...replicationDefaults(recorded, folders.length), CASK_CLUSTER_SECRET: secrets.current };
       const announced = { cluster, quorums, may_merge: isSet(env, "CASK_NEIGHBORS") };
       return {
-        words: [...flagWords(start.flags), folders[index] as string],
+        args: [...flagArgs(start.flags), folders[index] as string],
         env: { ...withDefaults(nodes[index] as Environment, defaults), CASK_UUID: node },
         drive: {
           machine,
@@ -144,7 +145,7 @@ async function enroll(inspected: Opening, { env, nodes, derives }: Given): Promi
 }
 
 /** Reads the drives and checks the settings, so that a mistake is reported before anything is written. */
-async function inspectMachine(start: Start, nodes: readonly Environment[], services: Surroundings) {
+async function inspectMachine(start: LocalCommand, nodes: readonly Environment[], services: LaunchServices) {
   const { env, flags, folders } = start;
   const address = baseUrlOf(env["CASK_BASE_URL"]?.trim() ?? "") ?? "";
   const defaults = {
@@ -152,18 +153,18 @@ async function inspectMachine(start: Start, nodes: readonly Environment[], servi
     CASK_CLUSTER_SECRET: "not chosen yet",
   };
   const configAt = (folder: string) => {
-    const given = serverSettings([...flagWords(flags), folder], withDefaults(nodes[0] as Environment, defaults));
+    const given = serverSettings([...flagArgs(flags), folder], withDefaults(nodes[0] as Environment, defaults));
     return loadConfig(given.env, given.origins).config;
   };
   const only = folders.length === 1 ? configAt(folders[0]) : null;
-  const places = folders.map(
-    (folder, i): Place => ({
+  const locations = folders.map(
+    (folder, i): DriveLocation => ({
       folder,
       stateFolder: only?.CASK_STATE_DIR ?? path.join(folder, OWN_FOLDER),
       url: only?.CASK_BASE_URL ?? (baseUrlOf(nodes[i]?.["CASK_BASE_URL"] as string) as string),
     }),
   );
-  const layout = new MachineLayout(places, address, services);
+  const layout = new MachineLayout(locations, address, services);
   await layout.inspect();
   await layout.assertUnused();
   const { drives, own } = layout;
@@ -181,7 +182,7 @@ async function inspectMachine(start: Start, nodes: readonly Environment[], servi
 }
 
 /** Makes the ids and names for whatever turns out to be new. */
-function introduce({ start, config, address, layout, clock, random }: Opening) {
+function introduce({ start, config, address, layout, clock, random }: InspectedMachine) {
   const machine = random.hex(6);
   const prefix = config.CASK_UUID ?? URL.parse(address)?.hostname ?? "";
   // Host and folder are only there for people. The random part makes the name unique.
@@ -201,15 +202,15 @@ function introduce({ start, config, address, layout, clock, random }: Opening) {
 }
 
 /** Returns null if the drives know all that is needed, or if nobody else can say more. */
-async function findCluster(opening: Opening, founder: Founder): Promise<FoundCluster | null> {
-  const { start, address, layout } = opening;
+async function findCluster(machineState: InspectedMachine, founder: Founder): Promise<FoundCluster | null> {
+  const { start, address, layout } = machineState;
   const isForced = start.flags["new-cluster"] === true;
   const hasPeers = founder.neighbors.length > 0;
   if (layout.own.length > 0) {
     const hasChanged = layout.drives.some(({ record }) => record?.layout.address !== address);
     // Only other machines can tell a single drive that its name is taken.
     const found =
-      hasPeers && (hasChanged || layout.own.length === 1) ? await lookForCluster({ ...opening, founder }) : null;
+      hasPeers && (hasChanged || layout.own.length === 1) ? await lookForCluster({ ...machineState, founder }) : null;
     // A wrong address may lead to another cluster with the same secret.
     const volumes = layout.own.flatMap(({ store, known }) => [
       store,
@@ -220,7 +221,7 @@ async function findCluster(opening: Opening, founder: Founder): Promise<FoundClu
   const unreadable = layout.drives.filter(({ state }) => state === "unreadable");
   if (hasPeers) {
     const found = await waitForCluster({
-      ...opening,
+      ...machineState,
       founder,
       isForced,
       unreadable: unreadable.map(({ folder }) => folder),

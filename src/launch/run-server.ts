@@ -35,8 +35,8 @@ const FEW_ARENAS = { MALLOC_ARENA_MAX: "2" };
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
-/** Runs `cask server` until a signal ends it. `words`: those after `server`. Rejects with BAD_CONFIG. */
-export async function runServer(words: readonly string[], env: Environment, log: Logger): Promise<void> {
+/** Runs `cask server` until a signal ends it. `args`: the arguments after `server`. Rejects with BAD_CONFIG. */
+export async function runServer(args: readonly string[], env: Environment, log: Logger): Promise<void> {
   setDiskThreads({ CASK_MAX_PROCS: Number(env["CASK_MAX_PROCS"]) || undefined });
   const services = { clock: new SystemClock(), log };
   const stopper = new AbortController();
@@ -44,7 +44,7 @@ export async function runServer(words: readonly string[], env: Environment, log:
   const stop = () => stopper.abort();
   for (const name of STOP_SIGNALS) process.on(name, stop);
   process.on("SIGHUP", () => undefined); // a reload must not end a machine that waits for its cluster
-  const machine = await openMachine(words, env, { ...services, random: new SystemRandom(), signal }).catch(
+  const machine = await openMachine(args, env, { ...services, random: new SystemRandom(), signal }).catch(
     (error: unknown) => {
       if (!signal.aborted) throw error;
     },
@@ -61,7 +61,7 @@ export async function runServer(words: readonly string[], env: Environment, log:
   const only = await machine.prepare(0);
   const drive = new OwnDrive(only.drive, (id) => void machine.noteClusterId(id));
   return runNode({
-    read: () => serverSettings(only.words, only.env),
+    read: () => serverSettings(only.args, only.env),
     drive,
     onListening: machine.confirmStart,
     onStart({ port, s3ApiPort }) {
@@ -71,10 +71,10 @@ export async function runServer(words: readonly string[], env: Environment, log:
 }
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
-export function runDrive(words: readonly string[], env: Environment): Promise<void> {
+export function runDrive(args: readonly string[], env: Environment): Promise<void> {
   const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as Assignment;
   return runNode({
-    read: () => serverSettings(words, env),
+    read: () => serverSettings(args, env),
     isSupervised: true,
     drive: new OwnDrive(drive, (id) => send(process, { kind: "cluster id", id })),
     address: new MachineAddress(address, new SystemClock()),
@@ -92,17 +92,17 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     (folder, index): PlannedNode => ({
       folder,
       async command() {
-        const { words, env, drive } = await machine.prepare(index);
+        const { args, env, drive } = await machine.prepare(index);
         const assignment: Assignment = { drive, address: { port, isOwn: index === 0 } };
-        const args = [
+        const nodeArgs = [
           ...smallHeapFlags(index),
           ...process.execArgv,
           process.argv[1] as string,
           "server",
           SUPERVISED,
-          ...words,
+          ...args,
         ];
-        return { args, env: { ...FEW_ARENAS, ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
+        return { args: nodeArgs, env: { ...FEW_ARENAS, ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
       },
     }),
   );

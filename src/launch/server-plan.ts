@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import type { Environment } from "../config/config.ts";
-import { isSet, type Start, settingOf } from "../config/minio/translation.ts";
+import { isSet, type LocalCommand, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { FIRST_PORTS, START_DEFAULTS } from "../config/start-defaults.ts";
 import type { Layout } from "./layout/record.ts";
@@ -18,7 +18,7 @@ const OF_ONE_NODE = [
 const NAME_MAX_CHARS = 64;
 
 /** Returns the variables of each drive's node, with its ports and neighbors. Rejects with BAD_CONFIG. */
-export async function planAddresses(start: Start): Promise<Environment[]> {
+export async function planAddresses(start: LocalCommand): Promise<Environment[]> {
   const { env, folders } = start;
   if (folders.length === 1) return [env];
   const refused = OF_ONE_NODE.find(({ name }) => isSet(env, name));
@@ -66,7 +66,7 @@ export function nameFrom(text: string): string {
 }
 
 /** The address of the first node. */
-function baseOf(start: Start): URL {
+function baseOf(start: LocalCommand): URL {
   const given = start.env["CASK_BASE_URL"]?.trim();
   if (given && /^https?:/.test(given) && URL.canParse(given)) return new URL(given);
   if (given || isSet(start.env, "CASK_NEIGHBORS") || settingOf(start, "CASK_SSL_KEY")) {

@@ -11,8 +11,8 @@ import {
   header,
   PeerConnection,
   type PeerConnectionOptions,
-  type Place,
   progressing,
+  type RequestSlot,
   wholeNumber,
 } from "./peer-connection.ts";
 import { HEADER, PATH } from "./protocol.ts";
@@ -129,7 +129,7 @@ export class GoPeer extends PeerConnection implements RemotePeer {
     throw this.errorOf(answer, text);
   }
 
-  private wholeOf(answer: Answer, sizeBytes: number, place: Place): BlobBody {
+  private wholeOf(answer: Answer, sizeBytes: number, place: RequestSlot): BlobBody {
     const body = this.bodyOf(answer, sizeBytes, place);
     return { ...body, chunks: counted(body.chunks, sizeBytes, this.baseUrl) };
   }
@@ -191,7 +191,7 @@ function formOf(source: BlobSource, key: Key, boundary: string) {
   return { headers, chunks: chunks() };
 }
 
-function inMemory(bytes: Buffer, range: ByteRange | undefined, { leave }: Place): BlobBody {
+function inMemory(bytes: Buffer, range: ByteRange | undefined, { leave }: RequestSlot): BlobBody {
   leave(); // everything has arrived
   const part = range ? bytes.subarray(range.start, range.end + 1) : bytes;
   return {

@@ -54,8 +54,8 @@ import {
   header,
   PeerConnection,
   type PeerConnectionOptions,
-  type Place,
   progressing,
+  type RequestSlot,
   type RunOptions,
   wholeNumber,
 } from "./peer-connection.ts";
@@ -186,7 +186,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   }
 
   /** Small replicas, and all those of older nodes, arrive as plain bytes that the caller must verify. */
-  private replicaIn(answer: Answer, key: Key, range: ByteRange | undefined, place: Place): BlobBody {
+  private replicaIn(answer: Answer, key: Key, range: ByteRange | undefined, place: RequestSlot): BlobBody {
     const sizeBytes = wholeNumber(header(answer, HEADER.blobSize));
     if (header(answer, "content-type") !== FRAMES_TYPE || sizeBytes === null) {
       return this.bodyOf(answer, this.sizeIn(answer, range), place);

@@ -53,7 +53,7 @@ export interface PeerRequest {
 }
 
 /** A request whose response is still being read. It counts towards a limit until `leave`. */
-export interface Place {
+export interface RequestSlot {
   readonly stall: IdleTimeout;
   readonly leave: () => void;
   /** Counts the request as a download from now on. Throws OVERLOADED. */
@@ -126,7 +126,7 @@ export abstract class PeerConnection {
   protected async open(
     what: string,
     signal: AbortSignal | undefined,
-    work: (place: Place) => Promise<BlobBody | null>,
+    work: (place: RequestSlot) => Promise<BlobBody | null>,
   ): Promise<BlobBody | null> {
     await this.enter(this.requests, signal);
     let gate = this.requests;
@@ -196,7 +196,7 @@ export abstract class PeerConnection {
   }
 
   /** The body of a response: a blob, or a range of one, of `sizeBytes`. */
-  protected bodyOf(answer: Answer, sizeBytes: number, place: Place): BlobBody {
+  protected bodyOf(answer: Answer, sizeBytes: number, place: RequestSlot): BlobBody {
     const { stall, leave, becomeDownload } = place;
     try {
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES) becomeDownload();
@@ -260,7 +260,7 @@ export abstract class PeerConnection {
   }
 
   /** undici rejects if the length differs from the announced one. */
-  private async *chunksOf(answer: Answer, { stall, leave }: Place): AsyncGenerator<Uint8Array> {
+  private async *chunksOf(answer: Answer, { stall, leave }: RequestSlot): AsyncGenerator<Uint8Array> {
     try {
       stall.progress();
       for await (const chunk of answer.body as AsyncIterable<Uint8Array>) {

@@ -31,7 +31,7 @@ class Leaf {
   readonly sum: Uint32Array = new Uint32Array(SUM_LANES);
 }
 
-interface Place {
+interface EntryPosition {
   readonly leaf: number;
   readonly entry: number;
 }
@@ -160,14 +160,14 @@ export class KeyTable implements KeySet {
   }
 
   /** Returns the first entry that is not below the key, or the end of the table. */
-  private placeOf(key: Key | undefined): Place {
+  private placeOf(key: Key | undefined): EntryPosition {
     if (key === undefined) return { leaf: this.leaves.length, entry: 0 };
     writeKey(key, this.key);
     return this.find();
   }
 
   /** Returns where `this.key` is or belongs, which may be behind the last entry of a leaf. */
-  private find(): Place {
+  private find(): EntryPosition {
     let leaf = 0;
     let last = this.leaves.length - 1;
     while (leaf < last) {
@@ -186,13 +186,13 @@ export class KeyTable implements KeySet {
     return { leaf, entry };
   }
 
-  private isAt({ leaf, entry }: Place): boolean {
+  private isAt({ leaf, entry }: EntryPosition): boolean {
     const { bytes, count } = this.leaves[leaf]!;
     return entry < count && compare(bytes, entry * this.entryBytes, this.key) === 0;
   }
 
   /** Makes room in a full leaf. Returns the new place. Keys that arrive in order fill each leaf. */
-  private split({ leaf: at, entry }: Place): Place {
+  private split({ leaf: at, entry }: EntryPosition): EntryPosition {
     const leaf = this.leaves[at]!;
     const next = new Leaf();
     const middle = entry === leaf.count ? entry : leaf.count >>> 1;

@@ -12,12 +12,12 @@ import { checkSpace, summaryOf, survey } from "./survey.ts";
 import { inspectVolume } from "./takeover.ts";
 
 /** `cask server --dry-run`. Writes nothing. Rejects with BAD_CONFIG if cask would not start. */
-export async function dryRun(words: readonly string[], env: Environment, print: (line: string) => void): Promise<void> {
-  const [folder, second] = readStart(words, env).folders;
+export async function dryRun(args: readonly string[], env: Environment, print: (line: string) => void): Promise<void> {
+  const [folder, second] = readStart(args, env).folders;
   if (!existsSync(path.join(folder, MINIO_FOLDER)))
     throw new CaskError("BAD_CONFIG", `${folder} is no MinIO volume: it has no ${MINIO_FOLDER}`);
   const given = serverSettings(
-    words,
+    args,
     isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },
   );
   const { config } = loadConfig(given.env, given.origins);

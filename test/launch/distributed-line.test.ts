@@ -2,14 +2,14 @@ import type { Environment } from "../../src/config/config.ts";
 import { readLine } from "../../src/config/minio/translation.ts";
 import { deriveSecret } from "../../src/iam/seal.ts";
 import { ownPartOf } from "../../src/launch/distributed-line.ts";
-import { surroundings } from "../support/machines/opened.ts";
+import { launchServices } from "../support/machines/opened.ts";
 
 const NAMED: Record<string, string> = { localhost: "127.0.0.1", debian: "127.0.1.1" };
 
 /** On the machine host2. No name is looked up, and nothing is sent. */
 function ownPart(line: string, env: Environment = {}) {
   const resolve = async (name: string) => [NAMED[name] ?? name.replace("host", "192.0.2.")];
-  const network = { ...surroundings(), resolve, ownAddresses: ["127.0.0.1", "192.0.2.2"] };
+  const network = { ...launchServices(), resolve, ownAddresses: ["127.0.0.1", "192.0.2.2"] };
   return ownPartOf(readLine(line.match(/\S+/g) ?? [], env), network);
 }
 

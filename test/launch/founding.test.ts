@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { startNode } from "../../src/node/start-node.ts";
-import { opened, surroundings } from "../support/machines/opened.ts";
+import { launchServices, opened } from "../support/machines/opened.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -37,7 +37,7 @@ async function emptyMachine() {
       const result = opened(
         [folder, `--address=127.0.0.1:${s3}`, ...flags],
         variables,
-        surroundings(lines, stopper.signal),
+        launchServices(lines, stopper.signal),
       );
       const ended = result.catch(() => undefined);
       cleanUps.push(() => Promise.all([stopper.abort(), ended]));

@@ -4,7 +4,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { fieldsOf, messageOf } from "../../core/errors.ts";
 import { type ObsoleteForm, ObsoleteFormError } from "./obsolete.ts";
 
-export interface Surroundings {
+export interface ProcessIo {
   readonly env: Environment;
   readonly clock: Clock;
   readonly stdin: () => NodeJS.ReadableStream;
@@ -15,11 +15,11 @@ export interface Surroundings {
 /** One run of `cask mc`: its flags and its output. Scripts search that output, so it has mc's wording. */
 export class Call {
   readonly flags = new Map<string, string[]>();
-  readonly io: Surroundings;
+  readonly io: ProcessIo;
   obsoleteForm: ObsoleteForm | undefined;
   exitCode = 0;
 
-  constructor(io: Surroundings) {
+  constructor(io: ProcessIo) {
     this.io = io;
   }
 

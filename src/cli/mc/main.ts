@@ -3,11 +3,11 @@ import { SystemClock } from "../../core/async/clock.ts";
 import { exitOnSignals, exitWhenOutputFails } from "../output.ts";
 import { mc } from "./mc.ts";
 
-export async function main(words: readonly string[]): Promise<void> {
+export async function main(args: readonly string[]): Promise<void> {
   exitWhenOutputFails();
   exitOnSignals();
   const { stdout, stderr } = process;
-  process.exitCode = await mc(words, {
+  process.exitCode = await mc(args, {
     env: processVariables(),
     clock: new SystemClock(),
     stdin: () => process.stdin,

@@ -1,5 +1,5 @@
 import { BUILD } from "../../core/version.ts";
-import { Call, type Surroundings } from "./call.ts";
+import { Call, type ProcessIo } from "./call.ts";
 import { COMMAND_SYNONYMS, COMMANDS, type Command, FLAG_SYNONYMS, GLOBAL_FLAGS } from "./commands.ts";
 import { obsoleteFormOf, type ParsedLine } from "./obsolete.ts";
 
@@ -10,7 +10,7 @@ const ALL_FLAGS = [GLOBAL_FLAGS, "help version", ...[...COMMANDS.values()].map((
 const VARIABLES = { "config-dir": "MC_CONFIG_DIR", json: "MC_JSON", insecure: "MC_INSECURE" };
 
 /** Stands in for MinIO's client in set-up scripts and health checks. Returns the exit code. */
-export async function mc(words: readonly string[], io: Surroundings): Promise<number> {
+export async function mc(words: readonly string[], io: ProcessIo): Promise<number> {
   const call = new Call(io);
   for (const [flag, variable] of Object.entries(VARIABLES))
     if (io.env[variable]) call.flags.set(flag, [io.env[variable]]);

@@ -36,18 +36,18 @@ const OPTIONS = {
 
 export type Flags = ReturnType<typeof readCommandLine>["values"];
 
-/** `words`: those after `server`. Throws BAD_CONFIG. */
-export function readCommandLine(words: readonly string[]) {
-  const args = words.map((word) => word.replace(/^-(?=[a-z]{2})/, "--")); // programs in Go also take `-address`
+/** `args`: the arguments after `server`. Throws BAD_CONFIG. */
+export function readCommandLine(args: readonly string[]) {
+  const normalized = args.map((word) => word.replace(/^-(?=[a-z]{2})/, "--")); // programs in Go also take `-address`
   try {
-    return parseArgs({ args, options: OPTIONS, allowPositionals: true });
+    return parseArgs({ args: normalized, options: OPTIONS, allowPositionals: true });
   } catch (error) {
     throw cannotStart(`${messageOf(error).split(". ")[0]}\n\n${USAGE}`);
   }
 }
 
-/** The words from which `readCommandLine` reads these flags again. */
-export function flagWords(flags: Flags): string[] {
+/** The arguments from which `readCommandLine` reads these flags again. */
+export function flagArgs(flags: Flags): string[] {
   return Object.entries(flags).map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`));
 }
 

@@ -14,7 +14,9 @@ const SEARCHED_MAX_COUNT = 20_000;
 
 /** Returns the folders of a server. Throws BAD_CONFIG. */
 export function foldersIn(given: readonly string[]): [string, ...string[]] {
-  const folders = given.flatMap((word) => expanded(word, FOLDERS_MAX_COUNT)).map((folder) => path.resolve(folder));
+  const folders = given
+    .flatMap((pattern) => expanded(pattern, FOLDERS_MAX_COUNT))
+    .map((folder) => path.resolve(folder));
   const [first, ...others] = folders;
   if (first === undefined) throw cannotStart("name the data folder: cask server /data");
   if (new Set(folders).size < folders.length) throw cannotStart("a folder is named twice");
@@ -23,16 +25,16 @@ export function foldersIn(given: readonly string[]): [string, ...string[]] {
 }
 
 /** `/disk{1...4}` stands for four folders. Zeros before the first number stay. */
-export function expanded(word: string, maxCount: number): string[] {
-  const [range, from = "", to = ""] = /\{([^{}.]*)\.{2,}([^{}.]*)\}/.exec(word) ?? [];
-  if (range === undefined) return [word];
+export function expanded(pattern: string, maxCount: number): string[] {
+  const [range, from = "", to = ""] = /\{([^{}.]*)\.{2,}([^{}.]*)\}/.exec(pattern) ?? [];
+  if (range === undefined) return [pattern];
   const length = /^\{\d+\.{3}\d+\}$/.test(range) ? Number(to) - Number(from) + 1 : 0;
-  const rest = length > 0 ? expanded(word.slice(word.indexOf(range) + range.length), maxCount) : [];
+  const rest = length > 0 ? expanded(pattern.slice(pattern.indexOf(range) + range.length), maxCount) : [];
   if (rest.length === 0 || length * rest.length > maxCount) {
-    throw cannotStart(`${word}: expected a range such as {1...4}, of at most ${maxCount} folders`);
+    throw cannotStart(`${pattern}: expected a range such as {1...4}, of at most ${maxCount} folders`);
   }
   const numbers = Array.from({ length }, (_, i) => String(Number(from) + i).padStart(from.length, "0"));
-  return numbers.flatMap((number) => rest.map((end) => word.slice(0, word.indexOf(range)) + number + end));
+  return numbers.flatMap((number) => rest.map((end) => pattern.slice(0, pattern.indexOf(range)) + number + end));
 }
 
 /** Throws BAD_CONFIG if a node that was started in another way has its files here: they would seem lost. */

@@ -13,11 +13,11 @@ import { webhooksIn } from "./webhooks.ts";
 type Name = keyof typeof SETTINGS;
 
 /** What `cask server` was started with. */
-export type Line = ReturnType<typeof readLine>;
-export type Start = ReturnType<typeof readStart>;
+export type ServerCommand = ReturnType<typeof readLine>;
+export type LocalCommand = ReturnType<typeof readStart>;
 
 /** What the settings of one node are made from. */
-interface Source {
+interface TranslationInput {
   readonly env: Environment;
   readonly minio: MinioVariables;
   readonly flags: Flags;
@@ -28,7 +28,7 @@ interface Source {
 }
 
 /** What MinIO's flags and variables mean. A row counts only if its setting is not set. */
-const TABLE: { readonly [name in Name]?: (start: Source) => string | undefined } = {
+const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | undefined } = {
   CASK_ADMIN_KEY: adminKey,
   CASK_DISK_BACKEND_ROOT: ({ folder }) => dataFolderIn(folder),
   CASK_S3_API_PORT: ({ s3 }) => s3.port,
@@ -103,28 +103,28 @@ function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
 }
 
-/** `words`: those after `server`. Throws BAD_CONFIG. */
-export function readLine(words: readonly string[], env: Environment) {
-  const { values: flags, positionals } = readCommandLine(words);
+/** `args`: the arguments after `server`. Throws BAD_CONFIG. */
+export function readLine(args: readonly string[], env: Environment) {
+  const { values: flags, positionals } = readCommandLine(args);
   const minio = new MinioVariables(env);
   const listed = listIn(minio.get("MINIO_VOLUMES"));
   return { env, minio, flags, volumes: positionals.length > 0 ? positionals : listed, ...addressesOf(flags, minio) };
 }
 
 /** Like `readLine`, for a command line that names only folders of this machine. */
-export function readStart(words: readonly string[], env: Environment) {
-  const line = readLine(words, env);
+export function readStart(args: readonly string[], env: Environment) {
+  const line = readLine(args, env);
   return { ...line, folders: foldersIn(line.volumes) };
 }
 
 /** The given or translated value of a setting that is the same for all folders. */
-export function settingOf(line: Line, name: Name): string | undefined {
+export function settingOf(line: ServerCommand, name: Name): string | undefined {
   return line.env[name]?.trim() || TABLE[name]?.({ ...line, folder: "", warn: () => undefined });
 }
 
 /** Translates MinIO's command line and variables into the settings of one node. Throws BAD_CONFIG. */
-export function serverSettings(words: readonly string[], env: Environment): GivenSettings {
-  const start = readStart(words, env);
+export function serverSettings(args: readonly string[], env: Environment): GivenSettings {
+  const start = readStart(args, env);
   const { minio } = start;
   const broken = [...brokenPromises(minio)];
   if (broken.length > 0) {
@@ -146,7 +146,7 @@ function* configFileWarnings({ ambiguous, foreign }: MinioVariables): Iterable<s
     yield `in MINIO_CONFIG_ENV_FILE, a value is the rest of its line, including any #. Check these, and put their values in single quotes: ${ambiguous.join(", ")}`;
 }
 
-function apply(start: Source): Record<"made" | "origins", Environment> {
+function apply(start: TranslationInput): Record<"made" | "origins", Environment> {
   try {
     const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
     const traced = rows.map(([name, translate]) => [name, ...start.minio.traced(() => translate(start))] as const);
@@ -162,7 +162,7 @@ function apply(start: Source): Record<"made" | "origins", Environment> {
   }
 }
 
-function gossipPort({ env, folder }: Source): string | undefined {
+function gossipPort({ env, folder }: TranslationInput): string | undefined {
   if (isSet(env, "CASK_NEIGHBORS") || isSet(env, "CASK_BASE_URL")) return undefined;
   if (!knowsMembers(env["CASK_STATE_DIR"] || env["CASK_DISK_BACKEND_ROOT"] || dataFolderIn(folder))) return "off";
   throw cannotStart(
@@ -188,7 +188,7 @@ function isSwitchedOff(minio: MinioVariables, name: string): boolean {
   return target !== undefined && minio.isOff(`${target}_ENABLE${id}`);
 }
 
-function adminKey({ env, minio, warn }: Source): string | undefined {
+function adminKey({ env, minio, warn }: TranslationInput): string | undefined {
   const pairs = [
     ["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"],
     ["MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"],
@@ -237,7 +237,7 @@ function allInterfaces(): string {
   return process.platform !== "linux" || existsSync("/proc/net/if_inet6") ? "::" : "0.0.0.0";
 }
 
-function certsFolder({ env, flags, minio }: Source) {
+function certsFolder({ env, flags, minio }: TranslationInput) {
   const isRequired = minio.get("MINIO_SCHEME") === "https";
   const named = flags["certs-dir"] ?? minio.get("MINIO_CERTS_DIR") ?? (isRequired ? "/certs" : undefined);
   const folder = named ?? path.join(flags["config-dir"] ?? path.join(env["HOME"] ?? "/", ".minio"), "certs");
@@ -245,7 +245,7 @@ function certsFolder({ env, flags, minio }: Source) {
 }
 
 /** MinIO creates this folder, so it is often empty. */
-function authoritiesFolder(start: Source): string | undefined {
+function authoritiesFolder(start: TranslationInput): string | undefined {
   const folder = path.join(certsFolder(start).folder, "CAs");
   try {
     return existsSync(folder) && certificatesInFolder(folder).length > 0 ? folder : undefined;
@@ -254,7 +254,7 @@ function authoritiesFolder(start: Source): string | undefined {
   }
 }
 
-function tlsFile(start: Source, name: string): string | undefined {
+function tlsFile(start: TranslationInput, name: string): string | undefined {
   const { isRequired, named, folder } = certsFolder(start);
   // A named folder that can't be read must stop the start.
   const exists = (file: string) => (named ? statSync(file, { throwIfNoEntry: false }) : existsSync(file));

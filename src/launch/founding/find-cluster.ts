@@ -13,12 +13,12 @@ const LOG_EVERY_MS = 60_000;
 /** A node opens its gossip port before its HTTP port. After so many surveys, gossip alone must do. */
 const GOSSIP_ONLY_COUNT = 12;
 
-export interface Search extends Services {
+export interface ClusterSearch extends Services {
   readonly config: Config;
   readonly founder: Founder;
 }
 
-export interface Wait extends Search {
+export interface ClusterWait extends ClusterSearch {
   /** Drives of this machine that can't be read, and so may hold the cluster. */
   readonly unreadable: readonly string[];
   /** `--new-cluster`: whatever does not answer has no data. */
@@ -27,7 +27,7 @@ export interface Wait extends Search {
 }
 
 /** Asks the other machines once. Returns null if none of them shows a cluster. */
-export function lookForCluster(search: Search): Promise<FoundCluster | null> {
+export function lookForCluster(search: ClusterSearch): Promise<FoundCluster | null> {
   return withSurvey(search, async (ask) => runningCluster(await ask(), search.founder.cluster));
 }
 
@@ -35,7 +35,7 @@ export function lookForCluster(search: Search): Promise<FoundCluster | null> {
  * Waits until another machine has a cluster, or until all answer and are empty. There is no time limit: a machine
  * that is silent may hold the only copy of the data. Rejects with the reason of the signal, or with BAD_CONFIG.
  */
-export async function waitForCluster(wait: Wait): Promise<FoundCluster> {
+export async function waitForCluster(wait: ClusterWait): Promise<FoundCluster> {
   const { config, founder, unreadable, isForced, clock, log, signal } = wait;
   const room = new WaitingRoom(config, unreadable.length === 0 ? founder : null, clock);
   let loggedMs = 0;
@@ -72,7 +72,7 @@ function waitingFor(awaited: readonly string[]): string {
 }
 
 async function withSurvey<T>(
-  { config, founder }: Search,
+  { config, founder }: ClusterSearch,
   work: (ask: () => Promise<Answer[]>) => Promise<T>,
 ): Promise<T> {
   const secret = deriveNodeSecret(config.CASK_CLUSTER_SECRET as string);

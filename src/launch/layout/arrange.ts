@@ -4,7 +4,7 @@ import type { KnownMember } from "../../cluster/membership.ts";
 import { type Drive, REBUILD_MARKER } from "./drive.ts";
 import type { Layout, Slot } from "./record.ts";
 
-export interface Situation {
+export interface LayoutInput {
   readonly drives: readonly Drive[];
   /** See `Layout`. */
   readonly address: string;
@@ -29,15 +29,15 @@ export interface Arrangement {
   readonly dropped: readonly Slot[];
 }
 
-export function arrange(situation: Situation): Arrangement {
-  const { drives, address, fresh } = situation;
+export function arrange(input: LayoutInput): Arrangement {
+  const { drives, address, fresh } = input;
   const own = ownDrives(drives, address);
   const recorded = own[0]?.record?.layout;
-  const names = namesOfUsed(situation, own);
+  const names = namesOfUsed(input, own);
   const isPresent = ({ node }: Slot) => own.some((drive) => drive.node === node);
   // At a new address, some of a machine's drives may have left that machine, which still runs with the others.
   const isSameMachine = recorded && ([address, ""].includes(recorded.address) || recorded.drives.every(isPresent));
-  const slots = isSameMachine ? recorded.drives : slotsKnownToCluster(situation, recorded);
+  const slots = isSameMachine ? recorded.drives : slotsKnownToCluster(input, recorded);
   const { matched, dropped } = matchSlots(
     drives.filter((drive) => !names.has(drive)),
     slots.filter((slot) => !isPresent(slot)),
@@ -47,7 +47,7 @@ export function arrange(situation: Situation): Arrangement {
     const slot = matched.get(drive);
     if (node) return { node };
     const problem = problemOf(drive, slot, own);
-    return problem ? { problem } : { node: inheritedName(situation, drive, slot) ?? situation.newName(drive.folder) };
+    return problem ? { problem } : { node: inheritedName(input, drive, slot) ?? input.newName(drive.folder) };
   });
   const kept = drives.flatMap((drive, i): Slot[] => {
     const node = verdicts[i]?.node;
@@ -58,7 +58,7 @@ export function arrange(situation: Situation): Arrangement {
   const cluster = recorded?.cluster ?? fresh.cluster;
   const machine = isSameMachine ? recorded.machine : fresh.machine;
   return {
-    layout: { ...fresh, cluster, machine, address, quorums: quorumsOf(situation, own), drives: kept },
+    layout: { ...fresh, cluster, machine, address, quorums: quorumsOf(input, own), drives: kept },
     verdicts,
     dropped,
   };
@@ -84,17 +84,17 @@ function areOfOneCluster(a: Drive, b: Drive): boolean {
 }
 
 /** A used drive keeps its name wherever it is mounted, unless another drive runs under that name by now. */
-function namesOfUsed(situation: Situation, own: readonly Drive[]): Map<Drive, string> {
+function namesOfUsed(input: LayoutInput, own: readonly Drive[]): Map<Drive, string> {
   const names = new Map<Drive, string>();
   for (const drive of own) {
     if (!drive.node || originalOf(drive, own)) continue;
-    const holder = memberElsewhere(situation, drive.node);
-    const hasMoved = drive.record && drive.record.layout.address !== situation.address;
+    const holder = memberElsewhere(input, drive.node);
+    const hasMoved = drive.record && drive.record.layout.address !== input.address;
     const isOnOtherMachine = drive.record && holder?.machine && holder.machine !== drive.record.layout.machine;
     const isTakenElsewhere =
       (hasMoved || isOnOtherMachine) && holder?.store && drive.store && holder.store !== drive.store;
     const isTaken = isTakenElsewhere || [...names.values()].includes(drive.node);
-    names.set(drive, isTaken ? situation.newName(drive.folder) : drive.node);
+    names.set(drive, isTaken ? input.newName(drive.folder) : drive.node);
   }
   return names;
 }
@@ -105,12 +105,12 @@ function originalOf(drive: Drive, own: readonly Drive[]): Drive | undefined {
   return first === drive ? undefined : first;
 }
 
-function memberElsewhere({ members, drives }: Situation, node: string): KnownMember | undefined {
+function memberElsewhere({ members, drives }: LayoutInput, node: string): KnownMember | undefined {
   return members.find(({ uuid, baseUrl }) => uuid === node && !drives.some(({ url }) => url === baseUrl));
 }
 
 /** A machine without a record of its own takes the place of the nodes that the cluster knows at its addresses. */
-function slotsKnownToCluster({ members, drives, address }: Situation, recorded: Layout | undefined): Slot[] {
+function slotsKnownToCluster({ members, drives, address }: LayoutInput, recorded: Layout | undefined): Slot[] {
   const known = members.flatMap(({ uuid, baseUrl, store, mountDepth = 0 }) => {
     const folder = drives.find(({ url }) => url === baseUrl)?.folder;
     // The nodes of a lone server may get other ports at each start.
@@ -136,17 +136,17 @@ function matchSlots(drives: readonly Drive[], slots: readonly Slot[]) {
 }
 
 /** A name is not inherited if its node was removed, or if its drive now runs in another machine. */
-function inheritedName(situation: Situation, drive: Drive, slot: Slot | undefined): string | undefined {
-  const { members, drives } = situation;
+function inheritedName(input: LayoutInput, drive: Drive, slot: Slot | undefined): string | undefined {
+  const { members, drives } = input;
   // The founders of a cluster expect each other under the names that they have announced.
   const announced = members.find(
     ({ uuid, baseUrl, store }) => baseUrl === drive.url && store === "" && !drives.some(({ node }) => node === uuid),
   );
   if (!slot?.node) return announced?.uuid;
   const { node } = slot;
-  const machine = memberElsewhere(situation, node)?.machine;
+  const machine = memberElsewhere(input, node)?.machine;
   const hasMoved =
-    machine && situation.address !== "" && machine !== ownDrives(drives, situation.address)[0]?.record?.layout.machine;
+    machine && input.address !== "" && machine !== ownDrives(drives, input.address)[0]?.record?.layout.machine;
   return hasMoved || drives.some(({ known }) => known?.forgotten.includes(node)) ? undefined : node;
 }
 
@@ -175,7 +175,7 @@ export function foreignDrive({ folder }: Drive, own: readonly Drive[]): string {
  * A cluster that runs with the quorums of plain nodes keeps them while each machine has one drive. With more, they
  * could all be met within one machine.
  */
-function quorumsOf({ drives, address, members, fresh }: Situation, [first]: readonly Drive[]): Layout["quorums"] {
+function quorumsOf({ drives, address, members, fresh }: LayoutInput, [first]: readonly Drive[]): Layout["quorums"] {
   const otherHosts = members
     .map(({ baseUrl }) => new URL(baseUrl).hostname)
     .filter((host) => host !== URL.parse(address)?.hostname);

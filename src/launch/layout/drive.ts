@@ -15,7 +15,7 @@ import { assertStateIsThere } from "./state-location.ts";
 /** With this file, an operator says that an empty folder is meant to replace a drive. */
 export const REBUILD_MARKER = "cask-rebuild";
 
-export interface Place {
+export interface DriveLocation {
   /** The folder that the command line names. */
   readonly folder: string;
   /** `.cask` in that folder, unless a setting names another one. */
@@ -24,8 +24,8 @@ export interface Place {
   readonly url: string;
 }
 
-/** What was found at a place. Each part may be missing or damaged on its own. */
-export interface Drive extends Place {
+/** What was found at a location. Each part may be missing or damaged on its own. */
+export interface Drive extends DriveLocation {
   /** `unwritable`: it has no data, and can't get any. `unreadable`: it may have data. */
   readonly state: "used" | "empty" | "unwritable" | "unreadable";
   /** Why it is unwritable or unreadable. */
@@ -48,8 +48,8 @@ export interface Drive extends Place {
 }
 
 /** Changes nothing, and never rejects. */
-export async function inspectDrive({ folder, stateFolder, url }: Place): Promise<Drive> {
-  const place = { folder, stateFolder, url };
+export async function inspectDrive({ folder, stateFolder, url }: DriveLocation): Promise<Drive> {
+  const location = { folder, stateFolder, url };
   let mayHaveData = true;
   try {
     // If a setting names the state folder, `folder` need not hold anything, and a backend may leave only node.json.
@@ -60,8 +60,8 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     // A node whose drive was unmounted under it may have written node.json below the mount point.
     const signs = ["layout.json", "cask.json", "files.sqlite", ...(isElsewhere ? ["node.json"] : [])];
     const mount = await mountOf(isElsewhere ? stateFolder : folder);
-    const takeover = await takeoverOf(place, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
-    const found = { ...place, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
+    const takeover = await takeoverOf(location, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
+    const found = { ...location, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
     await assertStateIsThere(folder, stateFolder);
     if (signs.some((name) => inner.includes(name))) {
       const state = await readState(stateFolder);
@@ -75,12 +75,12 @@ export async function inspectDrive({ folder, stateFolder, url }: Place): Promise
     return { ...found, state: "empty", isConfirmed: isElsewhere || outer.includes(REBUILD_MARKER) };
   } catch (error) {
     const state = mayHaveData && systemCode(error) !== "ENOTDIR" ? "unreadable" : "unwritable";
-    return { ...place, state, problem: cannotUse(folder, error) };
+    return { ...location, state, problem: cannotUse(folder, error) };
   }
 }
 
 async function takeoverOf(
-  { folder, stateFolder }: Place,
+  { folder, stateFolder }: DriveLocation,
   hasMinio: boolean,
   hasState: boolean,
 ): Promise<Drive["takeover"]> {

@@ -13,8 +13,8 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
-import { type Arrangement, arrange, ownDrives, type Situation, type Verdict } from "./arrange.ts";
-import { cannotUse, type Drive, inspectDrive, type Place, REBUILD_MARKER } from "./drive.ts";
+import { type Arrangement, arrange, type LayoutInput, ownDrives, type Verdict } from "./arrange.ts";
+import { cannotUse, type Drive, type DriveLocation, inspectDrive, REBUILD_MARKER } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
 import { saveLocation } from "./state-location.ts";
 
@@ -22,7 +22,7 @@ import { saveLocation } from "./state-location.ts";
 const DRIVE_WAIT_MS = 10_000;
 
 /** What a machine has decided at its start, besides what its drives know. */
-export interface Enrollment extends Pick<Situation, "fresh" | "newName"> {
+export interface Enrollment extends Pick<LayoutInput, "fresh" | "newName"> {
   /** The cluster as other machines know it now. Undefined if none was asked, or none answers. */
   readonly cluster: KnownCluster | undefined;
   readonly saveSecrets: (folder: string) => Promise<void>;
@@ -33,7 +33,7 @@ export interface Enrollment extends Pick<Situation, "fresh" | "newName"> {
 /** The drives of a machine. Only this class writes their layout records. */
 export class MachineLayout {
   drives: readonly Drive[] = [];
-  private readonly places: readonly Place[];
+  private readonly locations: readonly DriveLocation[];
   private readonly address: string;
   private readonly services: Services;
   private readonly mutex = new KeyedMutex();
@@ -45,8 +45,8 @@ export class MachineLayout {
   private arrangement: Arrangement | undefined;
   private clusterId: string | undefined;
 
-  constructor(places: readonly Place[], address: string, services: Services) {
-    this.places = places;
+  constructor(locations: readonly DriveLocation[], address: string, services: Services) {
+    this.locations = locations;
     this.address = address;
     this.services = services;
   }
@@ -57,7 +57,7 @@ export class MachineLayout {
   }
 
   async inspect(): Promise<void> {
-    this.drives = await Promise.all(this.places.map((place) => this.inspectOne(place)));
+    this.drives = await Promise.all(this.locations.map((location) => this.inspectOne(location)));
   }
 
   /**
@@ -89,7 +89,7 @@ export class MachineLayout {
   prepare(index: number): Promise<{ readonly node: string; readonly layout: Layout; readonly mountDepth: number }> {
     return this.mutex.run("", async () => {
       if (this.started.has(index)) {
-        const drive = await this.inspectOne(this.places[index] as Place);
+        const drive = await this.inspectOne(this.locations[index] as DriveLocation);
         const isSame = isDeepStrictEqual(drive, this.drives[index]);
         if (!isSame || this.arrange().verdicts[index]?.node) await this.update((i) => i === index);
       }
@@ -250,13 +250,13 @@ export class MachineLayout {
     return { ...rest, members: [...members, ...siblings], forgotten, leastReplicas: null, ownUrl };
   }
 
-  private inspectOne(place: Place): Promise<Drive> {
-    return this.bounded(place, () => inspectDrive(place)).catch((error: unknown) => {
-      return { ...place, state: "unreadable", problem: messageOf(error) };
+  private inspectOne(location: DriveLocation): Promise<Drive> {
+    return this.bounded(location, () => inspectDrive(location)).catch((error: unknown) => {
+      return { ...location, state: "unreadable", problem: messageOf(error) };
     });
   }
 
-  private async bounded<T>({ folder }: Place, work: () => Promise<T>): Promise<T> {
+  private async bounded<T>({ folder }: DriveLocation, work: () => Promise<T>): Promise<T> {
     const late = () => new CaskError("STORAGE_FAILED", `the drive ${folder} does not respond. Check or replace it`);
     if (this.busy.has(folder)) throw late();
     this.busy.add(folder);

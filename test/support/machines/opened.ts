@@ -3,23 +3,23 @@ import { serverSettings } from "../../../src/config/minio/translation.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { createLogger, LogRing } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { openMachine, type Surroundings } from "../../../src/launch/open-machine.ts";
+import { type LaunchServices, openMachine } from "../../../src/launch/open-machine.ts";
 
 export const ROOT_VARIABLES = { MINIO_ROOT_USER: "admin", MINIO_ROOT_PASSWORD: "a-long-password" };
 
-/** Surroundings whose log lines are added to `lines`. */
-export function surroundings(lines: string[] = [], signal = new AbortController().signal): Surroundings {
+/** LaunchServices whose log lines are added to `lines`. */
+export function launchServices(lines: string[] = [], signal = new AbortController().signal): LaunchServices {
   const output = { write: (line: string) => lines.push(JSON.parse(line).msg) > 0 };
   const log = createLogger({ level: "info", ring: new LogRing(), output });
   return { clock: new SystemClock(), random: new SystemRandom(), log, signal };
 }
 
 /** Does what `cask server` does before it starts nodes. Returns the settings of each, or why it does not start. */
-export async function opened(words: readonly string[], env: Environment = {}, around = surroundings()) {
-  const machine = await openMachine(words, { ...ROOT_VARIABLES, ...env }, around);
+export async function opened(args: readonly string[], env: Environment = {}, around = launchServices()) {
+  const machine = await openMachine(args, { ...ROOT_VARIABLES, ...env }, around);
   const settingsOf = async (index: number) => {
-    const { words, env, drive } = await machine.prepare(index);
-    return { ...loadConfig(serverSettings(words, env).env).config, ...drive, problem: "" };
+    const { args, env, drive } = await machine.prepare(index);
+    return { ...loadConfig(serverSettings(args, env).env).config, ...drive, problem: "" };
   };
   type Node = Partial<Awaited<ReturnType<typeof settingsOf>>>;
   const prepare = (index: number): Promise<Node> =>

@@ -2,20 +2,20 @@ import { mkdir, readdir } from "node:fs/promises";
 import type { ObjectCannedACL, StorageClass } from "@aws-sdk/client-s3";
 import { forEachOf } from "../../../core/async/concurrently.ts";
 import { type Call, unless } from "../call.ts";
-import { type Attributes, type Entry, HEADER_FIELDS, type Place, placeAt } from "../places.ts";
+import { type Attributes, type CopyEndpoint, type Entry, endpointAt, HEADER_FIELDS } from "../copy-endpoints.ts";
 import { bucketsOf, hasObjects, refuseEmptyFolder, withoutEmptyFolders, withSlash } from "../remote.ts";
 
 const CONCURRENCY = 4;
 
 /** As with rsync, `folder/` means its contents, and `folder` the folder itself. */
 export async function copy(call: Call, ...operands: string[]): Promise<void> {
-  const to = await placeAt(call, withoutEmptyFolders(operands.pop() as string));
+  const to = await endpointAt(call, withoutEmptyFolders(operands.pop() as string));
   const attributes = attributesOf(call);
   const isIntoFolder = call.has("recursive") || (await to.isFolder());
   if (operands.length > 1 && !isIntoFolder) throw new Error(`several sources need a folder: write ${to.name}/`);
   let count = 0;
   const copyFrom = async (source: string) => {
-    const from = await placeAt(call, source);
+    const from = await endpointAt(call, source);
     const into = isIntoFolder && !source.endsWith("/") ? to.child(from.baseName) : to;
     checkEnds(from, into);
     if (!(await from.isFolder())) {
@@ -34,8 +34,8 @@ export async function copy(call: Call, ...operands: string[]): Promise<void> {
 }
 
 export async function mirror(call: Call, source: string, target: string): Promise<void> {
-  const from = await placeAt(call, source);
-  const to = await placeAt(call, withoutEmptyFolders(target));
+  const from = await endpointAt(call, source);
+  const to = await endpointAt(call, withoutEmptyFolders(target));
   const attributes = attributesOf(call);
   if (from.remote) refuseEmptyFolder(source);
   checkEnds(from, to);
@@ -67,20 +67,20 @@ export async function mirror(call: Call, source: string, target: string): Promis
   });
 }
 
-async function topFoldersOf({ name, remote }: Place): Promise<string[]> {
+async function topFoldersOf({ name, remote }: CopyEndpoint): Promise<string[]> {
   if (remote?.Bucket) throw new Error("name a bucket in the target");
   if (remote) return (await bucketsOf(remote)).map(({ Bucket }) => Bucket);
   return (await readdir(name, { withFileTypes: true })).filter((each) => each.isDirectory()).map((each) => each.name);
 }
 
-function checkEnds(from: Place, to: Place): void {
+function checkEnds(from: CopyEndpoint, to: CopyEndpoint): void {
   // Otherwise a mistyped alias would become a local folder, and the script would succeed.
   if (!from.remote && !to.remote)
     throw new Error(`neither ${from.name} nor ${to.name} begins with an alias: run mc alias set`);
   if (to.name.startsWith(withSlash(from.name))) throw new Error("a folder can't be copied into itself");
 }
 
-async function transfer(call: Call, from: Place, to: Place, given: Attributes): Promise<void> {
+async function transfer(call: Call, from: CopyEndpoint, to: CopyEndpoint, given: Attributes): Promise<void> {
   const { body, size, attributes } = await from.read();
   try {
     await to.write({ body, size, attributes: { ...attributes, ...given } });

@@ -1,7 +1,7 @@
 import { basename } from "node:path/posix";
 import { type Call, forEachTarget, unless } from "../call.ts";
+import { endpointAt, HEADER_FIELDS } from "../copy-endpoints.ts";
 import { durationMsOf } from "../input.ts";
-import { HEADER_FIELDS, placeAt } from "../places.ts";
 import {
   asPrefix,
   bucketsOf,
@@ -92,7 +92,7 @@ export const stat = forEachTarget(async (call, target) => {
 });
 
 export const cat = forEachTarget(async (call, target) => {
-  for await (const chunk of (await (await placeAt(call, target)).read()).body) await call.write(chunk);
+  for await (const chunk of (await (await endpointAt(call, target)).read()).body) await call.write(chunk);
 });
 
 export const remove = forEachTarget(async (call, target) => {

@@ -39,11 +39,11 @@ export interface Entry {
 }
 
 /** One end of a copy: a file or folder on this machine, or an object or prefix on a server. */
-export interface Place {
+export interface CopyEndpoint {
   readonly name: string;
   readonly baseName: string;
   readonly remote?: Remote;
-  child(path: string): Place;
+  child(path: string): CopyEndpoint;
   isFolder(): Promise<boolean>;
   walk(): AsyncGenerator<Entry>;
   read(): Promise<Content>;
@@ -51,12 +51,12 @@ export interface Place {
   remove(): Promise<unknown>;
 }
 
-export async function placeAt(call: Call, target: string): Promise<Place> {
+export async function endpointAt(call: Call, target: string): Promise<CopyEndpoint> {
   const isRemote = (await readAliases(call)).has(target.split("/")[0] as string);
   return isRemote ? onServer(await remoteAt(call, target)) : onDisk(target);
 }
 
-function onDisk(name: string): Place {
+function onDisk(name: string): CopyEndpoint {
   return {
     name,
     baseName: basename(resolve(name)),
@@ -100,7 +100,7 @@ async function* filesIn(root: string, folder: string): AsyncGenerator<Entry> {
   }
 }
 
-function onServer(remote: Remote): Place {
+function onServer(remote: Remote): CopyEndpoint {
   const { s3, alias, Bucket, Key } = remote;
   const prefix = withSlash(Key);
   return {
