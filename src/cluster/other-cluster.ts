@@ -1,5 +1,6 @@
 import type { Clock } from "../core/async/clock.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import { lacks } from "../peer/capabilities.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 
 const SHOWN_MS = 60_000;
@@ -62,9 +63,8 @@ export class OtherClusters {
   }
 }
 
-/** Such a node would ignore quotas and stored keys, and undo changes of tags and ACLs. */
 export function isTooOld({ version }: NodeInfo): boolean {
-  return version.startsWith("0.1.");
+  return lacks("membership", { version });
 }
 
 /** Whether `node` is a member that lost its volume. Clusters from one manifest have equal UUIDs and addresses. */

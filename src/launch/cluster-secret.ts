@@ -9,56 +9,99 @@ import type { Drive } from "./layout/drive.ts";
 import type { MachineLayout } from "./layout/machine-layout.ts";
 import { damagedSecret, joinSecrets, lockedSecret, openSecrets, saveSecrets, setAside } from "./layout/secrets.ts";
 
-interface Choice {
+interface SecretSources {
   readonly start: LocalCommand;
   readonly config: Config;
   readonly layout: Pick<MachineLayout, "own" | "drives">;
   readonly random: Random;
-  /** Whether the command line is a distributed one. */
   readonly isDistributedLine: boolean;
 }
 
-/** The operator's secret wins. A distributed command line derives one, and a lone server generates one. */
-export async function chooseSecrets({ start, config, layout, random, isDistributedLine }: Choice) {
-  const drives = [...layout.own, ...layout.drives.filter(({ state }) => state === "empty")];
+interface ChosenSecrets {
+  readonly current: string;
+  /** Secrets that this machine used before. Stored access keys and backups may still be encrypted with them. */
+  readonly former: readonly string[];
+  /** Whether the current secret exists only on the drives. */
+  readonly isGenerated: boolean;
+  readonly keys: DriveKeys;
+  /** Writes the generated and derived secrets to a drive. */
+  readonly save: (folder: string) => Promise<void>;
+}
+
+/** The secrets that were found on one drive. */
+type DriveCopy = ReturnType<typeof openSecrets> & { readonly folder: string };
+
+/**
+ * Chooses the cluster secret. The operator's own comes first. Without one, a distributed command line derives it from the
+ * root credentials, and any other server uses the one on its drives, or generates one.
+ *
+ * Stored access keys are encrypted with the secret, so a server that replaced it by mistake would lock all users out.
+ * Wherever the former secret is merely unavailable, this rejects with BAD_CONFIG instead.
+ */
+export async function chooseSecrets(sources: SecretSources): Promise<ChosenSecrets> {
+  const { start, config, layout, random } = sources;
   const given = isSet(start.env, "CASK_CLUSTER_SECRET") ? config.CASK_CLUSTER_SECRET : undefined;
-  const root = isDistributedLine && !given ? config.CASK_ADMIN_KEY : undefined;
-  if (root && !config.CASK_CLUSTER_SECRET_OLD && hadGivenSecret(layout.own)) {
-    throw cannotStart(
-      "this machine last ran with CASK_CLUSTER_SECRET, which the stored access keys need. Keep it set, or start all machines once with it as CASK_CLUSTER_SECRET_OLD",
-    );
-  }
-  const derived = root && deriveSecret(`${root.name}:${root.secret}`);
+  const derived = given ? undefined : deriveFromRoot(sources);
+
   const keys = new DriveKeys(config.CASK_ENCRYPTION_KEYS);
+  const drives = [...layout.own, ...layout.drives.filter(({ state }) => state === "empty")];
   const copies = drives.map(({ folder, secrets }) => ({ folder, ...openSecrets(secrets, keys.keyring) }));
   const stored = joinSecrets(copies, derived);
   const save = (folder: string) => saveSecrets(folder, stored, keys, random);
+
   let current = given ?? derived ?? stored.generated;
-  const locked = copies.find(({ lockedBy }) => lockedBy.length > 0);
-  // A start without any master key would store the secret in the clear.
-  if (locked && !given && (current === undefined || keys.keyring.isEmpty)) {
-    const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
-    throw cannotStart(
-      `${lockedSecret(locked.folder, locked.lockedBy)}. To do without it, see "The cluster secret" in docs/encryption.md. If it is lost, add ${lost} instead. Stored access keys may then stop working`,
-    );
-  }
+  const wouldStorePlaintext = !given && keys.keyring.isEmpty;
+  if (current === undefined || wouldStorePlaintext) assertNoneLocked(copies);
   if (current === undefined) {
-    const damaged = copies.find(({ isDamaged }) => isDamaged);
-    if (damaged) throw damagedSecret(damaged.folder);
-    const hasNeighbors = isSet(start.env, "CASK_NEIGHBORS");
-    if (hasNeighbors && (isDistributedLine || start.folders.length > 1))
-      throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
-    for (const { folder, files } of copies) {
-      const [lostKey] = files.generated.lockedBy;
-      if (lostKey) await setAside(folder, lostKey);
-    }
-    current = stored.generated = random.hex(24);
+    current = await generateSecret(sources, copies);
+    stored.generated = current;
     // The operator must copy it to the machines for which this one is about to wait.
-    if (hasNeighbors) await save(start.folders[0]);
+    if (isSet(start.env, "CASK_NEIGHBORS")) await save(start.folders[0]);
   }
+
   const known = new Set([...stored.variants, ...stored.derived, ...secretsOfCutPassword(start)]);
   const former = [...known].filter((secret) => secret !== current);
   return { current, former, isGenerated: !given && !derived, keys, save };
+}
+
+/** Returns undefined unless the command line is a distributed one, and there is a root user. */
+function deriveFromRoot({ config, layout, isDistributedLine }: SecretSources): string | undefined {
+  const root = config.CASK_ADMIN_KEY;
+  if (!isDistributedLine || !root) return undefined;
+  if (hadGivenSecret(layout.own) && !config.CASK_CLUSTER_SECRET_OLD) {
+    const problem = "this machine last ran with CASK_CLUSTER_SECRET, which the stored access keys need";
+    throw cannotStart(`${problem}. Keep it set, or start all machines once with it as CASK_CLUSTER_SECRET_OLD`);
+  }
+  return deriveSecret(`${root.name}:${root.secret}`);
+}
+
+/** Throws if a drive's secrets are encrypted with a master key that is neither configured nor declared lost. */
+function assertNoneLocked(copies: readonly DriveCopy[]): void {
+  const locked = copies.find(({ lockedBy }) => lockedBy.length > 0);
+  if (!locked) return;
+  const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
+  const sentences = [
+    lockedSecret(locked.folder, locked.lockedBy),
+    'To do without it, see "The cluster secret" in docs/encryption.md',
+    `If it is lost, add ${lost} instead`,
+    "Stored access keys may then stop working",
+  ];
+  throw cannotStart(sentences.join(". "));
+}
+
+async function generateSecret(
+  { start, random, isDistributedLine }: SecretSources,
+  copies: readonly DriveCopy[],
+): Promise<string> {
+  const damaged = copies.find(({ isDamaged }) => isDamaged);
+  if (damaged) throw damagedSecret(damaged.folder);
+  const needsSharedSecret = isSet(start.env, "CASK_NEIGHBORS") && (isDistributedLine || start.folders.length > 1);
+  if (needsSharedSecret) throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
+  for (const { folder, files } of copies) {
+    const [lostKeyId] = files.generated.lockedBy;
+    if (lostKeyId) await setAside(folder, lostKeyId);
+  }
+  return random.hex(24);
 }
 
 /** The master keys with which a machine encrypts the secrets on its drives. */
@@ -97,7 +140,10 @@ function secretsOfCutPassword(start: LocalCommand): string[] {
   }
 }
 
-/** Without a record, that is assumed unless the drives show a lone server with a secret of its own. */
+/**
+ * Whether the machine last ran with CASK_CLUSTER_SECRET. Without a layout record, that is assumed unless the drives show a
+ * derived secret, or a lone server with a generated one.
+ */
 function hadGivenSecret(drives: readonly Drive[]): boolean {
   if (!drives[0]) return false;
   const { record, secrets, known } = drives[0];

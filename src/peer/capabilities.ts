@@ -9,6 +9,8 @@ type Exclusions = { readonly field?: keyof Header; readonly versions?: RegExp; r
 const BEFORE_0_4 = /^0\.[0-3]\./;
 
 const CAPABILITIES = {
+  /** Can be a member at all. Version 0.1 would ignore quotas and stored keys, and undo changes of tags and ACLs. */
+  membership: { versions: /^0\.1\./ },
   /** Keeps noncurrent versions and deleted objects as long as the bucket's settings say. */
   versioning: { role: "older" },
   retiredSeries: { field: "answers" },

@@ -2,8 +2,43 @@ import type { Call } from "./call.ts";
 
 type Run = (call: Call, ...operands: string[]) => Promise<void>;
 
-/** `operands` also says how many there may be. A flag that ends with `=` takes a value. */
-export type Command = readonly [run: Run, operands: string, flags?: string];
+export interface Operand {
+  /** How the usage text shows it, such as `[SECRET]` or `TARGET...`. */
+  readonly usage: string;
+  readonly isOptional: boolean;
+  readonly isRepeated: boolean;
+  /** A secret may begin with a dash without being a flag. */
+  readonly isSecret: boolean;
+}
+
+export interface Flag {
+  readonly name: string;
+  readonly takesValue: boolean;
+}
+
+export interface Command {
+  readonly run: Run;
+  readonly operands: readonly Operand[];
+  readonly flags: readonly Flag[];
+}
+
+function command(run: Run, operands: string, flags = ""): Command {
+  return { run, operands: operands.split(" ").map(operandOf), flags: flagsOf(flags) };
+}
+
+function operandOf(usage: string): Operand {
+  return {
+    usage,
+    isOptional: usage.startsWith("["),
+    isRepeated: usage.endsWith("..."),
+    isSecret: usage === "[SECRET]",
+  };
+}
+
+/** Parses names that are separated by spaces. One that ends with `=` takes a value. */
+export function flagsOf(names: string): Flag[] {
+  return (names.match(/\S+/g) ?? []).map((name) => ({ name: name.replace("=", ""), takesValue: name.endsWith("=") }));
+}
 
 /** Modules load on use, so that health checks with `mc ready` don't pay for the S3 SDK. */
 function from<Name extends string>(load: () => Promise<Record<Name, Run>>): (name: Name, ...first: string[]) => Run {
@@ -23,65 +58,65 @@ const health = from(() => import("./commands/ready.ts"));
 const lifecycle = from(() => import("./commands/lifecycle.ts"));
 const objects = from(() => import("./commands/objects.ts"));
 
-export const GLOBAL_FLAGS = "config-dir= json insecure quiet no-color disable-pager debug";
+export const GLOBAL_FLAGS = flagsOf("config-dir= json insecure quiet no-color disable-pager debug");
 const ACCOUNT_FLAGS = "secret-key= policy= name= description= expiry= expiry-duration=";
 const RULE_FLAGS =
   "id= prefix= tags= expire-days= expiry-date= expire-delete-marker noncurrent-expire-days= noncurrent-expire-newer=";
 
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   Object.entries<Command>({
-    "alias set": [alias("set"), "ALIAS URL [KEY] [SECRET] [API]", "api= path="],
-    "alias ls": [alias("list"), "[ALIAS]"],
-    "alias rm": [alias("remove"), "ALIAS"],
-    ready: [health("ready"), "ALIAS", "cluster-read maintenance"],
-    mb: [buckets("make"), "TARGET...", "ignore-existing with-lock with-versioning region="],
-    rb: [buckets("remove"), "TARGET...", "force dangerous"],
-    ls: [objects("list"), "TARGET...", "recursive summarize"],
-    stat: [objects("stat"), "TARGET..."],
-    cat: [objects("cat"), "TARGET..."],
-    rm: [objects("remove"), "TARGET...", "recursive force dangerous versions older-than="],
-    cp: [copy("copy"), "SOURCE... TARGET", "recursive attr= tags= storage-class="],
-    mirror: [copy("mirror"), "SOURCE TARGET", "overwrite remove exclude= attr= storage-class= region="],
-    "anonymous set": [anonymous("set"), "PERMISSION TARGET", "recursive"],
-    "anonymous set-json": [anonymous("setJson"), "FILE TARGET"],
-    "anonymous get": [anonymous("get"), "TARGET"],
-    "anonymous get-json": [anonymous("getJson"), "TARGET"],
-    "anonymous ls": [anonymous("list"), "TARGET"],
-    "version enable": [buckets("setVersioning", "Enabled"), "TARGET"],
-    "version suspend": [buckets("setVersioning", "Suspended"), "TARGET"],
-    "version info": [buckets("showVersioning"), "TARGET"],
-    "ilm add": [lifecycle("add"), "TARGET", RULE_FLAGS],
-    "ilm ls": [lifecycle("list"), "TARGET"],
-    "ilm rm": [lifecycle("remove"), "TARGET", "id= all force"],
-    "ilm import": [lifecycle("importRules"), "TARGET"],
-    "ilm export": [lifecycle("exportRules"), "TARGET"],
-    "event add": [events("add"), "TARGET ARN", "event= prefix= suffix= ignore-existing"],
-    "event ls": [events("list"), "TARGET [ARN]"],
-    "event rm": [events("remove"), "TARGET [ARN]", "event= prefix= suffix= force"],
-    "admin info": [admin("info"), "ALIAS"],
-    "admin user add": [admin("addUser"), "ALIAS [USER] [SECRET]"],
-    "admin user ls": [admin("listUsers"), "ALIAS"],
-    "admin user info": [admin("showUser"), "ALIAS USER"],
-    "admin user rm": [admin("removeUser"), "ALIAS USER"],
-    "admin user enable": [admin("setStatus", "Enabled"), "ALIAS USER"],
-    "admin user disable": [admin("setStatus", "Disabled"), "ALIAS USER"],
-    "admin policy create": [admin("createPolicy"), "ALIAS POLICY FILE"],
-    "admin policy ls": [admin("listPolicies"), "ALIAS"],
-    "admin policy info": [admin("showPolicy"), "ALIAS POLICY"],
-    "admin policy rm": [admin("removePolicy"), "ALIAS POLICY"],
-    "admin policy attach": [admin("attach", "attach"), "ALIAS POLICY...", "user="],
-    "admin policy detach": [admin("attach", "detach"), "ALIAS POLICY...", "user="],
-    "admin policy set": [admin("setPolicy", "set"), "ALIAS POLICY user=USER"],
-    "admin policy update": [admin("setPolicy", "attach"), "ALIAS POLICY user=USER"],
-    "admin policy unset": [admin("setPolicy", "detach"), "ALIAS POLICY user=USER"],
-    "admin policy entities": [admin("listAttachments"), "ALIAS", "user= policy="],
-    "admin accesskey create": [accounts("create"), "ALIAS [USER]", `access-key= ${ACCOUNT_FLAGS}`],
-    "admin accesskey edit": [accounts("edit", ""), "ALIAS KEY", ACCOUNT_FLAGS],
-    "admin accesskey ls": [accounts("list"), "ALIAS [USER]"],
-    "admin accesskey info": [accounts("show"), "ALIAS KEY"],
-    "admin accesskey rm": [accounts("remove"), "ALIAS KEY"],
-    "admin accesskey enable": [accounts("edit", "on"), "ALIAS KEY"],
-    "admin accesskey disable": [accounts("edit", "off"), "ALIAS KEY"],
+    "alias set": command(alias("set"), "ALIAS URL [KEY] [SECRET] [API]", "api= path="),
+    "alias ls": command(alias("list"), "[ALIAS]"),
+    "alias rm": command(alias("remove"), "ALIAS"),
+    ready: command(health("ready"), "ALIAS", "cluster-read maintenance"),
+    mb: command(buckets("make"), "TARGET...", "ignore-existing with-lock with-versioning region="),
+    rb: command(buckets("remove"), "TARGET...", "force dangerous"),
+    ls: command(objects("list"), "TARGET...", "recursive summarize"),
+    stat: command(objects("stat"), "TARGET..."),
+    cat: command(objects("cat"), "TARGET..."),
+    rm: command(objects("remove"), "TARGET...", "recursive force dangerous versions older-than="),
+    cp: command(copy("copy"), "SOURCE... TARGET", "recursive attr= tags= storage-class="),
+    mirror: command(copy("mirror"), "SOURCE TARGET", "overwrite remove exclude= attr= storage-class= region="),
+    "anonymous set": command(anonymous("set"), "PERMISSION TARGET", "recursive"),
+    "anonymous set-json": command(anonymous("setJson"), "FILE TARGET"),
+    "anonymous get": command(anonymous("get"), "TARGET"),
+    "anonymous get-json": command(anonymous("getJson"), "TARGET"),
+    "anonymous ls": command(anonymous("list"), "TARGET"),
+    "version enable": command(buckets("setVersioning", "Enabled"), "TARGET"),
+    "version suspend": command(buckets("setVersioning", "Suspended"), "TARGET"),
+    "version info": command(buckets("showVersioning"), "TARGET"),
+    "ilm add": command(lifecycle("add"), "TARGET", RULE_FLAGS),
+    "ilm ls": command(lifecycle("list"), "TARGET"),
+    "ilm rm": command(lifecycle("remove"), "TARGET", "id= all force"),
+    "ilm import": command(lifecycle("importRules"), "TARGET"),
+    "ilm export": command(lifecycle("exportRules"), "TARGET"),
+    "event add": command(events("add"), "TARGET ARN", "event= prefix= suffix= ignore-existing"),
+    "event ls": command(events("list"), "TARGET [ARN]"),
+    "event rm": command(events("remove"), "TARGET [ARN]", "event= prefix= suffix= force"),
+    "admin info": command(admin("info"), "ALIAS"),
+    "admin user add": command(admin("addUser"), "ALIAS [USER] [SECRET]"),
+    "admin user ls": command(admin("listUsers"), "ALIAS"),
+    "admin user info": command(admin("showUser"), "ALIAS USER"),
+    "admin user rm": command(admin("removeUser"), "ALIAS USER"),
+    "admin user enable": command(admin("setStatus", "Enabled"), "ALIAS USER"),
+    "admin user disable": command(admin("setStatus", "Disabled"), "ALIAS USER"),
+    "admin policy create": command(admin("createPolicy"), "ALIAS POLICY FILE"),
+    "admin policy ls": command(admin("listPolicies"), "ALIAS"),
+    "admin policy info": command(admin("showPolicy"), "ALIAS POLICY"),
+    "admin policy rm": command(admin("removePolicy"), "ALIAS POLICY"),
+    "admin policy attach": command(admin("attach", "attach"), "ALIAS POLICY...", "user="),
+    "admin policy detach": command(admin("attach", "detach"), "ALIAS POLICY...", "user="),
+    "admin policy set": command(admin("setPolicy", "set"), "ALIAS POLICY user=USER"),
+    "admin policy update": command(admin("setPolicy", "attach"), "ALIAS POLICY user=USER"),
+    "admin policy unset": command(admin("setPolicy", "detach"), "ALIAS POLICY user=USER"),
+    "admin policy entities": command(admin("listAttachments"), "ALIAS", "user= policy="),
+    "admin accesskey create": command(accounts("create"), "ALIAS [USER]", `access-key= ${ACCOUNT_FLAGS}`),
+    "admin accesskey edit": command(accounts("edit", ""), "ALIAS KEY", ACCOUNT_FLAGS),
+    "admin accesskey ls": command(accounts("list"), "ALIAS [USER]"),
+    "admin accesskey info": command(accounts("show"), "ALIAS KEY"),
+    "admin accesskey rm": command(accounts("remove"), "ALIAS KEY"),
+    "admin accesskey enable": command(accounts("edit", "on"), "ALIAS KEY"),
+    "admin accesskey disable": command(accounts("edit", "off"), "ALIAS KEY"),
   }),
 );
 

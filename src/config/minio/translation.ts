@@ -80,16 +80,25 @@ const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | u
 };
 
 /** Variables that promise what cask does not do. They stop the start unless they are `off`. */
-const PROMISES: ReadonlyArray<readonly [names: RegExp, why: string]> = [
-  [/^MINIO_(SSE_|KMS_(?!(SECRET_KEY(_FILE)?|AUTO_ENCRYPTION)$))/, "cask uses no KMS: set MINIO_KMS_SECRET_KEY"],
-  [/^MINIO_IDENTITY_OPENID_ROLE_POLICY/, "some issuers give everybody a token for any audience: use CASK_OPENID_RULES"],
-  [/^MINIO_IDENTITY_OPENID_/, "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME"],
-  [/^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, "cask asks no other service who may do what"],
-  [/^MINIO_AUDIT_/, "cask writes its audit log only to a file: set CASK_AUDIT_LOG"],
-  [/^MINIO_WORM$/, "use object lock instead"],
-  [/^MINIO_CERT_PASSWD$/, "cask needs a private key without a password"],
-  [/^MINIO_CONFIG$/, "cask does not read this file"],
-  [/^MINIO_DISTRIBUTED_/, "name the machines in the command line: cask server http://host{1...4}/data"],
+const PROMISES: readonly { readonly names: RegExp; readonly why: string }[] = [
+  {
+    names: /^MINIO_(SSE_|KMS_(?!(SECRET_KEY(_FILE)?|AUTO_ENCRYPTION)$))/,
+    why: "cask uses no KMS: set MINIO_KMS_SECRET_KEY",
+  },
+  {
+    names: /^MINIO_IDENTITY_OPENID_ROLE_POLICY/,
+    why: "some issuers give everybody a token for any audience: use CASK_OPENID_RULES",
+  },
+  {
+    names: /^MINIO_IDENTITY_OPENID_/,
+    why: "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME",
+  },
+  { names: /^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, why: "cask asks no other service who may do what" },
+  { names: /^MINIO_AUDIT_/, why: "cask writes its audit log only to a file: set CASK_AUDIT_LOG" },
+  { names: /^MINIO_WORM$/, why: "use object lock instead" },
+  { names: /^MINIO_CERT_PASSWD$/, why: "cask needs a private key without a password" },
+  { names: /^MINIO_CONFIG$/, why: "cask does not read this file" },
+  { names: /^MINIO_DISTRIBUTED_/, why: "name the machines in the command line: cask server http://host{1...4}/data" },
 ];
 
 /** These are translated, or concern only the login to MinIO's console. */
@@ -149,10 +158,10 @@ function* configFileWarnings({ ambiguous, foreign }: MinioVariables): Iterable<s
 function apply(start: TranslationInput): Record<"made" | "origins", Environment> {
   try {
     const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
-    const traced = rows.map(([name, translate]) => [name, ...start.minio.traced(() => translate(start))] as const);
+    const traced = rows.map(([name, translate]) => ({ name, ...start.minio.traced(() => translate(start)) }));
     return {
-      made: Object.fromEntries(traced.map(([name, value]) => [name, value])),
-      origins: Object.fromEntries(traced.map(([name, , variables]) => [name, variables.join(", ")])),
+      made: Object.fromEntries(traced.map(({ name, result }) => [name, result])),
+      origins: Object.fromEntries(traced.map(({ name, names }) => [name, names.join(", ")])),
     };
   } catch (error) {
     if (error instanceof CaskError || systemCode(error) === undefined) throw error;
@@ -176,7 +185,7 @@ function* brokenPromises(minio: MinioVariables): Iterable<string> {
     yield "MINIO_STORAGE_CLASS_STANDARD: cask stores whole replicas (CASK_REPLICATION), without parity";
   }
   for (const name of minio.unread()) {
-    const [, why] = PROMISES.find(([names]) => names.test(name)) ?? [];
+    const why = PROMISES.find(({ names }) => names.test(name))?.why;
     if (why !== undefined && !OF_OPEN_ID.test(name) && !minio.isOff(name) && !isSwitchedOff(minio, name))
       yield `${name}: ${why}`;
   }

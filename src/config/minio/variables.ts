@@ -72,10 +72,10 @@ export class MinioVariables {
   }
 
   /** Returns the result of `translate`, and the variables that it read and that are set. */
-  traced<T>(translate: () => T): [result: T, names: string[]] {
+  traced<T>(translate: () => T): { result: T; names: string[] } {
     const count = this.read.length;
     const result = translate();
-    return [result, [...new Set(this.read.slice(count))].filter((name) => this.values.has(name))];
+    return { result, names: [...new Set(this.read.slice(count))].filter((name) => this.values.has(name)) };
   }
 
   unread(): string[] {

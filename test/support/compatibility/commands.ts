@@ -36,7 +36,8 @@ function* serverFlags(checkout: Checkout): Iterable<string> {
 async function* mcCommands(checkout: Checkout): AsyncIterable<string> {
   const { COMMANDS, COMMAND_SYNONYMS, FLAG_SYNONYMS, GLOBAL_FLAGS } = await checkout.import("src/cli/mc/commands.ts");
   yield* mcFlags("cask mc", GLOBAL_FLAGS);
-  for (const [name, [, , flags]] of COMMANDS) {
+  for (const [name, command] of COMMANDS) {
+    const flags = command.flags ?? command[2];
     yield `cask mc ${name}`;
     if (flags) yield* mcFlags(`cask mc ${name}`, flags);
   }
@@ -44,7 +45,10 @@ async function* mcCommands(checkout: Checkout): AsyncIterable<string> {
   for (const [synonym, flag] of FLAG_SYNONYMS) yield `cask mc ${withDashes(synonym)} (means ${withDashes(flag)})`;
 }
 
-function mcFlags(command: string, flags: string): string[] {
+/** Version 0.5 declares a command as a tuple, and its flags as one string. */
+function mcFlags(command: string, flags: string | readonly { name: string; takesValue: boolean }[]): string[] {
+  if (typeof flags !== "string")
+    return flags.map(({ name, takesValue }) => `${command} --${name}${takesValue ? " VALUE" : ""}`);
   return flags.split(" ").map((flag) => `${command} --${flag.replace("=", " VALUE")}`);
 }
 

@@ -7,7 +7,7 @@ import { type LaunchServices, openMachine } from "../../../src/launch/open-machi
 
 export const ROOT_VARIABLES = { MINIO_ROOT_USER: "admin", MINIO_ROOT_PASSWORD: "a-long-password" };
 
-/** LaunchServices whose log lines are added to `lines`. */
+/** Returns services whose log lines are added to `lines`. */
 export function launchServices(lines: string[] = [], signal = new AbortController().signal): LaunchServices {
   const output = { write: (line: string) => lines.push(JSON.parse(line).msg) > 0 };
   const log = createLogger({ level: "info", ring: new LogRing(), output });
