@@ -19,7 +19,7 @@ import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
-import type { Place } from "../peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import { DeletedBuckets } from "./deleted-buckets.ts";
 import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
@@ -169,7 +169,7 @@ export class Buckets {
   }
 
   /** Whether anonymous clients may read the object. A policy may admit only some, by their address or headers. */
-  isPublic({ bucket, name, acl }: Place & Pick<ObjectAttributes, "acl">): boolean {
+  isPublic({ bucket, name, acl }: ObjectLocation & Pick<ObjectAttributes, "acl">): boolean {
     const sources = { key: [], anonymous: [], bucket: this.statements(bucket) };
     return evaluate(
       sources,
@@ -193,7 +193,7 @@ export class Buckets {
    * Throws QUOTA_EXCEEDED unless the bucket has room for an object. Noncurrent versions count, and for a part so do all
    * other parts in the bucket. Without versioning, an overwrite that is not larger is always allowed.
    */
-  checkQuota({ bucket, name }: Place, sizeBytes: number): void {
+  checkQuota({ bucket, name }: ObjectLocation, sizeBytes: number): void {
     const { table } = this.metastore;
     const uploadId = uploadOf({ bucket, name });
     const upload = uploadId === null ? null : table.version(uploadId);
@@ -208,7 +208,7 @@ export class Buckets {
   }
 
   /** `reservedBytes`: the size of incomplete multipart uploads to other keys. */
-  private checkRoom({ bucket, name }: Place, sizeBytes: number, reservedBytes: number): void {
+  private checkRoom({ bucket, name }: ObjectLocation, sizeBytes: number, reservedBytes: number): void {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
     if (quotaBytes === null) return;

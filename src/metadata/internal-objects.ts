@@ -1,5 +1,5 @@
 /** Where the parts of multipart uploads and sidecars are stored. They have data, so they are objects, not records. */
-import type { Place } from "../peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import { isInternal, SYSTEM_BUCKET } from "./object-version.ts";
 
 /** Maps keys to the locations of one kind of internal object, and back. */
@@ -7,9 +7,9 @@ function below(prefix: string) {
   return {
     bucket: SYSTEM_BUCKET,
     prefix,
-    at: (key: string): Place => ({ bucket: SYSTEM_BUCKET, name: prefix + key }),
-    keyOf: (place: Place) =>
-      isInternal(place) && place.name.startsWith(prefix) ? place.name.slice(prefix.length) : null,
+    at: (key: string): ObjectLocation => ({ bucket: SYSTEM_BUCKET, name: prefix + key }),
+    keyOf: (location: ObjectLocation) =>
+      isInternal(location) && location.name.startsWith(prefix) ? location.name.slice(prefix.length) : null,
   };
 }
 
@@ -19,7 +19,7 @@ export const ALL_PARTS = below("parts/");
 export const partsOf = (uploadId: string) => below(`${ALL_PARTS.prefix}${uploadId}/`);
 
 /** Returns the multipart upload that a part belongs to, or null for any other object. */
-export const uploadOf = (place: Place) => ALL_PARTS.keyOf(place)?.split("/")[0] ?? null;
+export const uploadOf = (location: ObjectLocation) => ALL_PARTS.keyOf(location)?.split("/")[0] ?? null;
 
 /** A key is the id of the version that the sidecar describes. */
 export const ALL_SIDECARS = below("sidecars/");

@@ -50,13 +50,13 @@ export class ObjectContent {
   }
 
   async openRange(_sizeBytes: number, range: ByteRange, signal: AbortSignal): Promise<Opened> {
-    const places = placesOf(this.parts, range);
-    const [place, ...more] = places;
-    if (place && more.length === 0) return this.openPlace(place, signal);
-    return joined(places, (each) => this.openPlace(each, signal));
+    const partRanges = partRangesOf(this.parts, range);
+    const [partRange, ...more] = partRanges;
+    if (partRange && more.length === 0) return this.openPartRange(partRange, signal);
+    return joined(partRanges, (each) => this.openPartRange(each, signal));
   }
 
-  private async openPlace({ part, range }: Place, signal: AbortSignal): Promise<Opened> {
+  private async openPartRange({ part, range }: PartRange, signal: AbortSignal): Promise<Opened> {
     const isWhole = range.start === 0 && range.end === part.sizeBytes - 1;
     if (isWhole) return this.openPart(part, signal);
     const read = (bytes: ByteRange) =>
@@ -100,29 +100,32 @@ function bytesMissing(error: unknown): never {
 }
 
 /** A range of the data of one part. */
-interface Place {
+interface PartRange {
   readonly part: ObjectPart;
   readonly range: ByteRange;
 }
 
-function placesOf(parts: readonly ObjectPart[], { start, end }: ByteRange): Place[] {
-  const places: Place[] = [];
+function partRangesOf(parts: readonly ObjectPart[], { start, end }: ByteRange): PartRange[] {
+  const partRanges: PartRange[] = [];
   let begin = 0;
   for (const part of parts) {
     const range = { start: Math.max(0, start - begin), end: Math.min(part.sizeBytes - 1, end - begin) };
-    if (range.start <= range.end) places.push({ part, range });
+    if (range.start <= range.end) partRanges.push({ part, range });
     begin += part.sizeBytes;
   }
-  return places;
+  return partRanges;
 }
 
 /** Opens the first part now, so that missing data is reported before the response begins. */
-async function joined(places: readonly Place[], open: (place: Place) => Promise<Opened>): Promise<Opened> {
-  const [first, ...rest] = places;
+async function joined(
+  partRanges: readonly PartRange[],
+  open: (partRange: PartRange) => Promise<Opened>,
+): Promise<Opened> {
+  const [first, ...rest] = partRanges;
   let current = first && (await open(first));
   async function* chunks() {
-    for (const place of [null, ...rest]) {
-      if (place) current = await open(place);
+    for (const partRange of [null, ...rest]) {
+      if (partRange) current = await open(partRange);
       if (current) yield* chunksOf(current);
       close();
     }
@@ -131,7 +134,7 @@ async function joined(places: readonly Place[], open: (place: Place) => Promise<
     if (current) closeOpened(current);
     current = undefined;
   };
-  const sizeBytes = places.reduce((sum, { range }) => sum + range.end - range.start + 1, 0);
+  const sizeBytes = partRanges.reduce((sum, { range }) => sum + range.end - range.start + 1, 0);
   return { kind: "stream", sizeBytes, chunks: chunks(), close };
 }
 

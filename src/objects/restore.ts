@@ -13,7 +13,7 @@ import type { Placement } from "../metadata/store/versions/placing.ts";
 import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
 import { type ContentObserver, observed } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
-import type { Publication } from "./uploads.ts";
+import type { PublishRequest } from "./uploads.ts";
 import type { Reservation } from "./versions/restored-versions.ts";
 
 /** An object of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
@@ -158,7 +158,7 @@ async function restoreParts(
     const chosen = parts.map((part, i) => ({ number: i + 1, etag: etagOf(part) }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
     const place = reserved && publisherAt(reserved.placement, object, objects);
-    const publish = place && ((publication: Publication) => covered(object, options, () => place(publication)));
+    const publish = place && ((publication: PublishRequest) => covered(object, options, () => place(publication)));
     const check = async () => checksums;
     await multipart.complete({ id, parts: chosen, expected, check, restored, publish, isEncrypted });
   } catch (error) {
@@ -170,7 +170,7 @@ async function restoreParts(
 
 /** A noncurrent version does not inherit the ACL of the current one. */
 function publisherAt(placement: Placement, { acl }: Restorable, { history: { restored } }: Objects) {
-  return ({ upload }: Publication) =>
+  return ({ upload }: PublishRequest) =>
     restored.publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
       return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify({ ...details, acl }) };

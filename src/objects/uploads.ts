@@ -49,7 +49,7 @@ interface Prepared {
 type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** A request to make a multipart upload the current version. */
-export interface Publication {
+export interface PublishRequest {
   /** See NewObject. */
   readonly expected: Expected | undefined;
   /** Completes the upload. */
@@ -204,7 +204,7 @@ export class Uploads {
     return { version: liveVersionOf(published.row, published.changedMs), isNew, copies };
   }
 
-  async publish({ expected, upload }: Publication): Promise<void> {
+  async publish({ expected, upload }: PublishRequest): Promise<void> {
     const { replicator } = this.options;
     const begun = await replicator.begin({ needs: expected === undefined ? "order" : "decider" });
     await this.commit(await upload(await replicator.admit(begun)), expected);

@@ -48,15 +48,15 @@ export type MetadataAnswer = Parsed<typeof METADATA_ANSWER>;
 /** An object may have 8 KiB of metadata. */
 export const METADATA_ANSWER_MAX_BYTES = 16 * 2 ** 20;
 
-/** A position in the order by bucket and object key. */
-export type Place = Parsed<typeof place>;
+/** A bucket and an object key. Locations sort by bucket, then by key. */
+export type ObjectLocation = Parsed<typeof location>;
 
-const place = v.object({ bucket: text, name: text });
+const location = v.object({ bucket: text, name: text });
 
 const METADATA_COMPARISON = v.object({
   /** The range starts after this position. It ends at `until`, or at the last object. */
-  after: place,
-  until: v.nullable(place),
+  after: location,
+  until: v.nullable(location),
   digest: text,
 });
 
@@ -75,6 +75,6 @@ const COMPARED = v.object({ versions: v.nullable(listOf(VERSION_RECORD, COMPARED
 export const parseCompared = (json: Json) => parserOf(COMPARED, malformed)(json).versions;
 
 /** The query for the current version of one object. */
-export function questionAbout({ bucket, name }: Place) {
+export function questionAbout({ bucket, name }: ObjectLocation) {
   return { kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 } as const;
 }

@@ -6,7 +6,7 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
-import { COMPARED_MAX_COUNT, type MetadataComparison, type Place } from "../../peer/metadata-protocol.ts";
+import { COMPARED_MAX_COUNT, type MetadataComparison, type ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { isInternal } from "../object-version.ts";
 import { isIntactWireRow } from "../store/codec.ts";
@@ -20,7 +20,7 @@ const PAUSE_MS = 50;
 
 const RETRY_MS = 2_000;
 
-const START: Place = { bucket: "", name: "" };
+const START: ObjectLocation = { bucket: "", name: "" };
 
 export interface MetadataAntiEntropyOptions {
   readonly metastore: MetadataStore;
@@ -89,14 +89,23 @@ export class MetadataAntiEntropy {
     return digestOf(own) === digest ? null : own;
   }
 
-  private async page(after: Place, limit: number, until: Place | null = null): Promise<VersionRecord[]> {
+  private async page(
+    after: ObjectLocation,
+    limit: number,
+    until: ObjectLocation | null = null,
+  ): Promise<VersionRecord[]> {
     const { metastore } = this.options;
     const page: VersionRecord[] = [];
-    for (let place = after; ; await turn()) {
-      const { versions, pausedAfter } = metastore.table.page(place, limit - page.length, until, metastore.beginSlice());
+    for (let location = after; ; await turn()) {
+      const { versions, pausedAfter } = metastore.table.page(
+        location,
+        limit - page.length,
+        until,
+        metastore.beginSlice(),
+      );
       page.push(...versions);
       if (!pausedAfter) return page;
-      place = pausedAfter;
+      location = pausedAfter;
     }
   }
 

@@ -3,7 +3,7 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { keyOfBytes } from "../../core/key.ts";
-import type { Place } from "../../peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.ts";
 import type { Condition, Verdict } from "../store/decisions.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
@@ -82,10 +82,10 @@ export class Decider {
   }
 
   /** A conditional write can't be retried on another node, so it goes only to a decider that has just answered. */
-  private async respondingDecider(place: Place): Promise<ViewNode> {
+  private async respondingDecider(location: ObjectLocation): Promise<ViewNode> {
     const { exchange, view, clock } = this.options;
     for (const endMs = clock.nowMs() + PATIENCE_MS; ; ) {
-      const node = this.deciderOf(place);
+      const node = this.deciderOf(location);
       if (node.uuid === view().self || clock.nowMs() > endMs) return node;
       const link = exchange.link(node.uuid);
       const hasAnswered = () => clock.nowMs() < link.answeredMs + DOUBT_MS;
@@ -96,7 +96,7 @@ export class Decider {
   }
 
   /** The first node by UUID among those that have the fewest broken connections. */
-  private deciderOf({ bucket, name }: Place): ViewNode {
+  private deciderOf({ bucket, name }: ObjectLocation): ViewNode {
     const { members, exchange } = this.options;
     const view = this.options.view();
     // Nodes before version 0.3 have no ballots: they choose the decider by hashing the object key.

@@ -1,6 +1,6 @@
 /** Sends rows to peers, and merges theirs. */
 
-import type { Place } from "../../peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import {
   CHANGES_PART_CHARS,
   CHANGES_PART_COUNT,
@@ -103,9 +103,9 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
   if (end.isComplete) {
     stage(db, answer, versions);
     mergePurgedEvents(db, end);
-    for (const place of dropPurged(db, answer, end.seen)) {
+    for (const location of dropPurged(db, answer, end.seen)) {
       changed++;
-      changedKeys.add(place);
+      changedKeys.add(location);
     }
   } else versions.forEach(take);
   for (const version of stagedVersions(db, answer, "take")) take(version);
@@ -139,7 +139,7 @@ export function leaveTrace(db: SqliteFile): void {
  * Drops the rows that a peer has seen but no longer holds: it purged them while this node was away or had an older
  * disk. Ended rows stay until this node has removed their data.
  */
-function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<Place> {
+function* dropPurged(db: SqliteFile, answer: number, seen: Vector): Generator<ObjectLocation> {
   const seenRows = `json_each(?) AS theirs CROSS JOIN series ON series.name = theirs.key
     CROSS JOIN versions INDEXED BY changes ON versions.series = series.id AND number <= theirs.value
     WHERE NOT (state = ${GONE} AND removed = 0)`;
@@ -210,7 +210,13 @@ function mergeAttributes(db: SqliteFile, version: VersionRecord): boolean {
 }
 
 /** Returns rows in key order for anti-entropy, through the indexes that lookups use. Pauses only between keys. */
-export function page(db: SqliteFile, after: Place, limit: number, until: Place | null = null, mustPause = () => false) {
+export function page(
+  db: SqliteFile,
+  after: ObjectLocation,
+  limit: number,
+  until: ObjectLocation | null = null,
+  mustPause = () => false,
+) {
   const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
   const select = (index: string, state: number, rank: string) =>
     `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank

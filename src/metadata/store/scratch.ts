@@ -1,5 +1,5 @@
 /** Temporary sets of one transaction. They may hold every object key, so they are in a table, not in memory. */
-import type { Place } from "../../peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The values of the column `kind`. Each set is empty again before its transaction ends. */
@@ -28,21 +28,21 @@ export function clear(db: SqliteFile, kind: number): void {
 /** The object keys that a peer's answer has changed. They spill to the table only if there are many. */
 export class ChangedKeys {
   private readonly db: SqliteFile;
-  private readonly first = new Map<string, Place>();
+  private readonly first = new Map<string, ObjectLocation>();
 
   constructor(db: SqliteFile) {
     this.db = db;
   }
 
-  add({ bucket, name }: Place): void {
+  add({ bucket, name }: ObjectLocation): void {
     if (this.first.size < IN_MEMORY_MAX_COUNT) this.first.set(`${bucket}/${name}`, { bucket, name });
     else addTo(this.db, CHANGED_KEYS, JSON.stringify({ bucket, name }));
   }
 
   /** May yield a key twice. */
-  *takeAll(): Generator<Place> {
+  *takeAll(): Generator<ObjectLocation> {
     yield* this.first.values();
     if (this.first.size < IN_MEMORY_MAX_COUNT) return;
-    for (const place of takeAll(this.db, CHANGED_KEYS)) yield JSON.parse(place);
+    for (const location of takeAll(this.db, CHANGED_KEYS)) yield JSON.parse(location);
   }
 }

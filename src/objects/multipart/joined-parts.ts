@@ -14,7 +14,7 @@ export function contentOfParts(
   checksums: ObjectDetails["checksums"],
   etag = etagOfParts(parts),
 ): Content {
-  return { ...(checksums && { checksums }), parts: parts.flatMap((part) => blobsOf(part, checksums)), etag };
+  return { ...(checksums && { checksums }), parts: parts.flatMap((part) => blobsWithChecksum(part, checksums)), etag };
 }
 
 /** `rows`: the parts with their ciphertext hashes. Without an encryption key, the upload's hashes stay as they are. */
@@ -36,7 +36,7 @@ export function encryptedContent(
 }
 
 /** Keeps the checksum of the part if the object has one of the same kind. */
-function blobsOf({ details }: Part, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
+function blobsWithChecksum({ details }: Part, ofObject: ObjectDetails["checksums"] = {}): ObjectPart[] {
   const checksum = Object.entries(details.checksums ?? {}).find(([kind]) => kind in ofObject)?.[1];
   return details.parts.map((blob) => ({ ...blob, checksum }));
 }

@@ -23,7 +23,7 @@ import type { EncryptionOptions } from "../encrypted-upload.ts";
 import type { ContentObserver, NewObject, UploadAttributes } from "../new-object.ts";
 import type { Objects } from "../objects.ts";
 import type { Uses } from "../services.ts";
-import type { Publication } from "../uploads.ts";
+import type { PublishRequest } from "../uploads.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
 import { contentOfParts, encryptedContent } from "./joined-parts.ts";
 import { UploadClaims } from "./upload-claims.ts";
@@ -80,7 +80,7 @@ export interface Completion extends PartEncryption {
   /** For an object from a backup. Default: computed from the parts, and now. */
   readonly restored?: Pick<ObjectDetails, "etag" | "modifiedMs">;
   /** Default: that of `Uploads`. */
-  readonly publish?: ((publication: Publication) => Promise<unknown>) | undefined;
+  readonly publish?: ((publication: PublishRequest) => Promise<unknown>) | undefined;
 }
 
 export interface MultipartUploadsOptions extends Uses<"metastore" | "replicator" | "clock" | "random"> {

@@ -25,7 +25,7 @@ export interface HistoryOptions
 
 export type VersionsQuery = ListQuery & Pick<VersionsOptions, "below" | "withEnded">;
 
-type Version = Pick<ObjectVersion, "bucket" | "name" | "id">;
+type VersionAddress = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** Object versions and point-in-time reads. No answer is stale: each may reject with DONT_KNOW. */
 export class History {
@@ -42,7 +42,7 @@ export class History {
   }
 
   /** Returns a version that S3 lists, or null. The id may be `null`, and the version a delete marker. */
-  find({ bucket, name, id }: Version): Promise<ObjectVersion | null> {
+  find({ bucket, name, id }: VersionAddress): Promise<ObjectVersion | null> {
     const { metastore, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
       const found =
@@ -56,7 +56,7 @@ export class History {
   }
 
   /** Returns a version by its id, even a deleted one. Rejects with NOT_FOUND if it was garbage-collected. */
-  async findKept({ bucket, name, id }: Version): Promise<ObjectVersion> {
+  async findKept({ bucket, name, id }: VersionAddress): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const found = await this.read({ bucket, name }, () => metastore.table.version(rowIdOf({ bucket, name }, id)));
     const isObject =
@@ -200,7 +200,7 @@ export class History {
   }
 
   /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
-  async change({ bucket, name, id }: Version, ofVersion: VersionChange, by?: string): Promise<void> {
+  async change({ bucket, name, id }: VersionAddress, ofVersion: VersionChange, by?: string): Promise<void> {
     const change = { bucket, name, id, expected: "version", ofVersion, ...(by && { by }) };
     await this.options.replicator.decide(change).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;

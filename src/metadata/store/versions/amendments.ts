@@ -22,7 +22,7 @@ export function amended(
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
   if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
   const former: ObjectDetails = JSON.parse(row.details);
-  const refusal = refusalByLock(former, change, certainMs) ?? refusalByPlace(db, row, change);
+  const refusal = refusalByLock(former, change, certainMs) ?? refusalByPosition(db, row, change);
   if (refusal !== null) return { refusal };
   const lock =
     change.kind === "retention"
@@ -40,7 +40,7 @@ export function amended(
 }
 
 /** Rechecks a lifecycle deletion, because a client may have deleted the later versions since the rule chose this one. */
-function refusalByPlace(db: SqliteFile, row: Row, change: VersionChange): string | null {
+function refusalByPosition(db: SqliteFile, row: Row, change: VersionChange): string | null {
   if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
   const { id, bucket, name } = wireRowOf(row);
   const other = (state: number) =>

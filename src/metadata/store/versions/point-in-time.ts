@@ -1,4 +1,6 @@
 /** Finds the versions that were current at an earlier time. */
+
+import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { etagOf, isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
@@ -7,7 +9,7 @@ import { find, type Listing, type ListOptions } from "../lists.ts";
 import { publishedMsOf } from "../order.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
-import { CURRENT, ENDED, listKeys, type Named, OLD, type Parse, rowsOf } from "./walk.ts";
+import { CURRENT, ENDED, listKeys, OLD, type Parse, rowsOf } from "./walk.ts";
 
 const ALL = [CURRENT, OLD, ENDED];
 
@@ -85,9 +87,9 @@ class Past {
 
   /** Returns the version that was current. If clock skew leaves several candidates, returns one with `isUncertain`. */
   objectOf(name: string, parse: Parse): EarlierObject | null {
-    const named = { bucket: this.bucket, name };
+    const location = { bucket: this.bucket, name };
     let isUncertain = false;
-    const object = this.versionAt(named, parse, (times, version, event) => {
+    const object = this.versionAt(location, parse, (times, version, event) => {
       const answer = this.hasHappened(times, version);
       isUncertain ||= answer === undefined;
       return answer ?? (event === "begin" && !isDeleteMarker(version));
@@ -106,10 +108,10 @@ class Past {
     return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
   }
 
-  private versionAt(named: Named, parse: Parse, isOver: HasHappened): ObjectVersion | null {
+  private versionAt(location: ObjectLocation, parse: Parse, isOver: HasHappened): ObjectVersion | null {
     const { db, atMs, isKept, removedUntilMs } = this;
     function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
-      for (const row of rowsOf(db, sets, named)) {
+      for (const row of rowsOf(db, sets, location)) {
         const version = parse(row);
         if (publishedMsOf(version) <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.

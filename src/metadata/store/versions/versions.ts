@@ -1,11 +1,13 @@
 /** Lists object versions. */
+
+import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { IS_NULL_VERSION, LIVE, versionOf } from "../schema.ts";
 import type { Row, SqliteFile } from "../sqlite-file.ts";
-import { CURRENT, ENDED, listKeys, type Named, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
+import { CURRENT, ENDED, listKeys, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
 
 export interface VersionsOptions extends ListOptions {
   /** For this object, list only the versions older than this one. The id may be `null`. */
@@ -23,10 +25,10 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
   const { below, withEnded = false, isExpired } = options;
   const sets = withEnded ? [CURRENT, OLD, ENDED] : [CURRENT, OLD];
   return listKeys(db, bucket, sets, options, function* (name, parse) {
-    const named = { bucket, name };
-    const rank = below?.name === name ? rankOf(db, named, below.id, withEnded ? PAST_RANK : RANK) : TOP;
-    let latest = rank === TOP ? undefined : first(rowsOf(db, [CURRENT, OLD], named))?.["id"];
-    for (const row of rowsOf(db, sets, named, rank)) {
+    const location = { bucket, name };
+    const rank = below?.name === name ? rankOf(db, location, below.id, withEnded ? PAST_RANK : RANK) : TOP;
+    let latest = rank === TOP ? undefined : first(rowsOf(db, [CURRENT, OLD], location))?.["id"];
+    for (const row of rowsOf(db, sets, location, rank)) {
       const version = parse(row);
       if (version.state === "live") latest ??= version.id;
       const isOver = row["state"] === LIVE && (isDeleteMarker(version) || isExpired?.(version));
@@ -36,13 +38,13 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
 }
 
 /** A purged version has no rank, so its object is listed again from the latest version. */
-function rankOf(db: SqliteFile, named: Named, given: string, rank: string): string {
+function rankOf(db: SqliteFile, location: ObjectLocation, given: string, rank: string): string {
   const id =
     given === "null"
-      ? (nullRow(db, [CURRENT, OLD], named) ?? nullRow(db, [ENDED], named))?.["id"]
-      : rowIdOf(named, given);
+      ? (nullRow(db, [CURRENT, OLD], location) ?? nullRow(db, [ENDED], location))?.["id"]
+      : rowIdOf(location, given);
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
-  return (db.get(sql, id ?? "", named.bucket, named.name)?.["rank"] ?? TOP) as string;
+  return (db.get(sql, id ?? "", location.bucket, location.name)?.["rank"] ?? TOP) as string;
 }
 
 /** Returns an object's null version, which may be a delete marker. */
@@ -51,9 +53,9 @@ export function nullVersion(db: SqliteFile, bucket: string, name: string): Objec
   return row && !(row["state"] === LIVE && row["size"] === MARKER_SIZE) ? versionOf(row) : null;
 }
 
-function nullRow(db: SqliteFile, sets: readonly string[], named: Named): Row | undefined {
+function nullRow(db: SqliteFile, sets: readonly string[], location: ObjectLocation): Row | undefined {
   const nulls = sets.map((set) => `${set.replace("BY kept", "BY kept_null")} AND ${IS_NULL_VERSION}`);
-  return first(rowsOf(db, nulls, named));
+  return first(rowsOf(db, nulls, location));
 }
 
 function first([row]: Iterable<Row>): Row | undefined {

@@ -1,4 +1,6 @@
 /** Iterates over object keys and their rows, for version listings and point-in-time listings. */
+
+import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import type { ObjectVersion } from "../../object-version.ts";
 import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
 import { RANK } from "../order.ts";
@@ -10,8 +12,6 @@ const STEP_COUNT = 200;
 
 /** Parses a row, and adds its size to the work of the current step. */
 export type Parse = (row: Row) => ObjectVersion;
-
-export type Named = Pick<ObjectVersion, "bucket" | "name">;
 
 /** Sorts after every rank. */
 export const TOP = "~";
@@ -29,7 +29,12 @@ export const PAST_RANK = `iif(state <> ${NONCURRENT} AND details ->> '$.order[0]
   printf('%012x%s00000000', details ->> '$.shownMs', id) || id, ${RANK})`;
 
 /** Returns an object's rows below a rank, latest first. */
-export function rowsOf(db: SqliteFile, sets: readonly string[], { bucket, name }: Named, below = TOP): Iterable<Row> {
+export function rowsOf(
+  db: SqliteFile,
+  sets: readonly string[],
+  { bucket, name }: ObjectLocation,
+  below = TOP,
+): Iterable<Row> {
   const hasEnded = sets.some((set) => set.startsWith(ENDED));
   const selects = sets.map((set) => {
     const rank = hasEnded && !set.startsWith(OLD) ? PAST_RANK : RANK;
