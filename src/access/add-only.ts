@@ -2,7 +2,13 @@ import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
 import { observed } from "../http/transfer/upload.ts";
-import { etagOf, isDeleteMarker, type Lock, type ObjectVersion } from "../metadata/object-version.ts";
+import {
+  etagOf,
+  isDeleteMarker,
+  type Lock,
+  type MultipartUpload,
+  type ObjectVersion,
+} from "../metadata/object-version.ts";
 import { type Expected, expectsAbsent } from "../objects/conditional-writes.ts";
 import type { ObjectBody } from "../objects/encrypted-upload.ts";
 import type { Completion, MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
@@ -69,7 +75,7 @@ export async function copyAs(
 /** Like `MultipartUploads.complete`, but an add-only access key cannot overwrite an object. */
 export async function completeAs(
   uploader: Uploader,
-  place: ObjectVersion,
+  place: MultipartUpload | ObjectVersion,
   completion: Completion,
 ): Promise<ObjectVersion> {
   const { multipart } = uploader.context;
@@ -97,7 +103,7 @@ export async function completeAs(
 }
 
 /** Throws FORBIDDEN if an add-only access key did not initiate this upload. Older releases recorded no initiator. */
-export function checkUploader(uploader: Omit<Uploader, "signal">, upload: ObjectVersion): void {
+export function checkUploader(uploader: Omit<Uploader, "signal">, upload: MultipartUpload | ObjectVersion): void {
   const { uploader: name } = upload.details;
   if (name !== undefined && name !== uploader.key?.name && onlyAdds(uploader, upload))
     throw refusal("another key began this upload");

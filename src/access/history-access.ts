@@ -5,7 +5,7 @@ import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
 import { statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { evaluate, type Question, type Statement } from "../iam/policy/evaluate.ts";
 import type { StoredKeys } from "../iam/stored-keys.ts";
-import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { ObjectVersion, Version } from "../metadata/object-version.ts";
 import type { Caller } from "./caller.ts";
 
 const FINGERPRINT_CHARS = 16;
@@ -44,7 +44,7 @@ export class HistoryAccess {
   }
 
   /** Returns a test for the versions that a listing must leave out. The test throws DONT_KNOW. */
-  hiddenFrom(caller: Caller): (version: ObjectVersion) => boolean {
+  hiddenFrom(caller: Caller): (version: Version) => boolean {
     const known = new Map<DeletedBucket, boolean>();
     return (version) => {
       const deleted = this.options.deleted.ownerOf(version);

@@ -1,6 +1,7 @@
 import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
 import { keyAfter } from "../metadata/object-key.ts";
+import type { Version } from "../metadata/object-version.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import type { ListQuery } from "../objects/lookup.ts";
 
@@ -39,7 +40,10 @@ export class ListFilter {
    * Lists as if the bucket held only the visible objects. Rejects with FORBIDDEN if nothing under the prefix can be
    * visible, because sync tools would take an empty listing as a reason to delete their copies.
    */
-  async list(all: (query: ListQuery) => Promise<Listing>, asked: ListQuery): Promise<Listing> {
+  async list<Entry extends Version>(
+    all: (query: ListQuery) => Promise<Listing<Entry>>,
+    asked: ListQuery,
+  ): Promise<Listing<Entry>> {
     const query = this.isHidden ? { ...asked, isHidden: this.isHidden } : asked;
     if (this.isAll) return all(query);
     const { prefix = "", delimiter = "" } = query;
@@ -57,7 +61,10 @@ export class ListFilter {
     }
   }
 
-  private async listBelowPrefixes(all: (query: ListQuery) => Promise<Listing>, query: ListQuery): Promise<Listing> {
+  private async listBelowPrefixes<Entry extends Version>(
+    all: (query: ListQuery) => Promise<Listing<Entry>>,
+    query: ListQuery,
+  ): Promise<Listing<Entry>> {
     const { prefix = "", delimiter = "", limit } = query;
     if (this.has(prefix)) return all(query);
     if (!this.overlaps(prefix)) {
@@ -66,7 +73,7 @@ export class ListFilter {
         `this request may ${this.prefixes.length > 0 ? `list only ${this.prefixes.join(", ")}` : "not list these objects"}`,
       );
     }
-    let page: Listing = { files: [], folders: [], next: null, last: "" };
+    let page: Listing<Entry> = { files: [], folders: [], next: null, last: "" };
     for (const part of this.prefixes.filter((each) => each.startsWith(prefix))) {
       const at = delimiter === "" ? -1 : part.indexOf(delimiter, prefix.length);
       const commonPrefix = at < 0 ? null : part.slice(0, at + delimiter.length);

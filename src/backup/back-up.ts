@@ -6,7 +6,8 @@ import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
-import { isDeleteMarker, type ObjectPart } from "../metadata/object-version.ts";
+import type { ObjectPart } from "../metadata/object-version.ts";
+import { kindOfSize } from "../metadata/store/codec.ts";
 import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
@@ -199,7 +200,7 @@ class Backup {
   private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
     const { id, bucket, name } = listed;
     const version = savedVersionOf(listed);
-    if (isDeleteMarker(listed)) return { old: { bucket, name }, id, contents: [], version };
+    if (kindOfSize(listed.sizeBytes) === "deleteMarker") return { old: { bucket, name }, id, contents: [], version };
     const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
     return saved && { old: saved.file, id, contents: saved.contents, version };
   }

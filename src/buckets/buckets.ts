@@ -215,7 +215,7 @@ export class Buckets {
     const used = this.totals().find((each) => each.bucket === bucket);
     const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0) + reservedBytes;
     const replaced = isVersioned(this.stored(bucket)) ? null : this.metastore.table.nullVersion(bucket, name);
-    const addedBytes = sizeBytes - Math.max(0, replaced?.sizeBytes ?? 0);
+    const addedBytes = sizeBytes - (replaced?.kind === "object" ? Math.max(0, replaced.sizeBytes) : 0);
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
     throw new CaskError(
       "QUOTA_EXCEEDED",

@@ -2,9 +2,9 @@ import * as v from "valibot";
 import { hasCode } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
-import { isDeleteMarker, type ObjectVersion } from "../metadata/object-version.ts";
+import { isDeleteMarker, type ObjectVersion, type Version } from "../metadata/object-version.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
-import { idAt, publishedMsOf } from "../metadata/store/order.ts";
+import { idAt } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
 import { type AccessSettings, accessSettingsOf, strictest } from "./restrictions.ts";
 import { DEFAULTS } from "./settings.ts";
@@ -43,10 +43,11 @@ export class DeletedBuckets {
   }
 
   /** Returns the deleted bucket in which a version was stored, if any. Throws as `named` does. */
-  ownerOf(version: ObjectVersion): DeletedBucket | undefined {
+  ownerOf(version: Version): DeletedBucket | undefined {
     if (version.state === "live" && !isDeleteMarker(version)) return undefined;
     // A restored version keeps its id, and the id of an expiry's delete marker has no time.
-    const storedMs = version.details.restoredMs?.[0] ?? (version.id < idAt(1) ? publishedMsOf(version) : 0);
+    const storedMs =
+      version.publication.restoreReadingsMs?.[0] ?? (version.id < idAt(1) ? version.publication.atMs : 0);
     return this.named(version.bucket).find(({ id }) => version.id < id && idAt(storedMs) < id);
   }
 

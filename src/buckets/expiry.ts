@@ -1,6 +1,6 @@
 import { withinLimit } from "../core/async/request-limit.ts";
 import { CaskError } from "../core/errors.ts";
-import { expiryOf, type ObjectVersion } from "../metadata/object-version.ts";
+import { type Expiring, expiryOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ClusterClock } from "../metadata/store/cluster-clock.ts";
 import type { Condition } from "../metadata/store/decisions.ts";
@@ -28,7 +28,7 @@ export class Expiry {
   }
 
   /** Returns null for an object that never expires. */
-  of(object: Pick<ObjectVersion, "bucket" | "expiresMs" | "details">): number | null {
+  of(object: Expiring & Pick<ObjectVersion, "bucket">): number | null {
     return expiryOf(object, this.buckets.rule(object.bucket));
   }
 
@@ -41,7 +41,7 @@ export class Expiry {
   }
 
   /** False as long as the time is uncertain. */
-  isOver(object: Pick<ObjectVersion, "bucket" | "expiresMs" | "details">): boolean {
+  isOver(object: Expiring & Pick<ObjectVersion, "bucket">): boolean {
     const atMs = this.of(object);
     return atMs !== null && atMs <= (this.clock.certainMs() ?? 0);
   }

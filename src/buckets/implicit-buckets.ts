@@ -3,7 +3,7 @@ import { text } from "../core/json.ts";
 import { collection, isCorrupt } from "../metadata/collection.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
-import { publishedMsOf } from "../metadata/store/order.ts";
+import { timeOfId } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
 import type { DeletedBuckets } from "./deleted-buckets.ts";
 
@@ -43,7 +43,7 @@ export class ImplicitBuckets {
     const record = this.read(bucket);
     if (record.state !== "present") return undefined;
     const id = record.value.versionId;
-    return this.deleted.isOrphaned({ bucket, id }) ? undefined : publishedMsOf({ id, details: {} });
+    return this.deleted.isOrphaned({ bucket, id }) ? undefined : timeOfId(id);
   }
 
   /** Records the bucket of a version on this node, unless that is done already. */

@@ -1,6 +1,13 @@
 /** Lifecycle rules, and the pure functions that evaluate them. */
 
-import { isDeleteMarker, type ObjectVersion } from "../metadata/object-version.ts";
+import type {
+  DeleteMarker,
+  MetadataRow,
+  MultipartUpload,
+  ObjectDetails,
+  ObjectVersion,
+  Version,
+} from "../metadata/object-version.ts";
 
 export const DAY_MS = 86_400_000;
 
@@ -45,35 +52,48 @@ export interface Due {
   readonly id: string;
 }
 
-type Subject = Pick<ObjectVersion, "name" | "sizeBytes" | "details">;
+/** What the filter of a rule examines. */
+interface Subject extends Pick<ObjectVersion, "name" | "sizeBytes"> {
+  readonly details: Pick<ObjectDetails, "tags">;
+}
+
+/** A delete marker counts as empty. An upload that has no size yet is below every limit. */
+function subjectOf(row: MetadataRow): Subject {
+  if (row.kind === "object") return row;
+  if (row.kind === "deleteMarker") return { name: row.name, sizeBytes: 0, details: {} };
+  return { name: row.name, sizeBytes: Number.NEGATIVE_INFINITY, details: row.details };
+}
 
 /** When an object's current version expires. */
-export function expiryByRules(rules: readonly LifecycleRule[], object: Subject): Due | null {
+export function expiryByRules(
+  rules: readonly LifecycleRule[],
+  object: Pick<ObjectVersion, "name" | "sizeBytes" | "details">,
+): Due | null {
   return earliest(rules, object, ({ days, dateMs }) => dateMs ?? daysAfter(object.details.modifiedMs, days));
 }
 
 /** When a version that is noncurrent since `sinceMs` is deleted. `newerCount`: the noncurrent versions after it. */
 export function endOfNoncurrent(
   rules: readonly LifecycleRule[],
-  version: Subject,
+  version: Version,
   sinceMs: number,
   newerCount: number,
 ) {
-  return earliest(rules, version, ({ oldDays, oldKeptCount = 0 }) => {
+  return earliest(rules, subjectOf(version), ({ oldDays, oldKeptCount = 0 }) => {
     if (newerCount < oldKeptCount) return undefined;
     return oldDays === 0 ? sinceMs : daysAfter(sinceMs, oldDays);
   });
 }
 
 /** When a delete marker that is its object's only version is removed. As in S3, a rule with `days` removes it too. */
-export function endOfMarker(rules: readonly LifecycleRule[], marker: Subject): Due | null {
-  return earliest(rules, marker, ({ endsMarkers, days }) =>
-    endsMarkers ? 0 : daysAfter(marker.details.timesMs?.at(-1) ?? marker.details.shownMs ?? 0, days),
+export function endOfMarker(rules: readonly LifecycleRule[], marker: DeleteMarker): Due | null {
+  return earliest(rules, subjectOf(marker), ({ endsMarkers, days }) =>
+    endsMarkers ? 0 : daysAfter(marker.publication.clockReadingsMs.at(-1) ?? 0, days),
   );
 }
 
-export function endOfUpload(rules: readonly LifecycleRule[], upload: Subject): Due | null {
-  return earliest(rules, upload, ({ uploadDays }) => daysAfter(upload.details.modifiedMs, uploadDays));
+export function endOfUpload(rules: readonly LifecycleRule[], upload: MultipartUpload | ObjectVersion): Due | null {
+  return earliest(rules, subjectOf(upload), ({ uploadDays }) => daysAfter(upload.details.modifiedMs, uploadDays));
 }
 
 /** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all objects expire. */
@@ -104,8 +124,8 @@ function matches(
   { prefix = "", tags = [], aboveBytes, belowBytes }: RuleFilter,
   { name, sizeBytes, details }: Subject,
 ) {
-  const size = isDeleteMarker({ sizeBytes }) ? 0 : sizeBytes;
-  const isInRange = (aboveBytes === undefined || size > aboveBytes) && (belowBytes === undefined || size < belowBytes);
+  const isInRange =
+    (aboveBytes === undefined || sizeBytes > aboveBytes) && (belowBytes === undefined || sizeBytes < belowBytes);
   return name.startsWith(prefix) && isInRange && tags.every(([key, value]) => details.tags?.[key] === value);
 }
 

@@ -1,7 +1,13 @@
 /** An encrypted object's hashes are encrypted too, because they would let a thief guess short content. */
 
 import type { Random } from "../core/random.ts";
-import { etagOf, kindOf, type ObjectDetails, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
+import {
+  etagOf,
+  type ObjectDetails,
+  type ObjectPart,
+  type ObjectVersion,
+  type Version,
+} from "../metadata/object-version.ts";
 import { type Cipher, encryptedSize } from "../replica/cipher.ts";
 
 /** Takes the place of the master key id for customer-provided keys (SSE-C). */
@@ -9,12 +15,12 @@ export const CUSTOMER_KEY = "client";
 
 export type Hashes = Pick<ObjectDetails, "sha1" | "etag" | "checksums">;
 
-export function hasCustomerKey({ details }: Pick<ObjectVersion, "details">): boolean {
+export function hasCustomerKey({ details }: { readonly details: Pick<ObjectDetails, "encryption"> }): boolean {
   return details.encryption?.key === CUSTOMER_KEY;
 }
 
-export function needsKey(object: ObjectVersion, id: string): boolean {
-  return kindOf(object) === "object" && !hasCustomerKey(object) && object.details.encryption?.key !== id;
+export function needsKey(object: Version, id: string): boolean {
+  return object.kind === "object" && !hasCustomerKey(object) && object.details.encryption?.key !== id;
 }
 
 export function encryptHashes(

@@ -2,7 +2,7 @@ import { timingSafeEqual } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
-import type { ObjectDetails } from "../metadata/object-version.ts";
+import type { ObjectDetails, VersionDetails } from "../metadata/object-version.ts";
 import { Cipher } from "../replica/cipher.ts";
 import type { Encrypted } from "../replica/footer.ts";
 import { CUSTOMER_KEY, withPlainHashes } from "./hashes.ts";
@@ -20,8 +20,14 @@ export interface ContentKey {
   readonly label: Pick<Encrypted, "key" | "check">;
 }
 
+/** A row of any kind. A delete marker has no encryption, and so it passes through unchanged. */
 interface Described {
-  readonly details: ObjectDetails;
+  readonly details: VersionDetails & Pick<ObjectDetails, "encryption">;
+}
+
+/** Only an object with content has encrypted hashes. */
+function hasEncryptedHashes(details: Described["details"]): details is ObjectDetails & { encryption: Encrypted } {
+  return Boolean(details.encryption?.hashes);
 }
 
 export function keyOfCustomer(cipher: Cipher, random: Random): ContentKey {
@@ -125,7 +131,7 @@ export class Keyring {
   /** Returns an object with the hashes that clients see. The result must never be stored. */
   reveal<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const { details } = object;
-    if (!details.encryption?.hashes) return object;
+    if (!hasEncryptedHashes(details)) return object;
     const master = this.keys.get(details.encryption.key);
     if (!master)
       return { ...object, details: withPlainHashes(details, customerKey && this.keyOf(object, customerKey)?.cipher) };

@@ -5,7 +5,7 @@ import { SYSTEM_BUCKET } from "./object-version.ts";
 
 /**
  * The result of reading a record. `unfetched`: this node lacks it, but is still copying the metadata from its peers.
- * `timesMs`: when it was written, as in `timesOf`. Empty for a record of release 0.1.
+ * `timesMs`: the clock readings when it was written. Empty for a record of release 0.1.
  */
 export type Reading<T> =
   | { readonly state: "present"; readonly value: T; readonly timesMs: readonly number[] }

@@ -1,5 +1,6 @@
 import type { Key } from "../core/key.ts";
-import type { VersionRecord } from "../peer/replication-protocol.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
+import type { VersionState } from "../peer/replication-protocol.ts";
 import type { Encrypted } from "../replica/footer.ts";
 import { importedId } from "./foreign-ids.ts";
 
@@ -41,16 +42,28 @@ export interface Lock {
   readonly legalHold?: boolean | undefined;
 }
 
-/** Stored as JSON, because few queries filter by it. */
-export interface ObjectDetails extends ObjectAttributes, Lock {
+/** The details that objects and delete markers have in common. */
+export interface VersionDetails {
+  /** True if versioning was enabled, and false if it was suspended. Unless it is true, this is a *null version*. */
+  readonly isVersioned?: boolean | undefined;
+  /** The version id on the MinIO volume that was taken over: a UUID, or `null`. */
+  readonly foreignId?: string | undefined;
+  /** Set if a restore reused the version's id. It makes the blob differ from the former, deleted one. */
+  readonly nonce?: string | undefined;
+  /** The name of the access key that began the upload, or made the delete marker. */
+  readonly uploader?: string | undefined;
+}
+
+/** The content of an object, and what its client has said about it. */
+export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly parts: readonly ObjectPart[];
-  /** Hash of the content, 40 hexadecimal digits. */
+  /** The hash of the content, 40 hexadecimal digits. It is empty for a multipart object. */
   readonly sha1: string;
   /** Set if the ETag is not the SHA-1: S3 clients expect the MD5. */
   readonly etag?: string;
   /** Checksums that the client sent, by the names of their headers. */
   readonly checksums?: Readonly<Record<string, string>>;
-  /** With it, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
+  /** If the object is encrypted, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
   readonly encryption?: Encrypted | undefined;
   /** Set if the version was re-encrypted. A later rewrite has a greater value. */
   readonly rewrite?: string | undefined;
@@ -61,74 +74,142 @@ export interface ObjectDetails extends ObjectAttributes, Lock {
   readonly headers: Readonly<Record<string, string>>;
   /** User-defined metadata. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** The publication time, raised above that of the object's earlier versions. Older releases set none. */
-  readonly shownMs?: number;
-  /** The clock readings at publication, ascending, unless equal to `shownMs`. Under clock skew, one of them is right. */
-  readonly timesMs?: readonly number[] | undefined;
-  /** Like `timesMs`, for when the version was restored from a backup. */
-  readonly restoredMs?: readonly number[] | undefined;
-  /** Set by a conditional write: time and id of the last unconditional write before it, and the steps since. */
-  readonly order?: readonly [ms: number, id: string, step: number];
-  /** The approximate time of the last download, if one was recorded. Eviction goes by it. */
-  readonly usedMs?: number;
-  /** When each attribute was last changed after the upload. */
-  readonly setMs?: Readonly<Partial<Record<keyof ObjectAttributes | keyof Lock, number>>>;
-  /** True: versioning was enabled. Otherwise it is a *null version*. False: versioning was suspended. */
-  readonly isVersioned?: boolean | undefined;
-  /** Its version id on the MinIO volume that was taken over: a UUID, or `null`. */
-  readonly foreignId?: string | undefined;
-  /** When it expired, was evicted, or was deleted by its id. `endTimesMs` is like `timesMs`. */
-  readonly endedMs?: number | undefined;
-  readonly endTimesMs?: readonly number[] | undefined;
   /** The id of the earlier version that this one is a copy of. */
   readonly copyOf?: string | undefined;
   /** Restored into a versioned bucket. Such a version supersedes nothing, and takes no default retention. */
   readonly isFromBackup?: true | undefined;
-  /** Set if a restore reused the version's id. It makes the blob differ from the former, deleted one. */
-  readonly nonce?: string | undefined;
-  /** The name of the access key that began the upload, or made the delete marker. */
-  readonly uploader?: string | undefined;
   /** The kind of request, unless it was a PUT or a multipart upload. */
   readonly via?: "Copy" | "Post" | undefined;
-  /** The stamps of its events: see `store/events/stamps.ts`. Older releases set none. */
-  readonly born?: string | undefined;
-  readonly ended?: string | undefined;
-  /** The name of the access key that deleted it by its id. */
-  readonly endedBy?: string | undefined;
-  /** Whether a later version or delete marker existed when it was deleted by its id. */
-  readonly wasNoncurrent?: boolean | undefined;
   /** In the Cockatiel bucket, whose keys are used once: the id of the delete marker that the upload replaces. */
   readonly deletion?: string | undefined;
 }
 
-/** A parsed metadata row: a version of an object, a delete marker, or a pending upload. */
-export interface ObjectVersion extends Omit<VersionRecord, "details" | "series" | "number" | "goneMs"> {
+/** The sort key among the versions of one object. Its fields are compared in turn, and the greatest order is current. */
+export interface Order {
+  /** The publication time of the last unconditional write, which may be this version itself. */
+  readonly baseMs: number;
+  /** The id of that write. */
+  readonly baseId: string;
+  /** How many conditional writes have followed it. */
+  readonly step: number;
+}
+
+/** When a version became visible, and where that has placed it among the versions of its object. */
+export interface Publication {
+  /** The publication time. It is raised above that of the object's earlier versions, so it may be ahead of all clocks. */
+  readonly atMs: number;
+  /** False if `atMs` is only the time in the id: the row is pending, was rebuilt, or comes from an older release. */
+  readonly isRecorded: boolean;
+  /** What the clocks showed, ascending. There are several readings only under clock skew, and one of them is right. */
+  readonly clockReadingsMs: readonly number[];
+  /** What the clocks showed when the version was restored from a backup, if it was. */
+  readonly restoreReadingsMs: readonly number[] | undefined;
+  readonly order: Order;
+  /** Identifies the event of the publication: see `store/events/stamps.ts`. Older releases set none. */
+  readonly eventStamp: string | undefined;
+}
+
+/** How a version expired, was evicted, or was deleted by its id. */
+export interface Ending {
+  /** The earliest clock reading. Only a corrupt row lacks it. */
+  readonly atMs: number | undefined;
+  /** All clock readings, ascending, if the clocks disagreed. */
+  readonly clockReadingsMs: readonly number[] | undefined;
+  /** Identifies the event of the deletion. Older releases set none. */
+  readonly eventStamp: string | undefined;
+  /** The name of the access key that deleted the version by its id. */
+  readonly deletedBy?: string | undefined;
+  /** Whether a later version or delete marker existed when the version was deleted by its id. */
+  readonly wasNoncurrent?: boolean | undefined;
+}
+
+/** When each attribute was last changed after the upload. */
+export type AttributeTimes = Readonly<Partial<Record<keyof ObjectAttributes | keyof Lock, number>>>;
+
+interface RowBase extends ObjectLocation {
+  readonly id: string;
+  readonly state: VersionState;
   /** When this node learned of the state. All nodes have the same time for `gone`. */
   readonly changedMs: number;
+}
+
+interface VersionBase extends RowBase {
+  readonly publication: Publication;
+  /** A version that was merely replaced has no ending, because its successor implies the time. */
+  readonly ending: Ending | undefined;
+}
+
+/** A version with content. While its state is `open`, the content is complete, but not visible yet. */
+export interface ObjectVersion extends VersionBase {
+  readonly kind: "object";
+  readonly sizeBytes: number;
+  readonly expiresMs: number | null;
   readonly details: ObjectDetails;
+  /** The approximate time of the last recorded download, or else the modification time. Eviction goes by it. */
+  readonly lastAccessMs: number;
+  readonly attributeTimesMs: AttributeTimes | undefined;
   /** The node could not confirm that this is still the current version. */
   readonly isStale?: true;
 }
 
-/** Rows have no column for their kind, so those without data encode it as a negative size. Use `kindOf` to decode it. */
-export const MARKER_SIZE = -1;
-export const UNFINISHED = -2;
-export const ABORTED = -3;
-
-type RowKind = "object" | "marker" | "unfinished" | "aborted";
-
-/** `unfinished`: a multipart upload that is not completed. `aborted`: an upload that ended without being published. */
-export function kindOf({ sizeBytes }: Pick<ObjectVersion, "sizeBytes">): RowKind {
-  if (sizeBytes === MARKER_SIZE) return "marker";
-  return sizeBytes === UNFINISHED ? "unfinished" : sizeBytes === ABORTED ? "aborted" : "object";
+export interface DeleteMarker extends VersionBase {
+  readonly kind: "deleteMarker";
+  readonly details: VersionDetails;
 }
 
-export function isDeleteMarker(version: Pick<ObjectVersion, "sizeBytes">): boolean {
-  return kindOf(version) === "marker";
+/** A multipart upload that is not completed. Its parts are rows of their own: see `internal-objects.ts`. */
+export interface UnfinishedUpload extends RowBase {
+  readonly kind: "unfinishedUpload";
+  readonly state: "open";
+  readonly details: Omit<ObjectDetails, "parts" | "sha1" | "etag">;
 }
 
-export function asUnfinished<Version extends object>(version: Version) {
-  return { ...version, sizeBytes: UNFINISHED };
+/** An upload of any kind that has ended without being published. Its details name the blobs to remove. */
+export interface AbortedUpload extends RowBase {
+  readonly kind: "abortedUpload";
+  readonly state: "gone";
+  readonly details: ObjectDetails;
+}
+
+/** An entry of an object's history. */
+export type Version = ObjectVersion | DeleteMarker;
+
+/** A multipart upload as clients list and abort it. */
+export type MultipartUpload = UnfinishedUpload | AbortedUpload;
+
+/** A row of the metadata, as `store/codec.ts` decodes it. */
+export type MetadataRow = Version | UnfinishedUpload | AbortedUpload;
+
+export function isDeleteMarker<Row extends Pick<MetadataRow, "kind">>(
+  row: Row,
+): row is Extract<Row, { readonly kind: "deleteMarker" }> {
+  return row.kind === "deleteMarker";
+}
+
+/** Whether a row is a current or noncurrent version with content. */
+export function isLiveObject(row: MetadataRow | null): row is ObjectVersion & { readonly state: "live" } {
+  return row?.state === "live" && row.kind === "object";
+}
+
+/** Whether a pending row is that of a multipart upload. After a failed completion, it has content already. */
+export function isMultipartUpload(row: MetadataRow): row is UnfinishedUpload | ObjectVersion {
+  return row.kind === "unfinishedUpload" || (row.kind === "object" && row.details.sha1 === "");
+}
+
+/** Returns the object lock of a version. A delete marker can't be locked. */
+export function lockOf(version: Version): Lock {
+  return version.kind === "object" ? version.details : {};
+}
+
+/** Whether only a conditional write may end a version: clients know its id, or it has a lock. */
+export function isProtected({ isVersioned, legalHold, retention }: VersionDetails & Lock): boolean {
+  return isVersioned === true || legalHold === true || Boolean(retention);
+}
+
+/** Returns the latest clock reading of a publication that does not lie in the future, or else the earliest one. */
+export function sinceMsOf({ publication }: Version, nowMs: number): number {
+  const readings = publication.clockReadingsMs;
+  return readings.findLast((ms) => ms <= nowMs) ?? Math.min(...readings);
 }
 
 /** CASK_STALE_READS. */
@@ -144,13 +225,15 @@ export interface Rule {
   readonly isForAll: boolean;
 }
 
-type Expiring = Pick<ObjectVersion, "expiresMs" | "details">;
+export type Expiring = Pick<ObjectVersion, "expiresMs" | "details"> & {
+  readonly publication: Pick<Publication, "isRecorded">;
+};
 
 /** Returns an object's own expiry time, or else the one that follows from the bucket's TTL. Null: never. */
-export function expiryOf({ expiresMs, details }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
+export function expiryOf({ expiresMs, details, publication }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
   if (expiresMs !== null) return expiresMs;
   // Older releases wrote the expiry into the row, and their rules applied to new objects only.
-  const applies = ttlSeconds !== null && (isForAll || details.shownMs !== undefined);
+  const applies = ttlSeconds !== null && (isForAll || publication.isRecorded);
   return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
 }
 
@@ -175,28 +258,17 @@ export function isInternal({ bucket }: Pick<ObjectVersion, "bucket">): boolean {
 }
 
 /** The version id that clients see. An object has at most one version with the id `null`. */
-export function versionIdOf(version: Pick<ObjectVersion, "id" | "bucket" | "name" | "details">): string {
+export function versionIdOf(version: Pick<Version, "id" | "bucket" | "name" | "details">): string {
   const { isVersioned, foreignId } = version.details;
   if (!isVersioned) return "null";
   // A version that was deleted and then restored has another row, which the foreign id would not find.
   return foreignId && importedId(version, foreignId) === version.id ? foreignId : version.id;
 }
 
-export type ImportedFields = Pick<ObjectDetails, "foreignId" | "shownMs" | "order">;
-
-/** What footers and sidecars must say about an imported version, whose row id has no time to sort by. */
-export function importedFieldsOf({
-  foreignId,
-  shownMs,
-  order,
-}: { readonly [Field in keyof ImportedFields]?: ImportedFields[Field] | undefined }): ImportedFields {
-  return foreignId && order ? { foreignId, shownMs: shownMs ?? order[0], order } : {};
-}
-
 /**
  * A value of `NewObject.expected` that matches only this version, with its present tags, ACL and lock. Releases without
  * encryption don't understand it.
  */
-export function exactly({ id, details }: Pick<ObjectVersion, "id" | "details">): string {
-  return `${id},${Object.values(details.setMs ?? {})}`; // no ETag in a header has a comma
+export function exactly({ id, attributeTimesMs }: ObjectVersion): string {
+  return `${id},${Object.values(attributeTimesMs ?? {})}`; // no ETag in a header has a comma
 }

@@ -18,10 +18,14 @@ const UNKNOWN_ADDRESS = "0.0.0.0";
 
 export function recordOf(event: ObjectEvent, { region, ruleId, isEncoded, hasMetadata }: RecordOptions) {
   const { kind, version, timeMs, sequencer, by = "" } = event;
-  const { bucket, name, sizeBytes, details } = version;
+  const { bucket, name, details } = version;
   const object = {
     key: isEncoded ? formEncoded(name) : name,
-    ...(isCreation(event) && { size: sizeBytes, eTag: etagOf(version), ...(hasMetadata && metadataOf(version)) }),
+    ...(isCreation(event) && {
+      size: event.version.sizeBytes,
+      eTag: etagOf(event.version),
+      ...(hasMetadata && metadataOf(event.version)),
+    }),
     versionId: details.isVersioned === undefined ? undefined : versionIdOf(version),
     sequencer,
   };

@@ -6,7 +6,7 @@ import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
-import type { NewVersion } from "../metadata/store/schema.ts";
+import type { NewVersion } from "../metadata/store/stored-row.ts";
 import type { NewObject } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
 import type { Uses } from "./services.ts";

@@ -3,6 +3,7 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
 import { type Api, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
+import { encodeListedObject } from "../metadata/store/codec.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import type { KeyScope } from "../metadata/store/version-vectors.ts";
@@ -118,10 +119,7 @@ function markStale(object: ObjectVersion): ObjectVersion {
 
 /** Encodes a listing for a peer. Only single lookups include the parts, of which there may be thousands. */
 export function answerOf(listing: Listing, { kind }: MetadataQuery): MetadataAnswer {
-  const files = listing.files.map(({ state: _live, ...object }) => {
-    const details = kind === "file" ? object.details : { ...object.details, parts: [] };
-    return { ...object, details: JSON.stringify(details) };
-  });
+  const files = listing.files.map((object) => encodeListedObject(object, kind === "file"));
   return { ...listing, files };
 }
 

@@ -1,8 +1,9 @@
 import { createHash } from "node:crypto";
 import { partsOf } from "../metadata/internal-objects.ts";
 import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart, ObjectVersion } from "../metadata/object-version.ts";
-import { type ImportedFields, importedFieldsOf } from "../metadata/object-version.ts";
-import type { NewVersion } from "../metadata/store/schema.ts";
+import { encodeDetails, storedFormOf } from "../metadata/store/codec.ts";
+import { type ImportedFields, importedFieldsOf } from "../metadata/store/recovery-codec.ts";
+import type { NewVersion } from "../metadata/store/stored-row.ts";
 import { encodeFooter } from "../replica/footer.ts";
 import { chunksOf, type Opened } from "../replica/opened.ts";
 import type { ReceivedBody } from "../replica/staged-upload.ts";
@@ -61,11 +62,12 @@ export function footerOf(object: NewObject, description: Description): Uint8Arra
 }
 
 /** What the footer of a new blob says about a version that exists already. */
-export function footerFieldsOf({ id, bucket, name, expiresMs, details }: ObjectVersion) {
+export function footerFieldsOf(version: ObjectVersion) {
+  const { id, bucket, name, expiresMs, details } = storedFormOf(version);
   const { sha1, type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite } = details;
-  const place = sha1 === "" ? partsOf(id).at("") : { bucket, name };
+  const location = sha1 === "" ? partsOf(id).at("") : { bucket, name };
   const attributes = { type, headers, metadata, modifiedMs, isVersioned, retention, legalHold, rewrite };
-  return { id, part: 1, ...place, expiresMs, ...attributes, ...importedFieldsOf(details) };
+  return { id, part: 1, ...location, expiresMs, ...attributes, ...importedFieldsOf(details) };
 }
 
 export function rowOf(
@@ -87,7 +89,7 @@ export function rowOf(
     uploader: object.uploader,
     via: object.via,
   };
-  return { id, bucket: object.bucket, name, expiresMs: object.expiresMs, sizeBytes, details: JSON.stringify(details) };
+  return { id, bucket: object.bucket, name, expiresMs: object.expiresMs, sizeBytes, details: encodeDetails(details) };
 }
 
 /** Sees the content of a copy while it is stored. */

@@ -10,7 +10,7 @@ import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
-import type { Api, ObjectAttributes, ObjectVersion } from "../metadata/object-version.ts";
+import type { Api, DeleteMarker, ObjectAttributes, ObjectVersion } from "../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { Listing, SavedVersion } from "../metadata/store/lists.ts";
 import { allPages } from "../metadata/store/steps.ts";
@@ -127,10 +127,10 @@ export class Objects {
   /** Returns the expiry that the upload asked for, or null. `list` and `find` combine it with the bucket's rules. */
   ownExpiryMs({ id, bucket, expiresMs }: ObjectVersion): number | null {
     const row = expiresMs === null ? null : this.options.metastore.table.version(id);
-    if (!row) return null;
+    if (row?.kind !== "object") return null;
     // Older releases wrote the expiry by the `ttl` into the row.
     const byTtlMs = row.details.modifiedMs + 1_000 * (this.buckets.rule(bucket).ttlSeconds ?? Number.NaN);
-    return row.details.shownMs === undefined && row.expiresMs === byTtlMs ? null : row.expiresMs;
+    return !row.publication.isRecorded && row.expiresMs === byTtlMs ? null : row.expiresMs;
   }
 
   /** See `Lookup`. CASK_STALE_READS says for each API whether an uncertain answer is better than none. */
@@ -271,7 +271,7 @@ export class Objects {
   }
 
   /** Returns the marker, if any. `marksAbsent`: in a versioned bucket, write one even if the object does not exist. */
-  async putDeleteMarker(deletion: Deletion): Promise<Pick<ObjectVersion, "id" | "bucket" | "name" | "details"> | null> {
+  async putDeleteMarker(deletion: Deletion): Promise<Pick<DeleteMarker, "id" | "bucket" | "name" | "details"> | null> {
     const { bucket, name, expected, marksAbsent, by } = deletion;
     checkBucket(bucket);
     checkObjectKey(name);
@@ -291,8 +291,8 @@ export class Objects {
     }
     if (markerId === null) return null;
     const marker = metastore.table.version(markerId);
-    if (marker) await this.options.sidecars?.add(marker);
-    return marker ?? { id: markerId, bucket, name, details: {} as ObjectVersion["details"] };
+    if (marker?.kind === "deleteMarker") await this.options.sidecars?.add(marker);
+    return marker ?? { id: markerId, bucket, name, details: {} };
   }
 }
 

@@ -1,10 +1,11 @@
 import { type Put, tooFewReplicas } from "../blobs/put.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { needsKey } from "../encryption/hashes.ts";
-import { etagOf, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
+import { etagOf, isLiveObject, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
+import type { Content } from "../metadata/store/details-updates.ts";
 import { ID_TIME_CHARS, idAt } from "../metadata/store/order.ts";
 import { allPages } from "../metadata/store/steps.ts";
-import { type Content, pendingRowOf } from "../metadata/store/versions/rewrites.ts";
+import { pendingRowOf } from "../metadata/store/versions/rewrites.ts";
 import type { ListedVersion } from "../metadata/store/versions/versions.ts";
 import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
@@ -69,7 +70,7 @@ export class Reencryption {
     const { metastore, sidecars } = this.options;
     const due = () => {
       const version = metastore.table.version(listed.id);
-      return version?.state === "live" && needsKey(version, keyId) ? version : null;
+      return isLiveObject(version) && needsKey(version, keyId) ? version : null;
     };
     for (let version = needsKey(listed, keyId) && due(), attempt = 1; version; attempt++) {
       const source = version;

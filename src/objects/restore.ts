@@ -1,14 +1,9 @@
 import type { Upload } from "../blobs/put.ts";
 import { CaskError } from "../core/errors.ts";
 import type { EncryptionRequest } from "../encryption/key-selector.ts";
-import {
-  etagOf,
-  importedFieldsOf,
-  type Lock,
-  type ObjectDetails,
-  type ObjectVersion,
-} from "../metadata/object-version.ts";
-import { markerOf } from "../metadata/store/changes.ts";
+import { etagOf, type Lock, type ObjectDetails, type ObjectVersion } from "../metadata/object-version.ts";
+import { encodeDetails, markerOf } from "../metadata/store/codec.ts";
+import { importedFieldsOf } from "../metadata/store/recovery-codec.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
 import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
 import { type ContentObserver, observed } from "./new-object.ts";
@@ -173,6 +168,6 @@ function publisherAt(placement: Placement, { acl }: Restorable, { history: { res
   return ({ upload }: PublishRequest) =>
     restored.publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
-      return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify({ ...details, acl }) };
+      return { id, bucket, name, expiresMs, sizeBytes, details: encodeDetails({ ...details, acl }) };
     });
 }

@@ -5,8 +5,9 @@ import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
 import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
 import type { Known } from "../metadata/replication/replicator.ts";
+import { decodeObject, liveColumnsOf } from "../metadata/store/codec.ts";
 import { DeferredRows } from "../metadata/store/deferred-rows.ts";
-import { liveVersionOf, type NewVersion } from "../metadata/store/schema.ts";
+import type { NewVersion } from "../metadata/store/stored-row.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
 import { encryptedSize } from "../replica/cipher.ts";
@@ -191,7 +192,8 @@ export class Uploads {
     await buckets.retain({ bucket, id });
     if (expected !== undefined) {
       const { copies, isNew } = await this.propose({ bucket, name, id, expected });
-      return { version: metastore.table.version(id), isNew, copies };
+      const row = metastore.table.version(id);
+      return { version: row?.kind === "object" ? row : null, isNew, copies };
     }
     const published = await metastore.write("publish", id, this.deferred.rowOf(id));
     if (!published) {
@@ -201,7 +203,7 @@ export class Uploads {
     this.deferred.published(id);
     const isNew = !published.replaced || expiry.isOver(published.replaced);
     const copies = await replicator.settle();
-    return { version: liveVersionOf(published.row, published.changedMs), isNew, copies };
+    return { version: decodeObject(liveColumnsOf(published.row, published.changedMs)), isNew, copies };
   }
 
   async publish({ expected, upload }: PublishRequest): Promise<void> {

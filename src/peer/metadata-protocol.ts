@@ -32,7 +32,7 @@ const LISTED_OBJECT = v.object({
   changedMs: integer,
   expiresMs: v.nullable(integer),
   sizeBytes: integer,
-  /** JSON of ObjectDetails. */
+  /** JSON of `StoredDetails`. */
   details: text,
 });
 

@@ -12,7 +12,7 @@ export type Vector = Readonly<Record<string, number>>;
  * - `gone`: overwritten, deleted or expired. Its bytes are removed later.
  *
  * A version usually moves forward through these states. A gone one can become live again, for example if another node
- * has completed an upload that this one has ended. `metadata/store/merge.ts` has the rules.
+ * has completed an upload that this one has ended. `metadata/store/merge-rule.ts` has the rules.
  */
 export const VERSION_STATES = ["open", "live", "gone"] as const;
 export type VersionState = (typeof VERSION_STATES)[number];
@@ -34,7 +34,7 @@ export const VERSION_RECORD = v.object({
   state: v.picklist(VERSION_STATES),
   expiresMs: v.nullable(integer),
   sizeBytes: integer,
-  /** JSON of ObjectDetails. */
+  /** JSON of `StoredDetails`. */
   details: text,
   /** The series and the number of the last change. */
   series: text,

@@ -1,10 +1,8 @@
 import type { BucketSettings } from "../buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
-import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { ParsedRow } from "../metadata/store/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 import type { Lack } from "../repair/lost-files.ts";
-
-type Listed = Pick<ObjectVersion, "id" | "bucket" | "name" | "expiresMs" | "sizeBytes" | "details">;
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
@@ -16,9 +14,9 @@ export type BackupLine =
       readonly hasSettings: boolean;
       readonly isFromMinio?: true;
     }
-  | { readonly file: Listed }
+  | { readonly file: ParsedRow }
   /** Only with `?versions`: an old version or a delete marker. */
-  | { readonly old: Listed }
+  | { readonly old: ParsedRow }
   | { readonly keys: readonly string[] }
   /** Keys before this line that belong to replaced or deleted files. */
   | { readonly ended: readonly string[] }

@@ -3,7 +3,7 @@ import type { Caller } from "../access/caller.ts";
 import type { Upload } from "../blobs/put.ts";
 import { isoDate } from "../http/transfer/dates.ts";
 import type { Action } from "../iam/policy/actions.ts";
-import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { MetadataRow, ObjectVersion } from "../metadata/object-version.ts";
 import type { S3Context } from "../serving/context.ts";
 import type { Signature } from "./auth/signature.ts";
 import type { S3Request } from "./request.ts";
@@ -54,8 +54,16 @@ export function sendXml(
   response.end(request.method === "HEAD" ? undefined : body);
 }
 
-export function formatDate({ details }: Pick<ObjectVersion, "details">): string {
-  return isoDate(details.modifiedMs ?? details.timesMs?.[0] ?? details.shownMs); // a delete marker has only the second
+/** Returns the time that S3 calls LastModified. For a delete marker, that is when it was published. */
+function lastModifiedMs(row: MetadataRow): number {
+  if (!("publication" in row)) return row.details.modifiedMs;
+  // A corrupt object that lacks its modification time must not fail a whole listing.
+  const modifiedMs = row.kind === "object" ? row.details.modifiedMs : undefined;
+  return modifiedMs ?? row.publication.clockReadingsMs[0] ?? row.publication.atMs;
+}
+
+export function formatDate(row: MetadataRow): string {
+  return isoDate(lastModifiedMs(row));
 }
 
 export function sendEmpty({ response }: S3Exchange, status: number): void {

@@ -180,10 +180,10 @@ function confirmAhead(exchange: S3Exchange, copy: ObjectVersion, tags: ObjectVer
   const own = {
     tags,
     modifiedMs: nowMs,
-    shownMs: nowMs,
     isVersioned: isVersioned(objects.buckets.history(copy.bucket)),
   };
-  confirmVersion(exchange, objects.lookup.withExpiry({ ...copy, details: { ...copy.details, ...own } }));
+  const publication = { ...copy.publication, atMs: nowMs, isRecorded: true };
+  confirmVersion(exchange, objects.lookup.withExpiry({ ...copy, publication, details: { ...copy.details, ...own } }));
 }
 
 function copiedHeaders(source: ObjectVersion, { headers }: Pick<ObjectVersion["details"], "headers">) {

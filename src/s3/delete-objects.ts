@@ -7,6 +7,7 @@ import { parseDate } from "../http/transfer/dates.ts";
 import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
+import { storedFormOf } from "../metadata/store/codec.ts";
 import { auditItem, isAudited, noteForAudit } from "../serving/audit/audit.ts";
 import { checkAccess } from "./auth/check-access.ts";
 import { bodyXml, mustExist } from "./buckets/buckets.ts";
@@ -52,7 +53,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   const { bucket } = exchange.request;
   checkLength(name);
   const seconds = (ms: number) => Math.floor(ms / 1_000);
-  const isDescribed = ({ sizeBytes, details }: ObjectVersion) =>
+  const isDescribed = ({ sizeBytes, details }: Pick<ObjectVersion, "sizeBytes" | "details">) =>
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
@@ -61,7 +62,10 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
       checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
-    if (!isMeant(conditions, isDeleteMarker(version) ? null : shownBy(version)) || !isDescribed(version)) {
+    if (
+      !isMeant(conditions, isDeleteMarker(version) ? null : shownBy(version)) ||
+      !isDescribed(storedFormOf(version))
+    ) {
       throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
     }
     await objects.history.change(

@@ -2,7 +2,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
-import type { NewVersion } from "../../src/metadata/store/schema.ts";
+import type { NewVersion } from "../../src/metadata/store/stored-row.ts";
 import type { ChangesPart, VersionRecord } from "../../src/peer/replication-protocol.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
@@ -190,7 +190,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await other.apply(later(metastore.changes(other.table.versionVector())));
     await other.write("use", new Map([[id, 5_000]]));
     await metastore.apply(later(other.changes(metastore.table.versionVector())));
-    expect(metastore.table.find("docs", "a")?.details.usedMs).toBe(5_000);
+    expect(metastore.table.find("docs", "a")?.lastAccessMs).toBe(5_000);
     await metastore.write("remove", "docs", "a");
     await other.write("use", new Map([[id, 6_000]]));
     await other.apply(later(metastore.changes(other.table.versionVector())));

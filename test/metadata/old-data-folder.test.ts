@@ -7,7 +7,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import type { WorkerStatus } from "../../src/core/async/worker.ts";
 import { SYSTEM_BUCKET } from "../../src/metadata/object-version.ts";
 import { PROPOSAL_ID } from "../../src/metadata/store/decisions.ts";
-import { LIVE } from "../../src/metadata/store/schema.ts";
+import { LIVE } from "../../src/metadata/store/stored-row.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver.ts";

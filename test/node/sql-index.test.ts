@@ -103,7 +103,7 @@ describe("what the index copies", () => {
   test.each([
     [{}, 1],
     [{ state: "open" }, 0],
-    [{ sizeBytes: -1 }, 0],
+    [{ kind: "deleteMarker" }, 0],
     [{ bucket: "" }, 0],
   ])("has an empty file with %j in %i rows", async (more, count) => {
     const version = () => ({

@@ -343,7 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node applies a part of the changes of another one, and remembers them all as seen",
     edits: [
       {
-        file: "src/metadata/store/merge.ts",
+        file: "src/metadata/store/apply-answer.ts",
         from: "} else versions.forEach(take);",
         to: "} else versions.slice(0, 1).forEach(take);",
       },
@@ -356,7 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/metadata/store/gc.ts",
-        from: "const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);",
+        from: "const isSeen = (seenByAll[name] ?? 0) >= number;",
         to: "const isSeen = true;",
       },
     ],
@@ -427,9 +427,9 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/metadata/store/order.ts",
-        from: "return details.shownMs ?? Number",
-        to: "return details.shownMs === -1 ? 0 : Number",
+        file: "src/metadata/store/codec.ts",
+        from: "stored.shownMs ?? timeOfId(id)",
+        to: "timeOfId(id)",
       },
     ],
   },

@@ -58,7 +58,7 @@ function shown(event: ObjectEvent): ChangeEvent {
     type: isCreation(event) ? "created" : "deleted",
     name: version.name,
     time: new Date(timeMs).toISOString(),
-    ...(isCreation(event) && { size: version.sizeBytes, etag: etagOf(version) }),
+    ...(isCreation(event) && { size: event.version.sizeBytes, etag: etagOf(event.version) }),
     version_id: version.id,
     ...(event.isNoncurrent && { noncurrent: true }),
     kind,

@@ -2,8 +2,7 @@ import { PAST } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
-import { isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
-import { timesOf } from "../../metadata/store/codec.ts";
+import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
@@ -48,7 +47,7 @@ export async function listHistory(
     (name) => query.get(name) ?? "",
   );
   const below = id === "" ? undefined : { name: after, id };
-  const all = (some: ListQuery): Promise<Listing> => {
+  const all = (some: ListQuery): Promise<Listing<Version>> => {
     if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
@@ -62,16 +61,20 @@ export async function listHistory(
 }
 
 export function shownVersion(
-  version: ObjectVersion &
-    Partial<Pick<ListedVersion, "isLatest"> & Pick<ChangedObject, "change" | "etag"> & EarlierObject>,
+  version: Version &
+    Partial<
+      Pick<ListedVersion, "isLatest"> & Pick<ChangedObject, "change" | "etag"> & Pick<EarlierObject, "isUncertain">
+    >,
 ) {
-  const { name, id, state, sizeBytes, details, isLatest, change, etag } = version;
-  const { sha1, modifiedMs, retention, legalHold } = details;
+  const { name, id, state, isLatest, change, etag } = version;
+  const { retention, legalHold } = lockOf(version);
   return {
     name,
     version_id: id,
-    since: isoOf(timesOf(version)[0] as number),
-    ...(isDeleteMarker(version) ? { deleted: true } : { size: sizeBytes, sha1, modified: isoOf(modifiedMs) }),
+    since: isoOf(version.publication.clockReadingsMs[0] as number),
+    ...(isDeleteMarker(version)
+      ? { deleted: true }
+      : { size: version.sizeBytes, sha1: version.details.sha1, modified: isoOf(version.details.modifiedMs) }),
     ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),

@@ -5,7 +5,7 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
-import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf, type MetadataRow, type ObjectVersion } from "../../metadata/object-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
@@ -59,7 +59,7 @@ async function complete(
 }
 
 /** The right to write was checked for the file in the path. */
-function assertSameFile(found: ObjectVersion, { bucket, name }: Named): void {
+function assertSameFile(found: MetadataRow, { bucket, name }: Named): void {
   if (found.bucket !== bucket || found.name !== name)
     throw new CaskError("NOT_FOUND", "this object has no such upload");
 }

@@ -9,6 +9,7 @@ import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
+import { storedFormOf } from "../../metadata/store/codec.ts";
 import { ObjectContent } from "../../objects/object-content.ts";
 import { restoreMarker, restoreObject, restoreVersion } from "../../objects/restore.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
@@ -90,14 +91,16 @@ async function names(
         ...origin,
       };
     }
-    for (const { id, bucket, name, expiresMs, sizeBytes, details, isOld } of all) {
+    for (const version of all) {
+      const row = storedFormOf(version);
+      const { details } = row;
       // An older command would take the former parts of a re-encrypted version from its last snapshot.
       const needed = details.rewrite && details.sha1 === "" ? "rewritten" : "encrypted";
       if (details.encryption && !(needed in query)) {
         throw new CaskError("NOT_BUILT", "the cluster has encrypted objects: upgrade the cask command");
       }
-      const file = asStored({ id, bucket, name, expiresMs, sizeBytes, details });
-      yield isOld ? { old: file } : { file };
+      const file = asStored(row);
+      yield version.isOld ? { old: file } : { file };
     }
   }
   return lines();

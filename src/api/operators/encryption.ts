@@ -6,7 +6,12 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import {
+  isDeleteMarker,
+  type MultipartUpload,
+  type ObjectVersion,
+  versionIdOf,
+} from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { EncryptionLine, EncryptionProgress } from "../../protocol/encryption.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -57,7 +62,7 @@ class Pass {
     const { objects, multipart } = this.context;
     const { progress } = this;
     // Uploads come first, so that one which is completed meanwhile is either counted or encrypted.
-    const hasOtherKey = (upload: ObjectVersion) =>
+    const hasOtherKey = (upload: MultipartUpload) =>
       !hasCustomerKey(upload) && upload.details.encryption?.key !== progress.key;
     const uploads = (await multipart.list(bucket)).filter(({ name }) => name.startsWith(prefix));
     progress.unfinished_uploads += uploads.filter(hasOtherKey).length;
@@ -67,11 +72,11 @@ class Pass {
     }
   }
 
-  private async *encryptPage(page: readonly ListedVersion[]): AsyncGenerator<EncryptionLine> {
+  private async *encryptPage(page: readonly (ListedVersion & ObjectVersion)[]): AsyncGenerator<EncryptionLine> {
     const { objects, clock } = this.context;
     const { progress, signal } = this;
     const problems: EncryptionLine[] = [];
-    const work = async (version: ListedVersion) => {
+    const work = async (version: ListedVersion & ObjectVersion) => {
       progress.checked++;
       try {
         if (signal.aborted || !(await objects.reencryption.reencrypt(version, progress.key, signal))) return;

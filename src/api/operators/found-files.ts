@@ -2,7 +2,7 @@ import type { Response } from "express";
 import { messageOf } from "../../core/errors.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { isDeleteMarker } from "../../metadata/object-version.ts";
+import { kindOfSize } from "../../metadata/store/codec.ts";
 import type { Orphan, ScanOptions, ScanPart } from "../../objects/gc/orphans.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
@@ -47,6 +47,6 @@ async function* linesOf({ orphans, clock, log }: OperatorContext, options: ScanO
 }
 
 function shown({ bucket, name, sizeBytes, modifiedMs, id, ...outcome }: Orphan) {
-  const content = isDeleteMarker({ sizeBytes }) ? { delete_marker: true } : { size: sizeBytes };
+  const content = kindOfSize(sizeBytes) === "deleteMarker" ? { delete_marker: true } : { size: sizeBytes };
   return { bucket, name, ...content, modified: new Date(modifiedMs).toISOString(), id, ...outcome };
 }

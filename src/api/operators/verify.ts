@@ -4,7 +4,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { isDeleteMarker, versionIdOf } from "../../metadata/object-version.ts";
+import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { Finding, VerifyLine, VerifyProgress } from "../../protocol/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -87,7 +87,7 @@ class Pass {
     }
   }
 
-  private async verifyVersion(version: ListedVersion): Promise<void> {
+  private async verifyVersion(version: ListedVersion & ObjectVersion): Promise<void> {
     const { verifier, recovery } = this.context;
     const { recovers, signal } = this.options;
     let verdict = await verifier.verify(version.id, signal);

@@ -1,6 +1,5 @@
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import { timesOf } from "../../metadata/store/codec.ts";
-import { publishedMsOf } from "../../metadata/store/order.ts";
+import { decodePublication } from "../../metadata/store/codec.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedFile, SavedOld } from "../snapshot.ts";
 
@@ -15,9 +14,10 @@ export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): S
 /** Returns what a snapshot also keeps in a bucket with versioning. */
 export function savedVersionOf(file: ListedFile): SavedOld["version"] {
   const { order, isVersioned, foreignId, retention, legalHold } = file.details;
-  const shownMs = publishedMsOf(file);
-  const timesMs = timesOf(file).some((ms) => Math.abs(ms - shownMs) > DIFFERENCE_MAX_MS) ? timesOf(file) : undefined;
-  return { shownMs, timesMs, order, isVersioned, foreignId, retention, legalHold };
+  const { atMs, clockReadingsMs } = decodePublication(file.id, file.details);
+  const hadClockSkew = clockReadingsMs.some((ms) => Math.abs(ms - atMs) > DIFFERENCE_MAX_MS);
+  const timesMs = hadClockSkew ? clockReadingsMs : undefined;
+  return { shownMs: atMs, timesMs, order, isVersioned, foreignId, retention, legalHold };
 }
 
 interface Place {

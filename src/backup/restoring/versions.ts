@@ -1,6 +1,6 @@
 import type { BucketSettings } from "../../buckets/settings.ts";
-import { stemOf } from "../../metadata/store/codec.ts";
-import { compareOrders, publishedMsOf } from "../../metadata/store/order.ts";
+import { decodePublication } from "../../metadata/store/codec.ts";
+import { compareOrders, stemOf } from "../../metadata/store/order.ts";
 import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";
@@ -83,13 +83,12 @@ export class PresentVersions {
   }
 
   /** Whether the version would become the latest one of the name. */
-  areBelow({ id, version: { shownMs, order } }: Pick<SavedOld, "id" | "version">): boolean {
+  areBelow({ id, version }: Pick<SavedOld, "id" | "version">): boolean {
     const { latest } = this;
     if (!latest) return true;
-    return (
-      publishedMsOf(latest) <= shownMs &&
-      compareOrders({ id, details: { shownMs, ...(order && { order }) } }, latest) > 0
-    );
+    const saved = { id, publication: decodePublication(id, version) };
+    const present = { id: latest.id, publication: decodePublication(latest.id, latest.details) };
+    return present.publication.atMs <= saved.publication.atMs && compareOrders(saved, present) > 0;
   }
 }
 

@@ -1,7 +1,13 @@
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import { isDeleteMarker, type Lock, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
-import { timesOf } from "../../metadata/store/codec.ts";
+import {
+  isDeleteMarker,
+  type Lock,
+  lockOf,
+  type ObjectVersion,
+  type Version,
+  versionIdOf,
+} from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time, utcText } from "../time.ts";
@@ -38,11 +44,11 @@ export function historySection(
 ): Html | null {
   if (versions.length === 0) return null;
   const rows = versions.map((version) => {
-    const { id, state, sizeBytes, details } = version;
-    const sinceMs = timesOf(version)[0] as number;
+    const { id, state, details } = version;
+    const sinceMs = version.publication.clockReadingsMs[0] as number;
     const since = utcText(sinceMs);
     const isFile = !isDeleteMarker(version);
-    const lock = lockText(details);
+    const lock = lockText(lockOf(version));
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
     const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore"><button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button></form>`;
     const change = (action: VersionAction, text: string, label: string) =>
@@ -53,12 +59,12 @@ export function historySection(
         html`<button class="small" name="action" value="${action}" aria-label="${label} the version of ${since}">${text}</button>`,
       );
     const changes = [
-      details.legalHold && id !== currentId && change("release", "Remove legal hold", "Remove legal hold from"),
+      lockOf(version).legalHold && id !== currentId && change("release", "Remove legal hold", "Remove legal hold from"),
       change("delete-version", "Delete…", "Delete"),
     ];
     return html`<tr><th scope="row">${time(sinceMs)}</th>
 <td class="wide">${isFile ? what : details.isVersioned && state === "live" ? "delete marker" : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`}</td>
-<td class="number" data-label="Size">${isFile && formatBytes(sizeBytes)}</td>
+<td class="number" data-label="Size">${isFile && formatBytes(version.sizeBytes)}</td>
 <td class="actions wide">${isFile && download(version, `the version of ${since}`)} ${isFile && offers("restore") && id !== currentId && restore}${changes}</td></tr>`;
   });
   return html`<section id="history"><h2>History</h2>
@@ -72,6 +78,6 @@ export function download({ bucket, name, id }: ObjectVersion, what: string): Htm
   return html`<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${what}">Download</a>`;
 }
 
-export function versionForm(version: ObjectVersion, controls: Html): Html {
+export function versionForm(version: Version, controls: Html): Html {
   return html`<form method="post" action="${detailsPath(version)}"><input type="hidden" name="version" value="${versionIdOf(version)}">${controls}</form>`;
 }

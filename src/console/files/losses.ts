@@ -17,18 +17,18 @@ export async function lossBy(
     : bytes <= (maxBytes as number);
   if (isHarmless) return null;
   const untilMs = ttlSeconds ? clock.wallMs() - 1_000 * ttlSeconds : null;
-  const found: { readonly usedMs: number; readonly sizeBytes: number }[] = [];
+  const found: { readonly lastAccessMs: number; readonly sizeBytes: number }[] = [];
   let isComplete = false;
   for await (const step of stepsOf((part) => objects.list(bucket, part), SCANNED_MAX_COUNT)) {
     for (const file of step.files) {
-      const { modifiedMs, usedMs = modifiedMs } = file.details;
+      const { modifiedMs } = file.details;
       const isAffected = untilMs === null || (modifiedMs <= untilMs && objects.ownExpiryMs(file) === null);
-      if (isAffected) found.push({ usedMs, sizeBytes: file.sizeBytes });
+      if (isAffected) found.push({ lastAccessMs: file.lastAccessMs, sizeBytes: file.sizeBytes });
     }
     isComplete = step.next === null;
   }
   const loss = { files: 0, bytes: 0, isComplete };
-  if (maxBytes) found.sort((a, b) => a.usedMs - b.usedMs);
+  if (maxBytes) found.sort((a, b) => a.lastAccessMs - b.lastAccessMs);
   for (const { sizeBytes } of found) {
     if (maxBytes && bytes - loss.bytes <= maxBytes) break;
     loss.files++;

@@ -1,7 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { ListFilter } from "../../access/list-filter.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
-import { timesOf } from "../../metadata/store/codec.ts";
+import type { Version } from "../../metadata/object-version.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import type { History } from "../../objects/versions/history.ts";
 import type { Moment } from "../buckets/past-page.ts";
@@ -15,12 +14,12 @@ const PAUSE_MS = 1_000;
 /** Returns when files below a folder have changed, the latest first. Null if it has too many versions. */
 export async function momentsIn(history: Pick<History, "list">, visible: ListFilter, bucket: string, prefix: string) {
   const changes: [atMs: number, name: string][] = [];
-  let below: ObjectVersion | undefined;
+  let below: Version | undefined;
   const all = (some: ListQuery) => history.list(bucket, { ...some, below, withEnded: true });
   for (let count = 0; count < VERSIONS_MAX_COUNT; count += STEP_COUNT) {
     const { files, next } = await visible.list(all, { prefix, from: below?.name ?? "", limit: STEP_COUNT });
     for (const file of files) {
-      const times = [timesOf(file)[0], file.details.endedMs];
+      const times = [file.publication.clockReadingsMs[0], file.ending?.atMs];
       for (const atMs of times) if (atMs) changes.push([atMs, file.name]);
     }
     if (next === null) return grouped(changes).slice(-MOMENTS_MAX_COUNT).reverse();

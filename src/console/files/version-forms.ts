@@ -1,7 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import { formatSeconds } from "../../core/format.ts";
 import { html } from "../../http/html.ts";
-import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import { isDeleteMarker, lockOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
 import type { FileExchange } from "../../serving/context.ts";
 import { checkLockable, retentionOf } from "../../serving/rules/object-lock.ts";
@@ -30,7 +30,7 @@ export async function changeVersion(
   const mayBypass = canBypass && fields.has("bypass", "yes");
   const more =
     canBypass &&
-    version.details.retention?.mode === "GOVERNANCE" &&
+    lockOf(version).retention?.mode === "GOVERNANCE" &&
     choice("checkbox", fields, ["bypass", "yes"], "Bypass governance retention");
   const what = `the ${isDeleteMarker(version) ? "delete marker" : "version"} ${versionIdOf(version)} of ${bucket}/${name}`;
   if (action === "delete-version") {

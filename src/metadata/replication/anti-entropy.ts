@@ -9,7 +9,7 @@ import type { Random } from "../../core/random.ts";
 import { COMPARED_MAX_COUNT, type MetadataComparison, type ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { isInternal } from "../object-version.ts";
-import { isIntactWireRow } from "../store/codec.ts";
+import { isIntactWireRow } from "../store/checksum.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
 

@@ -6,7 +6,7 @@ import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/replicat
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { DELETED_BLOBS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
-import { SIDECARS } from "../store/schema.ts";
+import { SIDECARS } from "../store/predicates.ts";
 import { LAST_PURGE } from "../store/versions/horizons.ts";
 
 /** Received changes that take longer than this to store are tracked as unstored. */

@@ -1,7 +1,7 @@
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { MetadataAnswer, MetadataQuery } from "../../peer/metadata-protocol.ts";
-import type { ObjectVersion } from "../object-version.ts";
+import { decodeObject, liveColumnsOf } from "../store/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
 
@@ -21,11 +21,7 @@ export async function askPeers(options: MembersOptions, asked: Question): Promis
     const late = () => new CaskError("PEER_SLOW", `${node.baseUrl} did not respond in time`);
     const answer = node.peer.member?.queryMetadata(query) as Promise<MetadataAnswer>;
     const given = await withTimeout(clock, ANSWER_TIMEOUT_MS, answer, late).catch(() => null);
-    if (given) return { ...given, files: given.files.map(versionOf) };
+    if (given) return { ...given, files: given.files.map((row) => decodeObject(liveColumnsOf(row, row.changedMs))) };
   }
   return null;
-}
-
-function versionOf({ details, ...object }: MetadataAnswer["files"][number]): ObjectVersion {
-  return { ...object, state: "live", details: JSON.parse(details) };
 }

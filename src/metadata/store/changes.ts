@@ -2,34 +2,29 @@
 
 import { hash } from "node:crypto";
 import { partsOf } from "../internal-objects.ts";
+import { type ObjectAttributes, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { isIntact } from "./checksum.ts";
 import {
-  MARKER_SIZE,
-  type ObjectAttributes,
-  type ObjectDetails,
-  type ObjectVersion,
-  SYSTEM_BUCKET,
-  UNFINISHED,
-} from "../object-version.ts";
-import { isIntact, publishedDetails, timesFor, updatedDetails, withTimes } from "./codec.ts";
+  decodeDetails,
+  decodeHistory,
+  decodeObject,
+  isMarkerRow,
+  isObjectSize,
+  kindOfSize,
+  markerOf,
+  newVersionOf,
+  publishedIn,
+  withoutParts,
+} from "./codec.ts";
+import { publishedDetails, readingsToStore, withAccessTime, withAttributes } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
-import { after, knownDeletion, lastRows, version, withoutParts } from "./lists.ts";
-import { compareOrders, idAt, orderOf, publishedIn, publishedMsOf } from "./order.ts";
-import { detailsOf, end, liveRowOf, put, rowOf, update, type VersionRow } from "./rows.ts";
-import {
-  COUNTED,
-  GONE,
-  LAST_USE,
-  LIVE,
-  LIVE_OF_KEY,
-  type NewVersion,
-  NONCURRENT,
-  NONCURRENT_TOTALS,
-  OPEN,
-  SCHEMA,
-  versionOf,
-  wireRowOf,
-} from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { after, knownDeletion, lastRows, version } from "./lists.ts";
+import { compareOrders, idAt, orderAfter } from "./order.ts";
+import { COUNTED, IS_OBJECT, LAST_USE, LIVE_OF_KEY } from "./predicates.ts";
+import { end, liveRowOf, put, rowOf, update } from "./rows.ts";
+import { NONCURRENT_TOTALS, SCHEMA } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { type CheckedColumns, GONE, LIVE, type NewVersion, NONCURRENT, OPEN, type VersionRow } from "./stored-row.ts";
 import { nextChange } from "./version-vectors.ts";
 import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
 import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
@@ -60,37 +55,37 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   const { bucket, name } = upload;
   const earlier = lastRows(db, bucket, name);
   const fixed = fixedFor(db, upload);
-  const shownMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
+  const atMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   const change = nextChange(db);
-  const details = publishedDetails(upload, shownMs, {
-    ...fixed,
-    ...timesFor(db, shownMs),
-    born: newStamp(db, bucket, change),
+  const details = publishedDetails(upload, {
+    atMs,
+    isVersioned: fixed.isVersioned,
+    retention: fixed.retention,
+    clockReadingsMs: readingsToStore(db, atMs),
+    eventStamp: newStamp(db, bucket, change),
   });
   if (isNew) put(db, { ...upload, details }, LIVE, change);
   else update(db, id, { state: LIVE, details }, "TRUE", change);
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
   const current = earlier.find(({ state }) => state === LIVE);
-  const replaced =
-    current && current["size"] !== MARKER_SIZE ? versionOf(current, withoutParts(current["details"] as string)) : null;
+  const replaced = current && !isMarkerRow(current) ? decodeObject(current, withoutParts(current.details)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
 }
 
 /** Whether a deferred upload may write its row. An orphan scan may have found its blob and written one meanwhile. */
 function isUnclaimed(row: VersionRow | undefined): boolean {
-  return (
-    !row || (row.state !== OPEN && row.size >= 0 && row.removed === 0 && detailsOf(row.details).shownMs === undefined)
-  );
+  if (!row) return true;
+  const hasData = row.state !== OPEN && isObjectSize(row.size) && row.removed === 0;
+  return hasData && !decodeHistory(row).publication.isRecorded;
 }
 
 /** Returns an upload that is complete and has not ended, or null. */
 export function publishable(db: SqliteFile, id: string): NewVersion | null {
   const row = rowOf(db, id);
-  if (row?.state !== OPEN || row.size === UNFINISHED) return null;
-  const { bucket, name, expiresMs, sizeBytes, details } = wireRowOf(row);
-  const isAllowed = sizeBytes === MARKER_SIZE || mayPublish(db, bucket, name, row);
-  return isAllowed ? { id, bucket, name, expiresMs, sizeBytes, details } : null;
+  if (row?.state !== OPEN || kindOfSize(row.size) === "unfinishedUpload") return null;
+  const isAllowed = isMarkerRow(row) || mayPublish(db, row.bucket, row.name, row);
+  return isAllowed ? newVersionOf(row) : null;
 }
 
 /** Publishes a row that has its order already. */
@@ -100,9 +95,9 @@ export function publishOrdered(db: SqliteFile, row: NewVersion): void {
 }
 
 /** In the Cockatiel bucket, a deletion wins against any upload that did not know of it. */
-function mayPublish(db: SqliteFile, bucket: string, name: string, row: Row): boolean {
+function mayPublish(db: SqliteFile, bucket: string, name: string, row: Pick<NewVersion, "details">): boolean {
   const known = knownDeletion(db, bucket, name);
-  return known === undefined || known === (JSON.parse(row["details"] as string) as Partial<ObjectDetails>).deletion;
+  return known === undefined || known === decodeDetails(row.details).deletion;
 }
 
 /** Returns the publication time of an object's latest version, which may have been deleted. */
@@ -110,8 +105,8 @@ export function lastPublishedMs(db: SqliteFile, bucket: string, name: string): n
   return latestMs(lastRows(db, bucket, name));
 }
 
-function latestMs(rows: readonly Row[]): number {
-  return Math.max(0, ...rows.map((row) => publishedMsOf(publishedIn(row))));
+function latestMs(rows: readonly VersionRow[]): number {
+  return Math.max(0, ...rows.map((row) => publishedIn(row).publication.atMs));
 }
 
 /**
@@ -127,9 +122,9 @@ export function restore(db: SqliteFile, found: NewVersion): boolean {
     arrange(db, bucket, name);
     return version(db, id)?.state === "live";
   }
-  const isLatest = lastRows(db, bucket, name).every((other) => (other["id"] as string) < id);
+  const isLatest = lastRows(db, bucket, name).every((other) => other.id < id);
   if (isLatest) remove(db, bucket, name);
-  update(db, id, { state: LIVE }); // without `shownMs`, it stays older than unknown versions
+  update(db, id, { state: LIVE }); // without a publication time, it stays older than unknown versions
   if (!isLatest) end(db, id, "replaced");
   return isLatest;
 }
@@ -141,8 +136,8 @@ export function discardFound(db: SqliteFile, found: NewVersion): boolean {
 
 /** Ends an object's live rows, except protected ones. Returns how many. */
 export function remove(db: SqliteFile, bucket: string, name: string): number {
-  const ids = db.all(`SELECT id FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
-  return ids.filter(({ id }) => end(db, id as string, "replaced")).length;
+  const ids = db.all<{ id: string }>(`SELECT id FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
+  return ids.filter(({ id }) => end(db, id, "replaced")).length;
 }
 
 /**
@@ -174,11 +169,6 @@ function dropCorrupt(db: SqliteFile, ids: readonly string[]): void {
   recount(db);
 }
 
-export function markerOf({ id, bucket, name }: Pick<NewVersion, "id" | "bucket" | "name">, by?: string): NewVersion {
-  const details = JSON.stringify({ parts: [], uploader: by });
-  return { id, bucket, name, expiresMs: null, sizeBytes: MARKER_SIZE, details };
-}
-
 /** Ends an abandoned upload or an expired version. With versioning, it adds a delete marker right after the version. */
 export function expire(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
@@ -186,7 +176,7 @@ export function expire(db: SqliteFile, id: string): void {
     end(db, id, row?.state === LIVE ? "obsolete" : "abandoned");
     return;
   }
-  const { bucket, name, details } = wireRowOf(row);
+  const { bucket, name, details } = row;
   const versioned = isVersioned(versioningOf(db, bucket)) ?? (isOfHistory(details) || undefined);
   if (versioned === undefined) {
     end(db, id, "expired");
@@ -194,14 +184,18 @@ export function expire(db: SqliteFile, id: string): void {
     return;
   }
   const marker = markerOf({ id: expiryMarkerId(db, id), bucket, name });
-  const [ms, tie, step] = orderOf(publishedIn(row));
-  const formerMs = version(db, marker.id)?.details.shownMs ?? 0;
-  const shownMs = Math.max(db.nowMs, lastPublishedMs(db, bucket, name) + 1, formerMs + 1);
-  const fixed = { order: [ms, tie, step + 1], isVersioned: versioned, ...timesFor(db, shownMs) };
-  publishOrdered(db, {
-    ...marker,
-    details: publishedDetails(marker, shownMs, { ...fixed, born: newStamp(db, bucket) }),
-  });
+  const formerRow = rowOf(db, marker.id);
+  const former = formerRow && publishedIn(formerRow).publication;
+  const formerMs = former?.isRecorded ? former.atMs : 0;
+  const atMs = Math.max(db.nowMs, lastPublishedMs(db, bucket, name) + 1, formerMs + 1);
+  const publication = {
+    atMs,
+    order: orderAfter(publishedIn(row).publication.order),
+    isVersioned: versioned,
+    clockReadingsMs: readingsToStore(db, atMs),
+    eventStamp: newStamp(db, bucket),
+  };
+  publishOrdered(db, { ...marker, details: publishedDetails(marker, publication) });
 }
 
 /**
@@ -216,11 +210,13 @@ function expiryMarkerId(db: SqliteFile, versionId: string): string {
 }
 
 function hasHistory(db: SqliteFile, bucket: string, name: string, live = liveRows(db, bucket, name)): boolean {
-  return live.some((row) => isOfHistory(row["details"] as string)) || latestNoncurrent(db, bucket, name) !== undefined;
+  return live.some((row) => isOfHistory(row.details)) || latestNoncurrent(db, bucket, name) !== undefined;
 }
 
-function liveRows(db: SqliteFile, bucket: string, name: string): Row[] {
-  return db.all(`SELECT id, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
+type LiveRow = Omit<CheckedColumns, "bucket" | "name">;
+
+function liveRows(db: SqliteFile, bucket: string, name: string): LiveRow[] {
+  return db.all<LiveRow>(`SELECT id, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
 }
 
 /**
@@ -235,30 +231,26 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
   }
   const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
   const latest = rows
-    .filter((row) => row["size"] === MARKER_SIZE || mayPublish(db, bucket, name, row))
+    .filter((row) => isMarkerRow(row) || mayPublish(db, bucket, name, row))
     .toSorted((a, b) => compareOrders(publishedIn(a), publishedIn(b)))
     .at(-1);
-  for (const row of rows) if (row !== latest) end(db, row["id"] as string, "replaced");
+  for (const row of rows) if (row !== latest) end(db, row.id, "replaced");
 }
 
 /** Records access times, given by version id. */
 export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
-  for (const [id, usedMs] of uses) updateDetails(db, id, () => ({ usedMs }));
+  for (const [id, accessMs] of uses) updateDetails(db, id, (row) => withAccessTime(row, accessMs));
 }
 
 /** Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. */
 export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes): boolean {
-  return updateDetails(db, id, (details) => withTimes(attributes, details, db.nowMs));
+  return updateDetails(db, id, (row) => withAttributes(row, attributes, db.nowMs));
 }
 
-function updateDetails(
-  db: SqliteFile,
-  id: string,
-  changeOf: (details: ObjectDetails) => Partial<ObjectDetails>,
-): boolean {
+function updateDetails(db: SqliteFile, id: string, newDetailsOf: (row: VersionRow) => string): boolean {
   const row = liveRowOf(db, id);
   if (!row || !isIntact(row)) return false; // a new checksum would hide the damage
-  return update(db, id, { details: updatedDetails(row, changeOf(JSON.parse(row["details"] as string))) });
+  return update(db, id, { details: newDetailsOf(row) });
 }
 
 /**
@@ -267,14 +259,14 @@ function updateDetails(
  */
 export function shrink(db: SqliteFile, bucket: string, maxBytes: number): number {
   correctTotals(db);
-  let excess = ((db.get("SELECT bytes FROM totals WHERE bucket = ?", bucket)?.["bytes"] ?? 0) as number) - maxBytes;
+  let excess = (db.get<{ bytes: number }>("SELECT bytes FROM totals WHERE bucket = ?", bucket)?.bytes ?? 0) - maxBytes;
   const oldest = `SELECT id, size FROM versions INDEXED BY least_used
     WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE}, name GLOB 'cas/*', id LIMIT ${BATCH_COUNT}`;
   const ended: string[] = [];
-  for (const { id, size } of excess > 0 ? db.all(oldest, bucket) : []) {
+  for (const { id, size } of excess > 0 ? db.all<{ id: string; size: number }>(oldest, bucket) : []) {
     if (excess <= 0) break;
-    excess -= size as number;
-    ended.push(id as string);
+    excess -= size;
+    ended.push(id);
   }
   return ended.filter((id) => end(db, id, "evicted")).length;
 }
@@ -289,7 +281,7 @@ export function recount(db: SqliteFile): void {
   db.exec(`DELETE FROM totals; DELETE FROM totals_copy;
     INSERT INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
     INSERT INTO totals SELECT '${NONCURRENT_TOTALS}' || bucket, count(*), sum(size) FROM versions
-      WHERE state = ${NONCURRENT} AND size >= 0 GROUP BY bucket;
+      WHERE state = ${NONCURRENT} AND ${IS_OBJECT} GROUP BY bucket;
     INSERT INTO totals_copy SELECT * FROM totals`);
 }
 
@@ -310,8 +302,8 @@ export function endParts(db: SqliteFile, uploadId: string): boolean {
   const { prefix } = partsOf(uploadId);
   const select = `SELECT id FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     LIMIT ${BATCH_COUNT}`;
-  const parts = db.all(select, SYSTEM_BUCKET, prefix, after(prefix));
-  for (const { id } of parts) end(db, id as string);
+  const parts = db.all<{ id: string }>(select, SYSTEM_BUCKET, prefix, after(prefix));
+  for (const { id } of parts) end(db, id);
   return parts.length < BATCH_COUNT;
 }
 

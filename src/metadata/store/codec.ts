@@ -1,138 +1,253 @@
-import { crc32 } from "node:zlib";
-import type { VersionRecord } from "../../peer/replication-protocol.ts";
-import { ABORTED, type Lock, type ObjectAttributes, type ObjectDetails, SYSTEM_BUCKET } from "../object-version.ts";
-import { type Ordered, publishedMsOf } from "./order.ts";
-import type { NewVersion } from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+/**
+ * Converts between stored rows and `MetadataRow`. `details-updates.ts` encodes the changes of a stored row.
+ *
+ * The `details` of a decoded row are the parsed JSON itself, under a type that shows only the fields of the row's kind.
+ * They are not copied, because peers and backups must get them back with the same field order and with the fields of
+ * newer releases, and because every download and every listed key pays for decoding.
+ */
 
-/** `,"sum":"` and eight hexadecimal digits and `"}`. */
-const SUM = /,"sum":"([0-9a-f]{8})"\}$/;
-const SUM_CHARS = 18;
+import type { MetadataAnswer } from "../../peer/metadata-protocol.ts";
+import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
+import type {
+  Ending,
+  MetadataRow,
+  MultipartUpload,
+  ObjectDetails,
+  ObjectPart,
+  ObjectVersion,
+  Order,
+  Publication,
+  Version,
+} from "../object-version.ts";
+import { type Ordered, timeOfId } from "./order.ts";
+import {
+  ABORTED,
+  type CheckedColumns,
+  type DecodedColumns,
+  GONE,
+  LIVE,
+  MARKER_SIZE,
+  type NewVersion,
+  type NumberedRow,
+  type ParsedRow,
+  STATES,
+  type StoredDetails,
+  type StoredEnding,
+  type StoredOrder,
+  type StoredPublication,
+  UNFINISHED,
+  type VersionRow,
+} from "./stored-row.ts";
 
-const ATTRIBUTES = ["acl", "tags", "retention", "legalHold"] as const;
+const PARTS_BEGIN = '"parts":[';
 
-/** Appends the publication time, `fixed` and a row checksum to the details. Older releases pass them on unchanged. */
-export function publishedDetails(
-  version: NewVersion,
-  shownMs: number,
-  fixed: Readonly<Record<string, unknown>> = {},
-): string {
-  const { details } = version;
-  const more = JSON.stringify({ shownMs, ...fixed }).slice(1, -1);
-  const text = `${details === "{}" ? "{" : `${details.slice(0, -1)},`}${more}`;
-  return `${text},"sum":"${checksumOf(columnsOf(version), text)}"}`;
+export function kindOfSize(storedSize: number): MetadataRow["kind"] {
+  if (storedSize === MARKER_SIZE) return "deleteMarker";
+  if (storedSize === UNFINISHED) return "unfinishedUpload";
+  if (storedSize === ABORTED) return "abortedUpload";
+  return "object";
 }
 
-/** Returns a published row's details with changed attributes and a new checksum. Equal attributes give equal text. */
-export function updatedDetails(row: Row, attributes: Partial<ObjectDetails>): string {
-  const { sum: _former, ...former } = JSON.parse(row["details"] as string);
-  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...attributes };
-  const times = setMs && Object.fromEntries(ATTRIBUTES.map((attribute) => [attribute, setMs[attribute]]));
-  // The order of these fields is part of the format: nodes compare the texts.
-  const text = JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }).slice(0, -1);
-  return `${text},"sum":"${checksumOf(row, text)}"}`;
+export function isMarkerRow({ size }: Pick<VersionRow, "size">): boolean {
+  return size === MARKER_SIZE;
 }
 
-/** Merges a peer's details into those of a published row. For each attribute, the last writer wins. */
-export function mergedDetails(row: Row, theirs: string): string {
-  const own: ObjectDetails = JSON.parse(row["details"] as string);
-  const other: ObjectDetails = JSON.parse(theirs);
-  const later = ATTRIBUTES.map((attribute) => [attribute, laterOf(attribute, own, other)] as const);
-  const attributes = Object.fromEntries(later.map(([attribute, details]) => [attribute, details[attribute]]));
-  const setMs = Object.fromEntries(later.map(([attribute, details]) => [attribute, details.setMs?.[attribute]]));
-  const usedMs = Math.max(own.usedMs ?? 0, other.usedMs ?? 0) || undefined;
-  return updatedDetails(row, { ...attributes, setMs, usedMs } as Partial<ObjectDetails>);
+/** Whether a stored size is that of an object. Like the triggers that count objects, it rejects any negative one. */
+export function isObjectSize(storedSize: number): boolean {
+  return storedSize >= 0;
 }
 
-/** Adds modification times to changed attributes. They exceed all earlier ones, even under clock skew. */
-export function withTimes(
-  attributes: ObjectAttributes | Lock,
-  { setMs }: ObjectDetails,
-  nowMs: number,
-): Partial<ObjectDetails> {
-  const lastMs = Math.max(0, ...ATTRIBUTES.map((attribute) => setMs?.[attribute] ?? 0));
-  const changedMs = Math.max(nowMs, lastMs + 1);
-  const times = ATTRIBUTES.filter((attribute) => attribute in attributes).map((attribute) => [attribute, changedMs]);
-  return { ...attributes, setMs: { ...setMs, ...Object.fromEntries(times) } };
+/** Decodes a row of any kind. Like all decoders here, it throws a SyntaxError for malformed details. */
+export function decodeRow(row: DecodedColumns): MetadataRow {
+  const kind = kindOfSize(row.size);
+  if (kind === "object" || kind === "deleteMarker") return decodeVersion(row);
+  const { id, bucket, name } = row;
+  const details = JSON.parse(row.details);
+  return { kind, id, bucket, name, state: stateOf(row), changedMs: row.changed_ms, details } as MultipartUpload;
 }
 
-function laterOf(attribute: (typeof ATTRIBUTES)[number], a: ObjectDetails, b: ObjectDetails): ObjectDetails {
-  const difference = (a.setMs?.[attribute] ?? 0) - (b.setMs?.[attribute] ?? 0);
-  const isSame = difference === 0 && String(JSON.stringify(a[attribute])) >= String(JSON.stringify(b[attribute]));
-  return difference > 0 || isSame ? a : b;
+/** Decodes a row from a query that selects no uploads. `text` may be its details `withoutParts`. */
+export function decodeVersion(row: DecodedColumns, text = row.details): Version {
+  if (!isMarkerRow(row)) return decodeObject(row, text);
+  const details: StoredDetails = JSON.parse(text);
+  return {
+    kind: "deleteMarker",
+    id: row.id,
+    bucket: row.bucket,
+    name: row.name,
+    state: stateOf(row),
+    changedMs: row.changed_ms,
+    details,
+    publication: decodePublication(row.id, details),
+    ending: decodeEnding(details),
+  };
 }
 
-export function hasChecksum(details: string): boolean {
-  return SUM.test(details.slice(-SUM_CHARS));
+/** Decodes a row from a query that selects only objects. `text` may be its details `withoutParts`. */
+export function decodeObject(row: DecodedColumns, text = row.details): ObjectVersion {
+  const details: StoredDetails = JSON.parse(text);
+  return {
+    kind: "object",
+    id: row.id,
+    bucket: row.bucket,
+    name: row.name,
+    state: stateOf(row),
+    changedMs: row.changed_ms,
+    expiresMs: row.expires_ms,
+    sizeBytes: row.size,
+    details,
+    publication: decodePublication(row.id, details),
+    ending: decodeEnding(details),
+    lastAccessMs: details.usedMs ?? details.modifiedMs,
+    attributeTimesMs: details.setMs,
+  };
 }
 
-/** Verifies a row's checksum. Pending versions and rows of older releases have none, and only need to parse. */
-export function isIntact(row: Row): boolean {
-  const details = row["details"] as string;
-  const sum = SUM.exec(details.slice(-SUM_CHARS))?.[1];
-  if (sum !== undefined) return sum === checksumOf(row, details.slice(0, -SUM_CHARS));
-  // An internal row gets its publication time together with its checksum, so here the checksum itself is damaged.
-  const parsed = detailsIn(details);
-  return parsed !== null && !(row["bucket"] === SYSTEM_BUCKET && parsed.shownMs !== undefined);
+export function decodePublication(id: string, stored: StoredPublication): Publication {
+  const { order } = stored;
+  const atMs = stored.shownMs ?? timeOfId(id);
+  return {
+    atMs,
+    isRecorded: stored.shownMs !== undefined,
+    clockReadingsMs: stored.timesMs ?? [atMs],
+    restoreReadingsMs: stored.restoredMs,
+    order: order ? { baseMs: order[0], baseId: order[1], step: order[2] } : { baseMs: atMs, baseId: id, step: 0 },
+    eventStamp: stored.born,
+  };
 }
 
-/** Like `isIntact`, for a row in the wire format. */
-export function isIntactWireRow(row: VersionRecord): boolean {
-  // The details of an upload may be a copy, with the checksum of another row.
-  const isPublished = row.state !== "open" && row.sizeBytes !== ABORTED;
-  return isPublished ? isIntact(columnsOf(row)) : detailsIn(row.details) !== null;
+function decodeEnding(stored: StoredEnding): Ending | undefined {
+  if (stored.endedMs === undefined && stored.ended === undefined) return undefined;
+  return {
+    atMs: stored.endedMs,
+    clockReadingsMs: stored.endTimesMs,
+    eventStamp: stored.ended,
+    deletedBy: stored.endedBy,
+    wasNoncurrent: stored.wasNoncurrent,
+  };
 }
 
-/** Returns the columns that the checksum covers. */
-export function columnsOf({ id, bucket, name, details, expiresMs, sizeBytes }: NewVersion): Row {
-  return { id, bucket, name, details, expires_ms: expiresMs, size: sizeBytes };
+function stateOf({ state }: DecodedColumns): VersionState {
+  return STATES[state] as VersionState;
 }
 
-/** Whether a peer's corrupt row is safe to store. An inflated size would cause evictions under `max_bytes`. */
-export function isPlausible({ details, sizeBytes }: VersionRecord): boolean {
-  const parts = detailsIn(details)?.parts;
-  return Array.isArray(parts) && sizeBytes <= parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+/** What has happened to a row of any kind, without its content. The merge compares two copies of a row by it. */
+export interface RowHistory extends Pick<ObjectVersion, "publication" | "ending" | "attributeTimesMs"> {
+  readonly details: Omit<ObjectDetails, "parts">;
+  /** The time of the last recorded download. */
+  readonly downloadedMs: number | undefined;
 }
 
-/** Returns null if the text is no JSON. */
-function detailsIn(text: string): Partial<ObjectDetails> | null {
-  try {
-    return JSON.parse(text);
-  } catch (_malformed) {
-    return null;
-  }
+export function decodeHistory(row: Pick<NewVersion, "id" | "details">): RowHistory {
+  const details: StoredDetails = JSON.parse(withoutParts(row.details));
+  return {
+    details,
+    publication: decodePublication(row.id, details),
+    ending: decodeEnding(details),
+    attributeTimesMs: details.setMs,
+    downloadedMs: details.usedMs,
+  };
 }
 
-type Timed = Ordered & { readonly details: Pick<ObjectDetails, "timesMs"> };
-
-/** The clock readings when a version was published, ascending. */
-export function timesOf(version: Timed): readonly number[] {
-  return version.details.timesMs ?? [publishedMsOf(version)];
+/** Decodes what `compareOrders` needs. */
+export function publishedIn({ id, details }: Pick<NewVersion, "id" | "details">): Ordered {
+  return { id, publication: decodePublication(id, JSON.parse(details)) };
 }
 
-/** The latest of `timesOf` that does not lie in the future, if there is one. */
-export function sinceMsOf(version: Timed, nowMs: number): number {
-  const times = timesOf(version);
-  return times.findLast((ms) => ms <= nowMs) ?? (times[0] as number);
+export function decodeDetails(text: string): ObjectDetails {
+  return JSON.parse(text);
 }
 
-/** Returns `timesMs` for a row that is published now. */
-export function timesFor({ timesMs }: SqliteFile, shownMs: number): Pick<ObjectDetails, "timesMs"> {
-  return timesMs.length === 1 && timesMs[0] === shownMs ? {} : { timesMs };
+/** Parses details without their parts, of which there may be 10,000. */
+export function detailsOf(text: string): Omit<ObjectDetails, "parts"> {
+  return JSON.parse(withoutParts(text));
 }
 
-export function endingNow({ timesMs, disagreeingMs }: SqliteFile): Pick<ObjectDetails, "endedMs" | "endTimesMs"> {
-  return { endedMs: timesMs[0], endTimesMs: disagreeingMs };
+/** Empties `parts` without parsing the JSON. Parts contain no brackets, and no other array has this name. */
+export function withoutParts(details: string): string {
+  const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
+  if (begin < PARTS_BEGIN.length) return details;
+  return details.slice(0, begin) + details.slice(details.indexOf("]", begin));
 }
 
-/** A restored version whose id has ended gets one that begins with the same characters. */
-const STEM_CHARS = 24;
-
-/** Returns the part of an id that a version shares with its restored copies. */
-export function stemOf(id: string): string {
-  return id.slice(0, STEM_CHARS);
+/** Encodes the details of a pending row. Their fields keep the order in which the caller has listed them. */
+export function encodeDetails(details: Partial<ObjectDetails>): string {
+  return JSON.stringify(details);
 }
 
-function checksumOf({ id, bucket, name, expires_ms, size }: Row, details: string): string {
-  return crc32(`${id} ${bucket}/${name} ${expires_ms} ${size} ${details}`).toString(16).padStart(8, "0");
+export function encodeOrder({ baseMs, baseId, step }: Order): StoredOrder {
+  return [baseMs, baseId, step];
+}
+
+type RowAddress = Pick<NewVersion, "id" | "bucket" | "name">;
+
+/** Encodes a pending delete marker. `by` is the name of the access key that deletes. */
+export function markerOf({ id, bucket, name }: RowAddress, by?: string): NewVersion {
+  const details = encodeDetails({ parts: [], uploader: by });
+  return { id, bucket, name, expiresMs: null, sizeBytes: MARKER_SIZE, details };
+}
+
+export function encodeUnfinishedUpload({ id, bucket, name }: RowAddress, details: ObjectDetails): NewVersion {
+  return { id, bucket, name, expiresMs: null, sizeBytes: UNFINISHED, details: encodeDetails(details) };
+}
+
+/** Encodes the details of a register, which stores its value as the download time: see `registers.ts`. */
+export function encodeRegister(value: number, metadata: ObjectDetails["metadata"]): string {
+  return JSON.stringify({ parts: [], modifiedMs: 0, metadata, usedMs: value });
+}
+
+/** Returns a version in its stored spelling, for the formats that contain whole rows. */
+export function storedFormOf(version: Version): ParsedRow {
+  const { id, bucket, name } = version;
+  const details = version.details as StoredDetails;
+  if (version.kind === "deleteMarker") return { id, bucket, name, expiresMs: null, sizeBytes: MARKER_SIZE, details };
+  return { id, bucket, name, expiresMs: version.expiresMs, sizeBytes: version.sizeBytes, details };
+}
+
+/** Returns the blobs that a row refers to. It ignores the kind, so that a corrupt size can't make a blob look unused. */
+export function blobsOf({ details }: Pick<MetadataRow, "details">): readonly ObjectPart[] {
+  return (details as StoredDetails).parts;
+}
+
+export function newVersionOf(row: CheckedColumns): NewVersion {
+  const { id, bucket, name, details } = row;
+  return { id, bucket, name, expiresMs: row.expires_ms, sizeBytes: row.size, details };
+}
+
+/** Returns the columns of a row that was just published, or that a peer has listed. */
+export function liveColumnsOf(row: NewVersion, changedMs: number): DecodedColumns {
+  const { id, bucket, name, details } = row;
+  return {
+    id,
+    bucket,
+    name,
+    state: LIVE,
+    changed_ms: changedMs,
+    expires_ms: row.expiresMs,
+    size: row.sizeBytes,
+    details,
+  };
+}
+
+/** Encodes a row for replication. */
+export function wireRowOf(row: NumberedRow): VersionRecord {
+  return {
+    id: row.id,
+    bucket: row.bucket,
+    name: row.name,
+    state: stateOf(row),
+    expiresMs: row.expires_ms,
+    sizeBytes: row.size,
+    details: row.details,
+    series: row.series_name,
+    number: row.number,
+    goneMs: row.state === GONE && Number.isSafeInteger(row.changed_ms) ? row.changed_ms : undefined,
+  };
+}
+
+/** Encodes an object for a peer that has forwarded a lookup or a listing. */
+export function encodeListedObject(object: ObjectVersion, withParts: boolean): MetadataAnswer["files"][number] {
+  const { id, bucket, name, changedMs, expiresMs, sizeBytes } = object;
+  const details = encodeDetails(withParts ? object.details : { ...object.details, parts: [] });
+  return { id, bucket, name, changedMs, expiresMs, sizeBytes, details };
 }

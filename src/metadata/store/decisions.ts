@@ -6,19 +6,22 @@ import {
   exactly,
   isDeleteMarker,
   isExpired,
+  type ObjectDetails,
   type ObjectVersion,
+  type Order,
   type Rule,
   SYSTEM_BUCKET,
+  type Version,
 } from "../object-version.ts";
-import { lastPublishedMs, markerOf, publishable, publishOrdered } from "./changes.ts";
-import { publishedDetails, timesFor } from "./codec.ts";
+import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
+import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./codec.ts";
+import { publishedDetails, readingsToStore } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
-import { version } from "./lists.ts";
-import { type Order, orderOf, publishedMsOf } from "./order.ts";
+import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { rowsOfUpdate } from "./record-updates.ts";
-import { put, update } from "./rows.ts";
-import { LIVE, liveVersionOf, type NewVersion } from "./schema.ts";
+import { put, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { LIVE, type NewVersion } from "./stored-row.ts";
 import type { Change } from "./version-vectors.ts";
 import { amend, amended } from "./versions/amendments.ts";
 import { topOf } from "./versions/current-version.ts";
@@ -82,7 +85,7 @@ interface Proposed {
 interface Current {
   readonly version: ObjectVersion | null;
   readonly order: Order;
-  readonly shownMs: number;
+  readonly publishedMs: number;
 }
 
 export function hasOpenProposal(db: SqliteFile): boolean {
@@ -107,8 +110,12 @@ export function proposerOf(db: SqliteFile, slot: number): string | undefined {
 }
 
 function proposalIn(db: SqliteFile): Proposal | undefined {
-  const row = version(db, PROPOSAL_ID);
-  return row ? JSON.parse(row.details.metadata["proposal"] as string) : undefined;
+  const row = rowOf(db, PROPOSAL_ID);
+  return row && decodeProposal(db.checked(() => decodeDetails(row.details)));
+}
+
+function decodeProposal({ metadata }: ObjectDetails): Proposal {
+  return JSON.parse(metadata["proposal"] ?? "");
 }
 
 /**
@@ -126,7 +133,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
   let chars = 0;
   for (const condition of conditions) {
     const { id, bucket, name, expected, ofVersion, recordIds, expiredMs } = condition;
-    const place = `${bucket}/${name}`;
+    const path = `${bucket}/${name}`;
     if (chars > PROPOSAL_MAX_CHARS || mustWait(condition, conditions.slice(0, verdicts.length))) break;
     if (recordIds) {
       const records = rowsOfUpdate(db, { name, expected, recordIds });
@@ -137,7 +144,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
       }
       continue;
     }
-    const examined = () => current.get(place) ?? currentOf(topOf(db, bucket, name));
+    const examined = () => current.get(path) ?? currentOf(topOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
       ? amended(db, id, ofVersion, expiredMs, condition.by)
@@ -146,7 +153,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     if (!isRow(result)) continue;
     (ofVersion ? changed : rows).push(result);
     chars += result.details.length;
-    if (!ofVersion) current.set(place, currentOf(liveVersionOf(result, db.nowMs)));
+    if (!ofVersion) current.set(path, currentOf(decodeVersion(liveColumnsOf(result, db.nowMs))));
   }
   const changes = { rows, ...(changed.length > 0 && { amended: changed }) };
   if (!ballot) carryOut(db, changes);
@@ -181,14 +188,12 @@ function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot:
   const { id, bucket, name, isDeletion } = condition;
   const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
   if (!row || row.bucket !== bucket || row.name !== name) return "ended";
-  const [ms, tie, step] = examined.order;
-  const order = ballot ? ([ms, tie, step + 1] as const) : undefined;
-  const shownMs = Math.max(db.nowMs, examined.shownMs + 1, lastPublishedMs(db, bucket, name) + 1);
-  const born = newStamp(db, bucket); // here, because several deciders may choose the proposal
-  return {
-    ...row,
-    details: publishedDetails(row, shownMs, { order, ...fixedFor(db, row), ...timesFor(db, shownMs), born }),
-  };
+  const order = ballot ? orderAfter(examined.order) : undefined;
+  const atMs = Math.max(db.nowMs, examined.publishedMs + 1, lastPublishedMs(db, bucket, name) + 1);
+  // The stamp is part of the proposal, because several deciders may choose that, and all must report the same event.
+  const eventStamp = newStamp(db, bucket);
+  const publication = { atMs, order, ...fixedFor(db, row), clockReadingsMs: readingsToStore(db, atMs), eventStamp };
+  return { ...row, details: publishedDetails(row, publication) };
 }
 
 /** Proposes the rows of the open proposal with another ballot. They may have been chosen already. */
@@ -214,14 +219,14 @@ export function choose(db: SqliteFile, ballot: Ballot | null): boolean {
 export function mergeProposal(db: SqliteFile, row: NewVersion, change?: Change): boolean {
   const own = proposalIn(db);
   const { details } = row;
-  if (!isGreater(JSON.parse(JSON.parse(details).metadata.proposal), own)) return false;
+  if (!isGreater(decodeProposal(decodeDetails(details)), own)) return false;
   return own ? update(db, row.id, { details }, "TRUE", change) : put(db, row, LIVE, change);
 }
 
 function storeProposal(db: SqliteFile, proposal: Proposal): void {
-  const details = JSON.stringify({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
+  const details = encodeDetails({ parts: [], modifiedMs: 0, metadata: { proposal: JSON.stringify(proposal) } });
   const row = { id: PROPOSAL_ID, bucket: SYSTEM_BUCKET, name: "proposal", expiresMs: null, sizeBytes: 0, details };
-  mergeProposal(db, { ...row, details: publishedDetails(row, db.nowMs) });
+  mergeProposal(db, { ...row, details: publishedDetails(row, { atMs: db.nowMs }) });
 }
 
 function isGreater(a: Proposal, b: Proposal | undefined): boolean {
@@ -233,9 +238,9 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
 }
 
 /** A key without rows gets the lowest order, so that any write that is still on its way wins. */
-function currentOf(top: ObjectVersion | null): Current {
-  if (!top) return { version: null, order: [0, "", 0], shownMs: 0 };
-  return { version: isDeleteMarker(top) ? null : top, order: orderOf(top), shownMs: publishedMsOf(top) };
+function currentOf(top: Version | null): Current {
+  if (!top) return { version: null, order: LOWEST_ORDER, publishedMs: 0 };
+  return { version: isDeleteMarker(top) ? null : top, order: top.publication.order, publishedMs: top.publication.atMs };
 }
 
 /** Returns undefined if the condition holds. */

@@ -2,7 +2,7 @@ import { KIB } from "../../core/limits.ts";
 import { hasEncryption } from "../../peer/encryption-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import type { MetadataStore } from "./metadata-store.ts";
-import type { NewVersion } from "./schema.ts";
+import type { NewVersion } from "./stored-row.ts";
 
 export const DEFERRED_MAX_BYTES = 64 * KIB;
 

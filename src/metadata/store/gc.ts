@@ -2,31 +2,34 @@
 
 import type { Key } from "../../core/key.ts";
 import { isRewritten } from "../../peer/encryption-protocol.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { collection } from "../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
-import { ABORTED, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { type MetadataRow, type ObjectDetails, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
-import { isIntact, isIntactWireRow, updatedDetails } from "./codec.ts";
+import { isIntact, isIntactWireRow } from "./checksum.ts";
+import { blobsOf, decodeDetails, decodeObject, decodeRow, isMarkerRow, newVersionOf } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
+import { withoutContentHashes } from "./details-updates.ts";
 import { unneededRows } from "./events/purging.ts";
 import { after, list, version } from "./lists.ts";
 import { idAt } from "./order.ts";
-import { readRecord } from "./record-rows.ts";
-import { end, rowOf } from "./rows.ts";
 import {
   FOLLOWS_RULE,
-  GONE,
-  LIVE,
+  HAS_NO_CONTENT,
+  IS_ABORTED,
+  IS_NOT_MARKER,
   MODIFIED,
-  OPEN,
   PARTS,
+  PUBLISHED_MS,
   SIDECARS,
-  versionOf,
   WAS_ABORTED,
-  wireRowOf,
-} from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+} from "./predicates.ts";
+import { readRecord } from "./record-rows.ts";
+import { end, rowOf } from "./rows.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { expanded, joinVector } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
@@ -59,21 +62,29 @@ const isSettled = (row: string) => `EXISTS (SELECT 1 FROM json_each(?) JOIN seri
  * repeated, and the changes that no member can undo.
  */
 const mayReturn = (row: string) => `(${row}.state = ${GONE} AND ${row}.details ->> '$.sha1' IS ''
-  AND (${row}.size = ${ABORTED} OR (${row}.size > 0 AND ifnull(${row}.details ->> '$.shownMs', 0) > ?))
+  AND (${row}.${IS_ABORTED} OR (${row}.size > 0 AND ifnull(${row}.${PUBLISHED_MS}, 0) > ?))
   AND NOT ${isSettled(row)})`;
 
 /** A part of an upload that may still become an object. Takes the values of `mayReturn`. */
 const IS_NEEDED_PART = `(bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*' AND EXISTS (SELECT 1 FROM versions AS upload
   WHERE upload.id = substr(versions.name, ${PARTS.length + 1}, 32)
-    AND (upload.state = ${OPEN} OR (upload.size = ${ABORTED} AND ${mayReturn("upload")}))))`;
+    AND (upload.state = ${OPEN} OR (upload.${IS_ABORTED} AND ${mayReturn("upload")}))))`;
 
 /** Sidecars get no grace period: a rebuild would bring back a delete marker that a user has removed. */
 const ENDED_SIDECARS = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0
   AND bucket = '${SYSTEM_BUCKET}' AND name >= '${SIDECARS}' AND name < '${after(SIDECARS)}' AND changed_ms > ? LIMIT ?`;
 
+/** An ended row of any kind, with the blobs that are removed for it. */
+export interface EndedRow extends ObjectLocation {
+  readonly id: string;
+  readonly details: Pick<ObjectDetails, "parts">;
+}
+
 /** Drops the parts of a corrupt row, which may refer to the wrong blobs. Its real blobs stay on disk. */
-function withIntactParts(row: Row): ObjectVersion {
-  return isIntactWireRow(wireRowOf(row)) ? versionOf(row) : versionOf(row, '{"parts":[]}');
+function withIntactParts(row: VersionRow): EndedRow {
+  const { id, bucket, name } = row;
+  const isVerified = isIntactWireRow({ ...newVersionOf(row), state: STATES[row.state] });
+  return { id, bucket, name, details: isVerified ? decodeDetails(row.details) : { parts: [] } };
 }
 
 /** Markers that end in one transaction. */
@@ -88,18 +99,18 @@ export function ended(
   nowMs: number,
   abandonedMs: number,
   limit: number,
-  isSpared: (upload: ObjectVersion) => boolean = () => false,
+  isSpared: (upload: MetadataRow) => boolean = () => false,
 ): string[] {
   const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
   const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;
-  const ids = (rows: Row[]) => rows.map(({ id }) => id as string);
+  const ids = (rows: { id: string }[]) => rows.map(({ id }) => id);
   const isIdle = (id: string) => !partRows(db, id, LIVE).some(({ changedMs }) => changedMs > abandonedMs);
   const left = `SELECT id FROM versions AS part WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ?
     AND changed_ms <= ? AND EXISTS (SELECT 1 FROM versions WHERE id = substr(part.name, ${PARTS.length + 1}, 32) AND state <> ${OPEN}) LIMIT ?`;
   return [
     ...idsOf(db, expired, [nowMs], limit, isIntact), // a damaged time would end the object on all nodes
-    ...idsOf(db, abandoned, [abandonedMs], limit, (row) => !isSpared(versionOf(row))).filter(isIdle),
-    ...ids(db.all(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
+    ...idsOf(db, abandoned, [abandonedMs], limit, (row) => !isSpared(decodeRow(row))).filter(isIdle),
+    ...ids(db.all<{ id: string }>(left, SYSTEM_BUCKET, PARTS, after(PARTS), abandonedMs, limit)),
   ];
 }
 
@@ -110,12 +121,12 @@ export function expired(
   { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
   limit: number,
 ): string[] {
-  const isIncluded = isForAll ? "TRUE" : "details ->> '$.shownMs' IS NOT NULL";
+  const isIncluded = isForAll ? "TRUE" : `${PUBLISHED_MS} IS NOT NULL`;
   const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
     ORDER BY ${MODIFIED}`;
   // The time in the id confirms the age, except after a restore or clock skew.
   const firstNewer = idAt(untilMs + 1);
-  return idsOf(db, sql, [bucket, untilMs], limit, (row) => (row["id"] as string) < firstNewer || isIntact(row));
+  return idsOf(db, sql, [bucket, untilMs], limit, (row) => row.id < firstNewer || isIntact(row));
 }
 
 /** Reads one row at a time, because each may have 10,000 parts. */
@@ -124,13 +135,13 @@ function idsOf(
   sql: string,
   values: readonly (string | number)[],
   limit: number,
-  isWanted: (row: Row) => boolean,
+  isWanted: (row: VersionRow) => boolean,
 ): string[] {
   const ids: string[] = [];
   db.checked(() => {
-    for (const row of db.iterate(sql, ...values)) {
+    for (const row of db.iterate<VersionRow>(sql, ...values)) {
       if (ids.length === limit) break;
-      if (isWanted(row)) ids.push(row["id"] as string);
+      if (isWanted(row)) ids.push(row.id);
     }
   });
   return ids;
@@ -152,7 +163,7 @@ export function endedParts(db: SqliteFile, uploadId: string): ObjectVersion[] {
 function partRows(db: SqliteFile, uploadId: string, state: number): ObjectVersion[] {
   const { prefix } = partsOf(uploadId);
   const select = `SELECT * FROM versions WHERE state = ${state} AND removed = 0 AND bucket = ? AND name >= ? AND name < ?`;
-  return db.all(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => versionOf(row));
+  return db.all<VersionRow>(select, SYSTEM_BUCKET, prefix, after(prefix)).map((row) => decodeObject(row));
 }
 
 /**
@@ -166,25 +177,25 @@ export function beginRemoval(
   limit: number,
   purgedMs = 0,
   settled: Vector = {},
-): ObjectVersion[] {
+): EndedRow[] {
   const { nowMs } = db;
   const unremoved = `state = ${GONE} AND removed = 0`;
-  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR size <> ${MARKER_SIZE})`;
+  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR ${IS_NOT_MARKER})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
   const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
     AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
   const next = (after: string) =>
     `SELECT min(bucket) AS bucket FROM versions INDEXED BY unremoved WHERE ${unremoved} AND ${after}`;
-  const rows: Row[] = [];
-  let bucket = db.get(next("TRUE"))?.["bucket"];
+  const rows: VersionRow[] = [];
+  let bucket = db.get<{ bucket: string | null }>(next("TRUE"))?.bucket;
   while (typeof bucket === "string" && rows.length < limit) {
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
     const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
-    const due = db.all(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
+    const due = db.all<VersionRow>(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
     raiseHorizon(db, bucket, lastEndMs(due));
     rows.push(...due);
-    if (bucket === SYSTEM_BUCKET) rows.push(...db.all(ENDED_SIDECARS, objectsMs, limit - rows.length));
-    bucket = db.get(next("bucket > ?"), bucket)?.["bucket"];
+    if (bucket === SYSTEM_BUCKET) rows.push(...db.all<VersionRow>(ENDED_SIDECARS, objectsMs, limit - rows.length));
+    bucket = db.get<{ bucket: string | null }>(next("bucket > ?"), bucket)?.bucket;
   }
   const dueIds = new Set(rows.map(({ id }) => id));
   const leftovers = leftoverRows(db, horizonMs(db, LEFTOVERS, db.timesMs[0] as number), limit, settled);
@@ -197,36 +208,36 @@ export function beginRemoval(
  * Like `beginRemoval`, for *leftovers*: data that no rollback can bring back. These are the unused parts of multipart
  * uploads that have ended, the replicas of refused uploads, and the blobs that re-encryption has replaced or given up.
  */
-export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: number, settled: Vector): ObjectVersion[] {
+export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: number, settled: Vector): EndedRow[] {
   const rows = leftoverRows(db, untilMs, limit, settled);
   raiseHorizon(db, LEFTOVERS, lastEndMs(rows));
   return beginRemovalOf(db, rows);
 }
 
-function leftoverRows(db: SqliteFile, untilMs: number, limit: number, settled: Vector): Row[] {
+function leftoverRows(db: SqliteFile, untilMs: number, limit: number, settled: Vector): VersionRow[] {
   const settledJson = JSON.stringify(expanded(db, settled));
   const selectRefused = `SELECT * FROM versions INDEXED BY aborted WHERE ${WAS_ABORTED} AND changed_ms <= ?
     AND bucket <> '${SYSTEM_BUCKET}' AND ${isSettled("versions")} LIMIT ?`;
-  const refused = db.all(selectRefused, untilMs, settledJson, limit);
+  const refused = db.all<VersionRow>(selectRefused, untilMs, settledJson, limit);
 
   const isContent = [PARTS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix]
     .map((prefix) => `name GLOB '${prefix}*'`)
     .join(" OR ");
   const selectUnused = `SELECT * FROM versions INDEXED BY unremoved WHERE state = ${GONE} AND removed = 0
-    AND bucket = '${SYSTEM_BUCKET}' AND changed_ms <= ? AND (${isContent}) AND size <> ${MARKER_SIZE}
+    AND bucket = '${SYSTEM_BUCKET}' AND changed_ms <= ? AND (${isContent}) AND ${IS_NOT_MARKER}
     AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
   const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, settledJson];
-  return [...refused, ...db.all(selectUnused, untilMs, ...limits, ...limits, limit - refused.length)];
+  return [...refused, ...db.all<VersionRow>(selectUnused, untilMs, ...limits, ...limits, limit - refused.length)];
 }
 
-function beginRemovalOf(db: SqliteFile, rows: readonly Row[]): ObjectVersion[] {
+function beginRemovalOf(db: SqliteFile, rows: readonly VersionRow[]): EndedRow[] {
   const versions = rows.flatMap((row) => withRemovable(db, withIntactParts(row)));
   for (const version of versions) noteBlobsOf(db, version);
   return versions;
 }
 
-function lastEndMs(rows: readonly Row[]): number {
-  return Math.max(0, ...rows.map((row) => row["changed_ms"] as number));
+function lastEndMs(rows: readonly VersionRow[]): number {
+  return Math.max(0, ...rows.map((row) => row.changed_ms));
 }
 
 /** Marks a row's blobs as deleted. Call it before dropping or overwriting a row whose data may still exist. */
@@ -235,26 +246,27 @@ export function noteDeletedBlobs(db: SqliteFile, id: string): void {
   if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
 }
 
-function noteBlobsOf(db: SqliteFile, { details }: ObjectVersion): void {
+function noteBlobsOf(db: SqliteFile, { details }: EndedRow): void {
   for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
 /** Leaves out the blobs of a part or a former content that another row has taken over. They are removed with that row. */
-function withRemovable(db: SqliteFile, ended: ObjectVersion): ObjectVersion[] {
+function withRemovable(db: SqliteFile, ended: EndedRow): EndedRow[] {
   const uploadId = uploadOf(ended);
   const ownerId = uploadId ?? FORMER_CONTENTS.keyOf(ended);
   if (ownerId === null) return [ended];
   const owner = version(db, ownerId);
   if (uploadId !== null && (!owner || owner.state === "open")) return [];
-  const holders = [owner ?? [], uploadId === null ? [] : formerContents(db, uploadId)].flat();
-  const used = new Set(holders.flatMap(({ details }) => details.parts.map(({ key }) => key)));
+  const formerParts = uploadId === null ? [] : formerContents(db, uploadId).flatMap(({ details }) => details.parts);
+  const ownerParts = owner ? blobsOf(owner) : [];
+  const used = new Set([...ownerParts, ...formerParts].map(({ key }) => key));
   const parts = ended.details.parts.filter(({ key }) => !used.has(key));
   return [{ ...ended, details: { ...ended.details, parts } }];
 }
 
-function formerContents(db: SqliteFile, id: string): ObjectVersion[] {
+function formerContents(db: SqliteFile, id: string): EndedRow[] {
   const select = `SELECT * FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0 AND bucket = ? AND name = ?`;
-  return db.all(select, SYSTEM_BUCKET, FORMER_CONTENTS.prefix + id).map(withIntactParts);
+  return db.all<VersionRow>(select, SYSTEM_BUCKET, FORMER_CONTENTS.prefix + id).map(withIntactParts);
 }
 
 export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
@@ -265,27 +277,21 @@ export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
     if (!row || (isRewritten(row.details) && withIntactParts(row).details.parts.some(({ key }) => !isDeleted(db, key))))
       continue;
     db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
-    if (row.size !== MARKER_SIZE) firstEndMs = Math.min(firstEndMs, row.changed_ms);
+    if (!isMarkerRow(row)) firstEndMs = Math.min(firstEndMs, row.changed_ms);
     if (uploadOf(row) !== null && row.size > 0 && isIntact(row)) dropHashes(db, row);
   }
   noteRemoval(db, firstEndMs);
 }
 
 /** The row of a part would reveal hashes of the plaintext after its object was encrypted. */
-function dropHashes(db: SqliteFile, part: Row): void {
-  const { sha1: _sha1, etag: _etag, checksums: _checksums, parts, ...rest } = versionOf(part).details;
-  const details = JSON.stringify({ parts: parts.map((blob) => ({ ...blob, fingerprint: undefined })), ...rest });
-  db.run(
-    "UPDATE versions SET details = ? WHERE id = ?",
-    updatedDetails({ ...part, details }, {}),
-    part["id"] as string,
-  );
+function dropHashes(db: SqliteFile, part: VersionRow): void {
+  db.run("UPDATE versions SET details = ? WHERE id = ?", withoutContentHashes(part), part.id);
 }
 
 export function* deletedBlobs(db: SqliteFile): Generator<Key> {
   const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
   for (let hashes = [""]; hashes.length > 0; ) {
-    hashes = db.all(next, hashes.at(-1) as string).map(({ key }) => key as string);
+    hashes = db.all<{ key: Key }>(next, hashes.at(-1) as string).map(({ key }) => key);
     yield* hashes as Key[];
   }
   yield* deletedByKey(db);
@@ -310,10 +316,10 @@ export function isDeleted(db: SqliteFile, blobHash: Key): boolean {
 export function endDeleteMarkers(db: SqliteFile, stable: Vector): number {
   const seenByAll = expanded(db, stable);
   if (hasOpenProposal(db)) return 0; // it may still put a row behind one that a marker has replaced
-  const markers = db.all(
+  const markers = db.all<{ id: string; bucket: string; name: string; number: number; series_name: string }>(
     `SELECT versions.id, bucket, versions.name, number, series.name AS series_name
-     FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND size < 0 LIMIT ${BATCH_COUNT}`,
-  ) as { id: string; bucket: string; name: string; number: number; series_name: string }[];
+     FROM versions JOIN series ON series.id = series WHERE state = ${LIVE} AND ${HAS_NO_CONTENT} LIMIT ${BATCH_COUNT}`,
+  );
   const seen = markers.filter(({ series_name, number }) => (seenByAll[series_name] ?? 0) >= number);
   for (const { id, bucket, name } of seen) {
     keepLatest(db, bucket, name);
@@ -337,11 +343,11 @@ export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: nu
   correctTotals(db); // for quotas: each node purges regularly, but only one shrinks buckets
   const rows = unneededRows(db, untilMs, limit);
   const known = rows.filter(({ id, name, number }) => {
-    const isSeen = (seenByAll[name as string] ?? 0) >= (number as number);
-    return isSeen && partRows(db, id as string, GONE).length === 0; // parts need the row to tell which blobs to remove
+    const isSeen = (seenByAll[name] ?? 0) >= number;
+    return isSeen && partRows(db, id, GONE).length === 0; // parts need the row to tell which blobs to remove
   });
   const purged: Record<string, number> = {};
-  for (const { id, name, number } of known as { id: string; name: string; number: number }[]) {
+  for (const { id, name, number } of known) {
     db.run("DELETE FROM versions WHERE id = ?", id);
     purged[name] = Math.max(number, purged[name] ?? 0);
   }

@@ -1,7 +1,7 @@
 /** Counts the versions per encryption key, so that a starting node knows which keys it needs without a full scan. */
 
 import { FORMER_CONTENTS } from "../internal-objects.ts";
-import { ABORTED } from "../object-version.ts";
+import { IS_NOT_ABORTED } from "./predicates.ts";
 import { WITH_HISTORY } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
@@ -9,7 +9,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 function trigger(name: string, event: string, row: "old" | "new"): string {
   const key = `(CASE WHEN json_valid(${row}.details) THEN ${row}.details ->> '$.encryption.key' END)`;
   return `CREATE TRIGGER key_uses_${name} AFTER ${event} ON versions
-    WHEN ${row}.removed = 0 AND ${row}.size <> ${ABORTED} AND ${key} IS NOT NULL
+    WHEN ${row}.removed = 0 AND ${row}.${IS_NOT_ABORTED} AND ${key} IS NOT NULL
       AND (${row}.bucket <> '' OR ${row}.name GLOB '${FORMER_CONTENTS.prefix}*')
     BEGIN
       INSERT INTO key_uses VALUES (${key}, ${row === "new" ? 1 : -1})
@@ -47,6 +47,8 @@ export function allowRewrites(db: SqliteFile): void {
 
 /** Returns the number of versions by encryption key id. Deleted ones count until they are garbage-collected. */
 export function keyUses(db: SqliteFile): Map<string, number> {
-  const rows = db.defines("key_uses") ? db.all("SELECT * FROM key_uses WHERE versions > 0") : [];
-  return new Map(rows.map(({ id, versions }) => [id as string, versions as number]));
+  const rows = db.defines("key_uses")
+    ? db.all<{ id: string; versions: number }>("SELECT * FROM key_uses WHERE versions > 0")
+    : [];
+  return new Map(rows.map(({ id, versions }) => [id, versions]));
 }

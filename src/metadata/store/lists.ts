@@ -1,22 +1,37 @@
 /** Looks up and lists current versions. */
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { COCKATIEL_BUCKET, MARKER_SIZE, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import {
+  COCKATIEL_BUCKET,
+  type MetadataRow,
+  type ObjectVersion,
+  SYSTEM_BUCKET,
+  type Version,
+} from "../object-version.ts";
+import {
+  decodeDetails,
+  decodeObject,
+  decodeRow,
+  decodeVersion,
+  isMarkerRow,
+  isObjectSize,
+  withoutParts,
+} from "./codec.ts";
 import { RANK } from "./order.ts";
 import {
   COUNTED,
-  GONE,
   HAS_ENDED,
+  IS_MARKER,
+  IS_NOT_MARKER,
+  IS_OBJECT,
   LAST_USE,
-  LIVE,
   LIVE_OF_KEY,
-  NONCURRENT,
-  NONCURRENT_TOTALS,
-  OPEN,
   PARTS,
-  versionOf,
-} from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+  PUBLISHED_MS,
+} from "./predicates.ts";
+import { NONCURRENT_TOTALS } from "./schema.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { GONE, LIVE, NONCURRENT, OPEN, type RankedRow, type VersionRow } from "./stored-row.ts";
 
 export interface ListOptions {
   readonly prefix?: string;
@@ -29,7 +44,7 @@ export interface ListOptions {
   /** Such objects are left out. It is only called for objects with an expiry, unless `hasRule` is true. */
   readonly isExpired?: (object: ObjectVersion) => boolean;
   /** Listings of the past leave such versions out. */
-  readonly isHidden?: ((version: ObjectVersion) => boolean) | undefined;
+  readonly isHidden?: ((version: Version) => boolean) | undefined;
   /** Whether the bucket has a TTL. */
   readonly hasRule?: boolean;
   /** Stop early after a few milliseconds of work, which many expired objects or parts can take. */
@@ -64,47 +79,52 @@ export interface BucketTotals {
   readonly old?: { readonly files: number; readonly bytes: number };
 }
 
-export interface SavedVersion extends ObjectVersion {
-  readonly isOld?: true;
-}
+export type SavedVersion = Version & { readonly isOld?: true };
+
+/** Lookups and listings read rows as arrays, which SQLite builds faster than objects. */
+type FoundColumns = [id: string, changedMs: number, expiresMs: number | null, size: number, details: string];
+type ListedColumns = [
+  id: string,
+  name: string,
+  changedMs: number,
+  expiresMs: number | null,
+  size: number,
+  details: string,
+];
 
 export function find(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
   const found = top(db, bucket, name);
-  return found?.sizeBytes === MARKER_SIZE ? null : found;
+  return found?.kind === "deleteMarker" ? null : found;
 }
 
-/** Like `find`, but it may be a delete marker. */
-export function top(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
-  const columns = db.getColumns(FIND, bucket, name);
+/** Returns an object's live row, which may be a delete marker. */
+export function top(db: SqliteFile, bucket: string, name: string): Version | null {
+  const columns = db.getColumns<FoundColumns>(FIND, bucket, name);
   if (!columns) return null;
   const [id, changed_ms, expires_ms, size, details] = columns;
-  return parsed(db, { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details } as Row);
+  return db.checked(() => decodeVersion({ id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details }));
 }
 
-export function version(db: SqliteFile, id: string): ObjectVersion | null {
-  const row = db.get("SELECT * FROM versions WHERE id = ?", id);
-  return row ? parsed(db, row) : null;
+export function version(db: SqliteFile, id: string): MetadataRow | null {
+  const row = db.get<VersionRow>("SELECT * FROM versions WHERE id = ?", id);
+  return row ? db.checked(() => decodeRow(row)) : null;
 }
 
 /** Returns an object's live rows in the order of `find`, its last ended row, and its latest noncurrent version. */
-export function lastRows(db: SqliteFile, bucket: string, name: string): Row[] {
-  return db.all(LAST_ROWS, bucket, name, bucket, name, bucket, name);
-}
-
-function parsed(db: SqliteFile, row: Row): ObjectVersion {
-  return db.checked(() => versionOf(row));
+export function lastRows(db: SqliteFile, bucket: string, name: string): VersionRow[] {
+  return db.all<VersionRow>(LAST_ROWS, bucket, name, bucket, name, bucket, name);
 }
 
 /** Returns the access time of a bucket's least recently used object, or null. */
 export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
   const sql = `SELECT ${LAST_USE} AS ms FROM versions WHERE ${COUNTED} AND bucket = ? ORDER BY ${LAST_USE} LIMIT 1`;
-  return (db.get(sql, bucket)?.["ms"] ?? null) as number | null;
+  return db.get<{ ms: number }>(sql, bucket)?.ms ?? null;
 }
 
 /** Returns a page of the ids of current versions. */
 export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
   const sql = `SELECT id FROM versions WHERE ${CURRENT} AND id > ? ORDER BY id LIMIT ?`;
-  return db.all(sql, after, limit).map(({ id }) => id as string);
+  return db.all<{ id: string }>(sql, after, limit).map(({ id }) => id);
 }
 
 /** Seeks past each common prefix, so the cost does not depend on how many objects are under it. */
@@ -125,7 +145,7 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
 }
 
 function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
-  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND size != ${MARKER_SIZE} LIMIT 1`;
+  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND ${IS_NOT_MARKER} LIMIT 1`;
   return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
 }
 
@@ -133,7 +153,7 @@ function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): 
 function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
   const { prefix = "", delimiter = "", isExpired, hasRule = false, withParts = false, limit } = options;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
-  const rows = db.iterateColumns(LIST, bucket, from, end) as Iterable<[string, string, ...unknown[]]>;
+  const rows = db.iterateColumns<ListedColumns>(LIST, bucket, from, end);
   let last: string | undefined;
   for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
     if (name === last) continue; // an older version, left by a concurrent write
@@ -141,12 +161,10 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
     const isFull = into.files.length + into.folders.length === limit;
     if (!isFull && options.mustPause?.()) into.charsLeft = 0;
     if (into.charsLeft <= 0) return name;
-    into.charsLeft -= (details as string).length + ROW_CHARS;
-    if (size === MARKER_SIZE) continue;
-    const object = () => {
-      const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size } as Row;
-      return versionOf(row, withParts ? (details as string) : withoutParts(details as string));
-    };
+    into.charsLeft -= details.length + ROW_CHARS;
+    const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details };
+    if (isMarkerRow(row)) continue;
+    const object = () => decodeObject(row, withParts ? details : withoutParts(details));
     if ((hasRule || expires_ms !== null) && isExpired?.(object())) continue;
     if (isFull) return name;
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
@@ -164,33 +182,34 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
 
 /** Returns the last version of a deleted object, unless it was garbage-collected. */
 export function deletedVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
-  const deleted = `state = ${GONE} AND removed = 0 AND size >= 0`;
+  const deleted = `state = ${GONE} AND removed = 0 AND ${IS_OBJECT}`;
   const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${PUBLISHED_AT} DESC LIMIT 1`;
-  const noncurrent = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND size >= 0 ORDER BY ${RANK} DESC`;
-  const row = db.get(noncurrent, bucket, name) ?? db.get(sql, bucket, name);
-  return row ? parsed(db, row) : null;
+  const noncurrent = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND ${IS_OBJECT} ORDER BY ${RANK} DESC`;
+  const row = db.get<VersionRow>(noncurrent, bucket, name) ?? db.get<VersionRow>(sql, bucket, name);
+  return row ? db.checked(() => decodeObject(row)) : null;
 }
 
 /** Returns the version of a bucket that was deleted or overwritten last, unless it is garbage-collected. */
 export function lastEnded(db: SqliteFile, bucket: string): ObjectVersion | null {
   const sql = `SELECT * FROM versions INDEXED BY unremoved
-    WHERE state = ${GONE} AND removed = 0 AND size >= 0 AND bucket = ? ORDER BY changed_ms DESC LIMIT 1`;
-  const row = db.get(sql, bucket);
-  return row ? parsed(db, row) : null;
+    WHERE state = ${GONE} AND removed = 0 AND ${IS_OBJECT} AND bucket = ? ORDER BY changed_ms DESC LIMIT 1`;
+  const row = db.get<VersionRow>(sql, bucket);
+  return row ? db.checked(() => decodeObject(row)) : null;
 }
 
 /** Yields the blob hashes of noncurrent versions, and of deleted ones that are not garbage-collected yet. */
 export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
   const sets = [
-    ["id", `deleted_names WHERE state = ${GONE} AND removed = 0`],
-    [RANK, `kept WHERE state = ${NONCURRENT}`],
+    { order: "id", set: `deleted_names WHERE state = ${GONE} AND removed = 0` },
+    { order: RANK, set: `kept WHERE state = ${NONCURRENT}` },
   ];
-  for (const [order, set] of sets) {
-    const sql = `SELECT *, ${order} AS place FROM versions INDEXED BY ${set}
+  for (const { order, set } of sets) {
+    const sql = `SELECT *, ${order} AS rank FROM versions INDEXED BY ${set}
       AND (bucket, name, ${order}) > (?, ?, ?) ORDER BY bucket, name, ${order} LIMIT 20`;
-    for (let last: Row | undefined = { bucket: "", name: "", place: "" }; last; ) {
-      const rows: Row[] = db.all(sql, last["bucket"] as string, last["name"] as string, last["place"] as string);
-      for (const row of rows) yield parsed(db, row).details.parts.map(({ key }) => key);
+    let last: Pick<RankedRow, "bucket" | "name" | "rank"> | undefined = { bucket: "", name: "", rank: "" };
+    while (last) {
+      const rows: RankedRow[] = db.all<RankedRow>(sql, last.bucket, last.name, last.rank);
+      for (const row of rows) yield db.checked(() => decodeDetails(row.details)).parts.map(({ key }) => key);
       last = rows.at(-1);
     }
   }
@@ -210,21 +229,21 @@ export function knownDeletion(db: SqliteFile, bucket: string, name: string): str
 function deletionOf(db: SqliteFile, bucket: string, name: string): string | undefined {
   const states = [`state = ${LIVE}`, `state = ${GONE} AND removed = 0`];
   const ids = states.flatMap((state) => {
-    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND size = ${MARKER_SIZE} AND bucket = ? AND name = ?`;
-    return (db.get(select, bucket, name)?.["id"] ?? []) as string | [];
+    const select = `SELECT max(id) AS id FROM versions WHERE ${state} AND ${IS_MARKER} AND bucket = ? AND name = ?`;
+    return db.get<{ id: string | null }>(select, bucket, name)?.id ?? [];
   });
   return ids.sort().at(-1);
 }
 
 /** Returns a bucket's pending versions, including multipart uploads, oldest first. */
-export function uploads(db: SqliteFile, bucket: string): ObjectVersion[] {
+export function uploads(db: SqliteFile, bucket: string): MetadataRow[] {
   const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
-  return db.all(sql, bucket).map((row) => parsed(db, row));
+  return db.all<VersionRow>(sql, bucket).map((row) => db.checked(() => decodeRow(row)));
 }
 
 /** Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count. */
 export function greatestId(db: SqliteFile): string | null {
-  return (db.getColumns("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null) as string | null;
+  return db.getColumns<[string | null]>("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null;
 }
 
 /** Returns the names of all buckets with objects or versions. */
@@ -232,8 +251,8 @@ export function buckets(db: SqliteFile): string[] {
   const names = new Set<string>();
   for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${NONCURRENT}`]) {
     const next = `SELECT bucket FROM versions INDEXED BY ${set} AND bucket > ? ORDER BY bucket LIMIT 1`;
-    for (let row = db.get(next, ""); row; row = db.get(next, row["bucket"] as string))
-      names.add(row["bucket"] as string);
+    for (let row = db.get<{ bucket: string }>(next, ""); row; row = db.get<{ bucket: string }>(next, row.bucket))
+      names.add(row.bucket);
   }
   return [...names].sort();
 }
@@ -249,29 +268,29 @@ export function allCurrent(db: SqliteFile, withNoncurrent = false): Generator<Sa
 
 function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion> {
   let count = 0;
-  let last: Row = {};
-  for (const row of db.iterate(withNoncurrent ? ALL_WITH_NONCURRENT : ALL)) {
-    if ((row["size"] as number) >= 0) count++;
-    const isOlder = row["bucket"] === last["bucket"] && row["name"] === last["name"];
+  let last: VersionRow | undefined;
+  for (const row of db.iterate<VersionRow>(withNoncurrent ? ALL_WITH_NONCURRENT : ALL)) {
+    if (isObjectSize(row.size)) count++;
+    const isOlder = row.bucket === last?.bucket && row.name === last?.name;
     last = row;
-    if (row["state"] === NONCURRENT) yield { ...versionOf(row), isOld: true };
-    else if (!isOlder && row["bucket"] !== SYSTEM_BUCKET && row["size"] !== MARKER_SIZE) yield versionOf(row);
+    if (row.state === NONCURRENT) yield { ...decodeVersion(row), isOld: true };
+    else if (!isOlder && row.bucket !== SYSTEM_BUCKET && !isMarkerRow(row)) yield decodeVersion(row);
   }
-  const noncurrent = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND size >= 0`;
-  if (!withNoncurrent) count += db.get(noncurrent)?.["count"] as number;
+  const noncurrent = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND ${IS_OBJECT}`;
+  if (!withNoncurrent) count += db.get<{ count: number }>(noncurrent)?.count ?? 0;
   if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the metadata database is damaged");
 }
 
 /** Returns the number of versions that the triggers have counted, including internal ones. */
 export function countObjects(db: SqliteFile): number {
-  return (db.get("SELECT ifnull(sum(files), 0) AS files FROM totals") as Row)["files"] as number;
+  return db.get<{ files: number }>("SELECT ifnull(sum(files), 0) AS files FROM totals")?.files ?? 0;
 }
 
 /** Returns the number and size of the objects in each bucket. */
 export function totals(db: SqliteFile): BucketTotals[] {
-  const rows = db.all("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
+  const rows = db.all<BucketTotals>("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
   const found = new Map<string, BucketTotals>();
-  for (const { bucket: key, files, bytes } of rows as unknown as BucketTotals[]) {
+  for (const { bucket: key, files, bytes } of rows) {
     const isOld = key.startsWith(NONCURRENT_TOTALS);
     const bucket = isOld ? key.slice(NONCURRENT_TOTALS.length) : key;
     const known = found.get(bucket) ?? { bucket, files: 0, bytes: 0 };
@@ -281,7 +300,7 @@ export function totals(db: SqliteFile): BucketTotals[] {
 }
 
 /** Excludes delete markers and internal rows. */
-const CURRENT = `state = ${LIVE} AND size >= 0 AND bucket != '${SYSTEM_BUCKET}'`;
+const CURRENT = `state = ${LIVE} AND ${IS_OBJECT} AND bucket != '${SYSTEM_BUCKET}'`;
 const FIND = `SELECT id, changed_ms, expires_ms, size, details FROM versions WHERE ${LIVE_OF_KEY} ORDER BY id DESC LIMIT 1`;
 
 const LAST_ROWS = [
@@ -293,7 +312,7 @@ const LAST_ROWS = [
   .join(" UNION ALL ");
 
 /** Orders an object's ended versions by publication time. */
-const PUBLISHED_AT = "printf('%015d', ifnull(details ->> '$.shownMs', 0)) || id";
+const PUBLISHED_AT = `printf('%015d', ifnull(${PUBLISHED_MS}, 0)) || id`;
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
@@ -306,15 +325,6 @@ const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versio
 /** The work limit of one listing step, in characters of details. Each row costs `ROW_CHARS` extra. */
 export const STEP_CHARS = 750_000;
 export const ROW_CHARS = 1_000;
-
-/** Empties `parts` without parsing the JSON. Parts contain no brackets, and no other array has this name. */
-export function withoutParts(details: string): string {
-  const begin = details.indexOf(PARTS_BEGIN) + PARTS_BEGIN.length;
-  if (begin < PARTS_BEGIN.length) return details;
-  return details.slice(0, begin) + details.slice(details.indexOf("]", begin));
-}
-
-const PARTS_BEGIN = '"parts":[';
 
 /** Returns the least string that sorts after all strings with this prefix, in SQLite's order. */
 export function after(prefix: string): string | null {
@@ -334,5 +344,5 @@ export function unfinishedBytes(db: SqliteFile, bucket: string, except: string):
     WHERE upload.state = ${OPEN} AND upload.bucket = ? AND part.state = ${LIVE} AND part.bucket = '${SYSTEM_BUCKET}'
       AND part.name > '${PARTS}' || upload.id || '/' AND part.name < '${PARTS}' || upload.id || '0' AND part.name <> ?
     GROUP BY upload.name`;
-  return new Map(db.all(sql, bucket, except).map(({ name, bytes }) => [name as string, bytes as number]));
+  return new Map(db.all<{ name: string; bytes: number }>(sql, bucket, except).map(({ name, bytes }) => [name, bytes]));
 }

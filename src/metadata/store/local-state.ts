@@ -19,7 +19,7 @@ export function markIncomplete(db: SqliteFile): void {
 
 /** Returns the generation tokens. The node stores one outside the database, to detect an older copy of it. */
 export function tokens(db: SqliteFile): string[] {
-  return db.all("SELECT value FROM tokens").map(({ value }) => value as string);
+  return db.all<{ value: string }>("SELECT value FROM tokens").map(({ value }) => value);
 }
 
 /** Adds a generation token. `former` stays valid, because `token` is not saved outside the database yet. */

@@ -11,13 +11,12 @@ import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../pe
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { ClusterClock } from "./cluster-clock.ts";
-import type { Condition } from "./decisions.ts";
-import { PROPOSAL_ID } from "./decisions.ts";
+import { type Condition, PROPOSAL_ID } from "./decisions.ts";
 import type { SavedVersion } from "./lists.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
+import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
-import { PARTS, SIDECARS } from "./schema.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";

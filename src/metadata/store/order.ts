@@ -1,6 +1,4 @@
-/** The order of an object's versions, defined in TypeScript and in SQL. A property test checks that the two agree. */
-import type { ObjectDetails } from "../object-version.ts";
-import type { Row } from "./sqlite-file.ts";
+import type { Order, Version } from "../object-version.ts";
 
 /** A version id begins with its time in milliseconds, in this many hexadecimal digits. */
 export const ID_TIME_CHARS = 12;
@@ -10,32 +8,42 @@ export function idAt(ms: number): string {
   return Math.max(0, Math.floor(ms)).toString(16).padStart(ID_TIME_CHARS, "0");
 }
 
-export interface Ordered {
-  readonly id: string;
-  readonly details: Pick<ObjectDetails, "shownMs" | "order">;
+export function timeOfId(id: string): number {
+  return Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
 }
 
-export function publishedIn(row: Row): Ordered {
-  return { id: row["id"] as string, details: JSON.parse(row["details"] as string) };
+/** A restored version whose id has ended gets one that begins with the same characters. */
+const STEM_CHARS = 24;
+
+/** Returns the part of an id that a version shares with its restored copies. */
+export function stemOf(id: string): string {
+  return id.slice(0, STEM_CHARS);
 }
 
-/** The time by which a version is ordered. After clock skew, it may be ahead of `timesOf`. */
-export function publishedMsOf({ id, details }: Ordered): number {
-  return details.shownMs ?? Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
-}
+export type Ordered = Pick<Version, "id" | "publication">;
 
-export type Order = NonNullable<ObjectDetails["order"]>;
+/** Sorts before all rows, even one that a conditional write has created under an unused key. */
+export const LOWEST_ORDER: Order = { baseMs: 0, baseId: "", step: 0 };
 
-/** The version with the greatest order is current. An unconditional write is ordered by its publication time. */
-export function orderOf(version: Ordered): Order {
-  return version.details.order ?? [publishedMsOf(version), version.id, 0];
+/** Returns the order right after another one. Every later unconditional write still sorts after it. */
+export function orderAfter({ baseMs, baseId, step }: Order): Order {
+  return { baseMs, baseId, step: step + 1 };
 }
 
 export function compareOrders(a: Ordered, b: Ordered): number {
-  const [aMs, aTie, aStep] = orderOf(a);
-  const [bMs, bTie, bStep] = orderOf(b);
-  const byText = (x: string, y: string) => (x < y ? -1 : Number(x > y));
-  return aMs - bMs || byText(aTie, bTie) || aStep - bStep || byText(a.id, b.id);
+  const first = a.publication.order;
+  const second = b.publication.order;
+  return (
+    first.baseMs - second.baseMs ||
+    compareTexts(first.baseId, second.baseId) ||
+    first.step - second.step ||
+    compareTexts(a.id, b.id)
+  );
+}
+
+/** Compares ids, stamps and nonces. A missing one sorts first. */
+export function compareTexts(a = "", b = ""): number {
+  return a < b ? -1 : Number(a > b);
 }
 
 /** SQL for a string that sorts rows as `compareOrders` does. Stored indexes use it, so it must not change. */

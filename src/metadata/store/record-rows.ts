@@ -1,11 +1,13 @@
 /** How records are stored: each is a row of the system bucket without data, whose fields are in `details.metadata`. */
 import * as v from "valibot";
 import type { Collection, Reading } from "../collection.ts";
-import { MARKER_SIZE, SYSTEM_BUCKET } from "../object-version.ts";
-import { hasChecksum, isIntact, timesOf } from "./codec.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { hasChecksum, isIntact } from "./checksum.ts";
+import { decodeObject, isMarkerRow } from "./codec.ts";
 import { after } from "./lists.ts";
-import { FOLLOWS_RULE, LIVE, LIVE_OF_KEY, MODIFIED, type NewVersion, PARTS, SIDECARS, versionOf } from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { FOLLOWS_RULE, LIVE_OF_KEY, MODIFIED, PARTS, SIDECARS } from "./predicates.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { LIVE, type NewVersion, type VersionRow } from "./stored-row.ts";
 
 const CORRUPT = { state: "unknown", reason: "corrupt" } as const;
 
@@ -20,7 +22,7 @@ export function encodeRecord(id: string, name: string, value: object, more = {})
 export interface Entry {
   readonly id: string;
   readonly name: string;
-  readonly row: Row | null;
+  readonly row: VersionRow | null;
   /** The row can't be found or taken apart. That damages the structure of the file, which no update repairs. */
   readonly isLost?: true;
 }
@@ -31,11 +33,11 @@ export function revisionOf(entries: readonly Entry[]): string {
 }
 
 export function decodeRecord<T>({ schema }: Collection<T>, entry: Entry | undefined): Reading<T> {
-  if (!entry || entry.row?.["size"] === MARKER_SIZE) return { state: "absent" };
+  if (!entry || (entry.row && isMarkerRow(entry.row))) return { state: "absent" };
   if (!entry.row) return CORRUPT;
-  const version = versionOf(entry.row);
+  const version = decodeObject(entry.row);
   const { success, output } = v.safeParse(schema, version.details.metadata);
-  const timesMs = version.details.shownMs === undefined ? [] : timesOf(version);
+  const timesMs = version.publication.isRecorded ? version.publication.clockReadingsMs : [];
   return success ? { state: "present", value: output, timesMs } : CORRUPT;
 }
 
@@ -58,14 +60,14 @@ const BY_AGE = `SELECT * FROM versions WHERE id IN (SELECT id FROM versions INDE
 
 /** Returns the entries in a range of names, by default those of one name. Of several for a name, the last one counts. */
 export function recordEntries(db: SqliteFile, from: string, end: string | null = `${from}\0`): Entry[] {
-  const rows = db.all(BY_NAME, from, end ?? new Uint8Array());
-  return rows.map((row) => entryOf(row, row["entry_id"], row["entry_name"])).sort(byNameAndId);
+  const rows = db.all<VersionRow & { entry_id: string; entry_name: string }>(BY_NAME, from, end ?? new Uint8Array());
+  return rows.map((row) => entryOf(row, row.entry_id, row.entry_name)).sort(byNameAndId);
 }
 
-function entryOf(row: Row, id = row["id"], name = row["name"]): Entry {
+function entryOf(row: VersionRow, id = row.id, name = row.name): Entry {
   const address = { id: String(id), name: String(name) };
-  if (row["state"] !== LIVE || typeof row["details"] !== "string") return { ...address, row: null, isLost: true };
-  if (row["name"] === name && isIntact(row)) return { ...address, row };
+  if (row.state !== LIVE || typeof row.details !== "string") return { ...address, row: null, isLost: true };
+  if (row.name === name && isIntact(row)) return { ...address, row };
   return { ...address, name: checksummedName(row) ?? address.name, row: null };
 }
 
@@ -73,9 +75,9 @@ function entryOf(row: Row, id = row["id"], name = row["name"]): Entry {
  * Returns the name that matches the checksum of a row, if at most one character differs. Without this search, a flipped
  * bit in a name would make its record look absent.
  */
-function checksummedName(row: Row): string | undefined {
-  if (!hasChecksum(row["details"] as string)) return undefined;
-  const stored = String(row["name"]);
+function checksummedName(row: VersionRow): string | undefined {
+  if (!hasChecksum(row.details)) return undefined;
+  const stored = String(row.name);
   for (let at = 0; at < Math.min(stored.length, 256); at++) {
     for (let code = 0x20; code < 0x7f; code++) {
       const name = stored.slice(0, at) + String.fromCharCode(code) + stored.slice(at + 1);
@@ -91,7 +93,7 @@ export function verifyRecords(db: SqliteFile): Entry[] {
     const starts = ["", after(PARTS), after(SIDECARS)] as string[];
     const named = [PARTS, SIDECARS, null].flatMap((end, i) => recordEntries(db, starts[i] as string, end));
     const ids = new Set(named.map(({ id }) => id));
-    const others = db.all(BY_AGE).filter(({ id, name }) => !ids.has(id as string) && !String(name).startsWith(PARTS));
+    const others = db.all<VersionRow>(BY_AGE).filter(({ id, name }) => !ids.has(id) && !String(name).startsWith(PARTS));
     const isFound = ({ name }: Entry) => db.getColumns(LOOKUP, SYSTEM_BUCKET, name) !== undefined;
     yield named.map((entry) => (isFound(entry) ? entry : { ...entry, row: null }));
     yield others.map((row) => ({ ...entryOf(row), row: null }));

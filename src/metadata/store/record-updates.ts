@@ -1,11 +1,11 @@
 /** Evaluates the conditional update of a record within a transaction. `../update-record.ts` makes such updates. */
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
-import { publishedDetails, timesFor } from "./codec.ts";
-import { orderOf } from "./order.ts";
+import { publishedDetails, readingsToStore } from "./details-updates.ts";
+import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { recordEntries, revisionOf } from "./record-rows.ts";
-import type { NewVersion } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import type { NewVersion } from "./stored-row.ts";
 import { topOf } from "./versions/current-version.ts";
 
 export interface RecordUpdate {
@@ -34,8 +34,7 @@ export function updateRecord(db: SqliteFile, update: RecordUpdate): boolean {
 /** Orders a row right after the one that it replaces, so that a deletion which is still on its way wins. */
 function asSuccessor(db: SqliteFile, row: NewVersion): NewVersion {
   const replaced = topOf(db, SYSTEM_BUCKET, row.name);
-  const [ms, tie, step] = replaced ? orderOf(replaced) : [0, "", 0];
-  const order = [ms, tie, step + 1] as const;
-  const shownMs = Math.max(db.nowMs, lastPublishedMs(db, SYSTEM_BUCKET, row.name) + 1);
-  return { ...row, details: publishedDetails(row, shownMs, { order, ...timesFor(db, shownMs) }) };
+  const order = orderAfter(replaced?.publication.order ?? LOWEST_ORDER);
+  const atMs = Math.max(db.nowMs, lastPublishedMs(db, SYSTEM_BUCKET, row.name) + 1);
+  return { ...row, details: publishedDetails(row, { atMs, order, clockReadingsMs: readingsToStore(db, atMs) }) };
 }

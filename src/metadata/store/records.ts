@@ -4,11 +4,11 @@ import type { Logger } from "../../core/log.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { markerOf } from "./changes.ts";
+import { encodeOrder, markerOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
 import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-rows.ts";
-import type { NewVersion } from "./schema.ts";
+import type { NewVersion } from "./stored-row.ts";
 import type { MetadataTable } from "./table.ts";
 
 const CACHED_MAX_COUNT = 10_000;
@@ -87,7 +87,14 @@ export class Records {
     fill({
       put: (kind, key, value, yields) => {
         const id = this.store.newId();
-        rows.push(encodeRecord(id, kind.prefix + key, value, yields ? { order: [0, id, 0] } : {}));
+        rows.push(
+          encodeRecord(
+            id,
+            kind.prefix + key,
+            value,
+            yields ? { order: encodeOrder({ baseMs: 0, baseId: id, step: 0 }) } : {},
+          ),
+        );
       },
       delete: (kind, key) => rows.push(markerOf({ id: this.store.newId(), ...locationOf(kind, key) })),
     });

@@ -3,11 +3,14 @@
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { isIntact, publishedDetails } from "./codec.ts";
+import { isIntact } from "./checksum.ts";
+import { decodeHistory, encodeRegister } from "./codec.ts";
+import { publishedDetails } from "./details-updates.ts";
+import { mergedTimeOf } from "./merge-rule.ts";
 import { idAt } from "./order.ts";
-import { detailsOf, put, rowOf, update } from "./rows.ts";
-import { LIVE } from "./schema.ts";
+import { put, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { LIVE } from "./stored-row.ts";
 
 export const REGISTERS = "registers/";
 
@@ -20,7 +23,7 @@ function idOf(name: string): string {
 export function valueIn(db: SqliteFile, name: string): number | null {
   const row = rowOf(db, idOf(name));
   if (!row) return 0;
-  return isIntact(row) ? (detailsOf(row.details).usedMs ?? 0) : null;
+  return isIntact(row) ? (decodeHistory(row).downloadedMs ?? 0) : null;
 }
 
 export function raise(db: SqliteFile, name: string, value: number): void {
@@ -38,13 +41,17 @@ export function setNote(db: SqliteFile, name: string, note: unknown): void {
   store(db, name, crc32(text), 1, { note: text });
 }
 
-/** `MERGE` compares `shownMs`, here the count of resets, and then `usedMs`, here the value. Older releases do so too. */
+/**
+ * A register needs no merge rule of its own, so older releases merge it correctly too. `supersedes` compares the
+ * publication time, which here counts the resets, and then the download time, which here is the value.
+ */
 function store(db: SqliteFile, name: string, value: number, resets: number, metadata = {}): void {
   const id = idOf(name);
   const former = rowOf(db, id);
-  const text = JSON.stringify({ parts: [], modifiedMs: 0, metadata, usedMs: value });
+  const text = encodeRegister(value, metadata);
   const row = { id, bucket: SYSTEM_BUCKET, name: REGISTERS + name, expiresMs: null, sizeBytes: 0, details: text };
-  const details = publishedDetails(row, ((former && detailsOf(former.details).shownMs) ?? 1) + resets);
+  const generation = former ? mergedTimeOf(decodeHistory(former).publication) : 1;
+  const details = publishedDetails(row, { atMs: generation + resets });
   if (former) update(db, id, { details });
   else put(db, { ...row, details }, LIVE);
 }

@@ -2,60 +2,64 @@
 
 import { hasEncryption, isRewritten } from "../../peer/encryption-protocol.ts";
 import { FORMER_CONTENTS } from "../internal-objects.ts";
-import { ABORTED, type ObjectDetails } from "../object-version.ts";
-import { endingNow, isIntact, updatedDetails } from "./codec.ts";
+import { type Ending, isProtected } from "../object-version.ts";
+import { isIntact } from "./checksum.ts";
+import { detailsOf } from "./codec.ts";
+import { withEnding } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
 import { allowEncryption, allowRewrites } from "./key-uses.ts";
-import { withoutParts } from "./lists.ts";
-import { GONE, MERGE, type NewVersion, OPEN, STATES } from "./schema.ts";
-import type { Row, SqliteFile } from "./sqlite-file.ts";
+import { type RowCopy, supersedes } from "./merge-rule.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { ABORTED, GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { type Change, nextChange } from "./version-vectors.ts";
 
-export type VersionRow = {
-  readonly id: string;
-  readonly bucket: string;
-  readonly name: string;
-  readonly state: number;
-  readonly changed_ms: number;
-  readonly expires_ms: number | null;
-  readonly size: number;
-  readonly details: string;
-  readonly removed: number;
-};
+const INSERT = `INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
+  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`;
+
+/** SQLite reads some damaged JSON that JavaScript rejects. `json` normalizes it, so that such a row can be replaced. */
+const STORED_COPY = "SELECT id, state, changed_ms, size, json(details) AS details, removed FROM versions WHERE id = ?";
+
+const REPLACE = `UPDATE versions
+  SET state = ?, changed_ms = ?, expires_ms = ?, size = ?, details = ?, series = ?, number = ?, removed = ? WHERE id = ?`;
 
 export function rowOf(db: SqliteFile, id: string): VersionRow | undefined {
-  return db.get("SELECT * FROM versions WHERE id = ?", id) as VersionRow | undefined;
+  return db.get<VersionRow>("SELECT * FROM versions WHERE id = ?", id);
 }
 
-/** Like `rowOf`, but only a version that was published and has not ended. */
+/** Returns the row of a version that was published and has not ended. */
 export function liveRowOf(db: SqliteFile, id: string): VersionRow | undefined {
   const row = rowOf(db, id);
   return row && STATES[row.state] === "live" ? row : undefined;
 }
 
-/** Parses details without their parts, of which there may be 10,000. */
-export function detailsOf(details: string): Omit<ObjectDetails, "parts"> {
-  return JSON.parse(withoutParts(details));
-}
-
-/** Whether only a conditional write may end a version: clients know its id, or it has a lock. */
-export function isProtected({ isVersioned, legalHold, retention }: Omit<ObjectDetails, "parts">): boolean {
-  return isVersioned === true || legalHold === true || Boolean(retention);
-}
-
-/** Stores a row, unless the local copy wins by `MERGE`. Returns whether it did. */
+/** Stores a row if it is new, or if it `supersedes` the local copy. Returns whether it did. */
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
   if (hasEncryption(details)) allowEncryption(db);
   if (isRewritten(details) || FORMER_CONTENTS.keyOf(row) !== null) allowRewrites(db);
-  return db.run(MERGE, id, bucket, name, state, ms, expiresMs, sizeBytes, details, ...change).changes === 1;
+  const { seriesId, number } = change;
+  const inserted = db.run(INSERT, id, bucket, name, state, ms, expiresMs, sizeBytes, details, seriesId, number);
+  if (inserted.changes === 1) return true;
+
+  const stored = db.get<RowCopy & Pick<VersionRow, "removed">>(STORED_COPY, id);
+  const offered = { id, state, changed_ms: ms, size: sizeBytes, details };
+  if (!stored || !db.checked(() => supersedes(offered, stored))) return false;
+  // A restored version has new blobs, which must be removed when it ends again.
+  const removed = detailsOf(details).nonce === detailsOf(stored.details).nonce ? stored.removed : 0;
+  return db.run(REPLACE, state, ms, expiresMs, sizeBytes, details, seriesId, number, removed, id).changes === 1;
 }
 
 /** Sets columns of a row. Returns false if it is missing, or does not meet the condition `onlyIf`. */
-export function update(db: SqliteFile, id: string, columns: Row, onlyIf = "TRUE", change = nextChange(db)): boolean {
+export function update(
+  db: SqliteFile,
+  id: string,
+  columns: Partial<VersionRow>,
+  onlyIf = "TRUE",
+  change = nextChange(db),
+): boolean {
   const all = "state" in columns ? { ...columns, changed_ms: db.changedMs } : columns;
   const sql = `UPDATE versions SET ${Object.keys(all).join(" = ?, ")} = ?, series = ?, number = ? WHERE id = ? AND ${onlyIf}`;
-  return db.run(sql, ...Object.values(all), ...change, id).changes === 1;
+  return db.run(sql, ...Object.values(all), change.seriesId, change.number, id).changes === 1;
 }
 
 /** Why a row ends. `isDated`: no later version implies the time, so the details store it. Such an end is an event. */
@@ -77,22 +81,30 @@ const REASONS = {
 
 type Reason = keyof typeof REASONS;
 
-interface Ending {
+interface EndOptions {
   /** The number of the change, if it began on a peer. */
   readonly change?: Change;
   /** When a dated end took place, and its event. Default: now. */
-  readonly time?: Pick<ObjectDetails, "endedMs" | "endTimesMs" | "ended" | "endedBy" | "wasNoncurrent">;
+  readonly ending?: Ending;
 }
 
 /** The only way to end a row. Returns false if it is missing, has ended, or is protected. */
-export function end(db: SqliteFile, id: string, reason: Reason = "obsolete", { change, time }: Ending = {}): boolean {
+export function end(
+  db: SqliteFile,
+  id: string,
+  reason: Reason = "obsolete",
+  { change, ending }: EndOptions = {},
+): boolean {
   const row = rowOf(db, id);
   if (row?.state === OPEN) return update(db, id, { state: GONE, size: ABORTED }, "TRUE", change);
   if (!row || STATES[row.state] !== "live" || reason === "abandoned") return false;
   if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;
   const isDated = REASONS[reason].isDated && isIntact(row); // a new checksum would hide the damage
-  const dated = isDated && {
-    details: updatedDetails(row, time ?? { ...endingNow(db), ended: newStamp(db, row.bucket) }),
-  };
+  const dated = isDated && { details: withEnding(row, ending ?? endingNow(db, row.bucket)) };
   return update(db, id, { state: GONE, ...dated }, "TRUE", change);
+}
+
+/** Returns the time and a new event stamp for a version that ends now. */
+export function endingNow(db: SqliteFile, bucket: string): Ending {
+  return { atMs: db.timesMs[0], clockReadingsMs: db.disagreeingMs, eventStamp: newStamp(db, bucket) };
 }

@@ -15,7 +15,7 @@ export function addTo(db: SqliteFile, kind: number, value: string): void {
 
 /** Returns the values of a set, and then clears it. */
 export function* takeAll(db: SqliteFile, kind: number): Generator<string> {
-  for (const { value } of db.iterate("SELECT value FROM scratch WHERE kind = ?", kind)) yield value as string;
+  for (const { value } of db.iterate<{ value: string }>("SELECT value FROM scratch WHERE kind = ?", kind)) yield value;
   clear(db, kind);
 }
 

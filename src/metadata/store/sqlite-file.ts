@@ -218,17 +218,18 @@ export class SqliteFile {
     return statement;
   }
 
-  get(sql: string, ...values: SQLInputValue[]): Row | undefined {
-    return this.checked(() => this.statement(sql).get(...values));
+  /** Returns the first row of a query. `Result` names its columns, whose types the STRICT tables enforce. */
+  get<Result = Row>(sql: string, ...values: SQLInputValue[]): NoInfer<Result> | undefined {
+    return this.checked(() => this.statement(sql).get(...values) as Result | undefined);
   }
 
   /** A faster `get`, for each download. Use no other method with the same statement. */
-  getColumns(sql: string, ...values: SQLInputValue[]): SQLOutputValue[] | undefined {
-    return this.checked(() => this.statement(sql, true).get(...values) as SQLOutputValue[] | undefined);
+  getColumns<Columns = SQLOutputValue[]>(sql: string, ...values: SQLInputValue[]): NoInfer<Columns> | undefined {
+    return this.checked(() => this.statement(sql, true).get(...values) as Columns | undefined);
   }
 
-  all(sql: string, ...values: SQLInputValue[]): Row[] {
-    return this.checked(() => this.statement(sql).all(...values));
+  all<Result = Row>(sql: string, ...values: SQLInputValue[]): NoInfer<Result>[] {
+    return this.checked(() => this.statement(sql).all(...values) as Result[]);
   }
 
   run(sql: string, ...values: SQLInputValue[]) {
@@ -236,13 +237,16 @@ export class SqliteFile {
   }
 
   /** Reads rows one by one. Must be used within `checked`. The values may be one object, for a statement with names. */
-  iterate(sql: string, ...values: SQLInputValue[] | [Record<string, SQLInputValue>]): Iterable<Row> {
-    return this.statement(sql).iterate(...(values as SQLInputValue[]));
+  iterate<Result = Row>(
+    sql: string,
+    ...values: SQLInputValue[] | [Record<string, SQLInputValue>]
+  ): Iterable<NoInfer<Result>> {
+    return this.statement(sql).iterate(...(values as SQLInputValue[])) as Iterable<Result>;
   }
 
   /** A faster `iterate`, for lists. Use no other method with the same statement. */
-  iterateColumns(sql: string, ...values: SQLInputValue[]): Iterable<SQLOutputValue[]> {
-    return this.statement(sql, true).iterate(...values) as unknown as Iterable<SQLOutputValue[]>;
+  iterateColumns<Columns>(sql: string, ...values: SQLInputValue[]): Iterable<Columns> {
+    return this.statement(sql, true).iterate(...values) as Iterable<Columns>;
   }
 
   /** Reports damage that `work` meets as CORRUPT. */

@@ -6,6 +6,11 @@ import { constants, deflateSync, inflateSync } from "node:zlib";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
+interface StagedPart {
+  readonly id: string;
+  readonly versions: Uint8Array;
+}
+
 export function stage(db: SqliteFile, answer: number, versions: readonly VersionRecord[]): void {
   const [first] = versions;
   if (!first) return;
@@ -20,8 +25,8 @@ export function discard(db: SqliteFile, answer: number): void {
 /** With "take", each part is deleted before its versions are returned, so that their rows can use its space. */
 export function* stagedVersions(db: SqliteFile, answer: number, mode: "keep" | "take"): Generator<VersionRecord> {
   const next = "SELECT id, versions FROM staged WHERE answer = ? AND id > ? ORDER BY id LIMIT 1";
-  for (let part = db.get(next, answer, ""); part; part = db.get(next, answer, part["id"] as string)) {
-    if (mode === "take") db.run("DELETE FROM staged WHERE answer = ? AND id = ?", answer, part["id"] as string);
-    yield* JSON.parse(inflateSync(part["versions"] as Uint8Array).toString());
+  for (let part = db.get<StagedPart>(next, answer, ""); part; part = db.get<StagedPart>(next, answer, part.id)) {
+    if (mode === "take") db.run("DELETE FROM staged WHERE answer = ? AND id = ?", answer, part.id);
+    yield* JSON.parse(inflateSync(part.versions).toString());
   }
 }

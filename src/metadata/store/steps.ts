@@ -1,6 +1,7 @@
 /** Splits long listings into steps of a few milliseconds, so that other requests run in between. */
 import { setImmediate as turn } from "node:timers/promises";
-import type { ObjectVersion } from "../object-version.ts";
+import type { Version } from "../object-version.ts";
+import { blobsOf } from "./codec.ts";
 import type { Listing, ListOptions } from "./lists.ts";
 import type { MetadataStore } from "./metadata-store.ts";
 
@@ -32,7 +33,7 @@ export async function inSteps<Entry>(
 }
 
 /** Yields a whole listing, for background work. `step` also gets the last entry of the previous step. */
-export async function* allPages<Entry extends ObjectVersion>(
+export async function* allPages<Entry extends Version>(
   metastore: Timed,
   step: (rest: ListOptions, last: Entry | undefined) => Listing<Entry>,
 ): AsyncGenerator<readonly Entry[]> {
@@ -43,7 +44,7 @@ export async function* allPages<Entry extends ObjectVersion>(
     from = next;
     last = files.at(-1);
     page.push(...files);
-    const partsCount = page.reduce((sum, { details }) => sum + (details.parts?.length ?? 0), 0);
+    const partsCount = page.reduce((sum, entry) => sum + (blobsOf(entry)?.length ?? 0), 0);
     if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
   }
 }

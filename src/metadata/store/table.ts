@@ -6,8 +6,9 @@ import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as localState from "./local-state.ts";
-import * as merging from "./merge.ts";
+import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
+import * as rowRepair from "./row-repair.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
@@ -27,7 +28,8 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
-  ...pick(merging, "answer", "changes", "page", "isDamaged"),
+  ...pick(outgoing, "answer", "changes"),
+  ...pick(rowRepair, "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRecords"),
   ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
@@ -72,7 +74,7 @@ export function openTable(path: string, series?: string, image?: Uint8Array): Me
 }
 
 function prepare(db: SqliteFile): void {
-  const format = db.get("PRAGMA user_version")?.["user_version"] as number;
+  const format = db.get<{ user_version: number }>("PRAGMA user_version")?.user_version ?? 0;
   if (format > FORMAT) throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
   // Without fullfsync, macOS leaves changes in the drive's write cache.
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");

@@ -6,11 +6,11 @@
  */
 import { hash } from "node:crypto";
 import { below, type ChangesEnd, covers, type Vector, type VersionRecord } from "../../peer/replication-protocol.ts";
-import { MARKER_SIZE } from "../object-version.ts";
 import { after } from "./lists.ts";
 import { recall, remember } from "./local-state.ts";
-import { LIVE, LIVE_OF_KEY, OPEN } from "./schema.ts";
+import { IS_OBJECT, IS_VERSION, LIVE_OF_KEY } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { LIVE, OPEN } from "./stored-row.ts";
 
 /** The name of a mark begins with this text. */
 export const MARK = "retired-";
@@ -47,18 +47,18 @@ export function purged(db: SqliteFile): Vector {
 function vectorOf(db: SqliteFile, column: Column, isShort = db.defines("unretired")): Vector {
   const series = isShort ? "series INDEXED BY unretired WHERE seen <> retired AND" : "series WHERE";
   const sql = `SELECT json_group_object(name, ${column}) FROM ${series} ${column} > 0`;
-  return JSON.parse(db.getColumns(sql)?.[0] as string);
+  return JSON.parse(db.getColumns<[string]>(sql)?.[0] ?? "{}");
 }
 
 /** The newest change of one series, which may be retired. */
 export function seenOf(db: SqliteFile, name: string): number {
-  return (db.getColumns("SELECT seen FROM series WHERE name = ?", name)?.[0] ?? 0) as number;
+  return db.getColumns<[number]>("SELECT seen FROM series WHERE name = ?", name)?.[0] ?? 0;
 }
 
 /** All members have the changes of a series up to this number. */
 function retiredOf(db: SqliteFile, name: string): number {
   if (!db.defines("unretired")) return 0;
-  return (db.getColumns("SELECT retired FROM series WHERE name = ?", name)?.[0] ?? 0) as number;
+  return db.getColumns<[number]>("SELECT retired FROM series WHERE name = ?", name)?.[0] ?? 0;
 }
 
 /** Whether this node has all changes of a vector, which may name retired series. */
@@ -122,18 +122,24 @@ export function vectorsFor(db: SqliteFile, asked: Vector): Pick<ChangesEnd, Colu
 }
 
 /** The number of a change, as rows have it. */
-export type Change = [series: number, number: number];
+export interface Change {
+  /** The local id of the series in the table `series`. */
+  readonly seriesId: number;
+  readonly number: number;
+}
 
 export function changeOf(db: SqliteFile, { series, number }: VersionRecord): Change {
-  const known = db.get("SELECT id FROM series WHERE name = ?", series);
-  return [(known ?? db.get("INSERT INTO series (name) VALUES (?) RETURNING id", series))?.["id"] as number, number];
+  const known = db.get<{ id: number }>("SELECT id FROM series WHERE name = ?", series);
+  const seriesId = known?.id ?? Number(db.run("INSERT INTO series (name) VALUES (?)", series).lastInsertRowid);
+  return { seriesId, number };
 }
 
 /** Numbers a change that begins on this node. */
 export function nextChange(db: SqliteFile): Change {
   // Faster than one statement with RETURNING, which needs a temporary table.
   db.run("INSERT INTO series (name, seen) VALUES (?, 1) ON CONFLICT DO UPDATE SET seen = seen + 1", db.series);
-  return db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as Change;
+  const [seriesId, number] = db.getColumns("SELECT id, seen FROM series WHERE name = ?", db.series) as [number, number];
+  return { seriesId, number };
 }
 
 /** Whether a vector includes the last change of each version and delete marker in scope. Retired changes count. */
@@ -141,11 +147,11 @@ export function areCovered(db: SqliteFile, scope: KeyScope, vector: Vector): boo
   const hasHistory = scope.hasHistory?.(scope.bucket);
   if ("name" in scope && !hasHistory) {
     const sql = `SELECT (SELECT name FROM series WHERE id = series) AS series, number FROM versions WHERE ${LIVE_OF_KEY}`;
-    const rows = db.all(sql, scope.bucket, scope.name) as { series: string; number: number }[];
+    const rows = db.all<{ series: string; number: number }>(sql, scope.bucket, scope.name);
     return rows.every(({ series, number }) => number <= (vector[series] ?? 0) || number <= retiredOf(db, series));
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
-    AND ${hasHistory ? `state > ${OPEN} AND size >= ${MARKER_SIZE}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
+    AND ${hasHistory ? `state > ${OPEN} AND ${IS_VERSION}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
   const [from, end] = "name" in scope ? [scope.name, `${scope.name}\0`] : [scope.prefix, after(scope.prefix)];
   const range = [scope.bucket, from, end ?? new Uint8Array()];
   const lacking = Object.entries(below(versionVector(db), vector));
@@ -166,7 +172,7 @@ export function countSearched(db: SqliteFile, vector: Vector, scope?: KeyScope):
 /** Counts a bucket's versions that changed after a vector, yielding one count per step. Writes may run in between. */
 export function* countChanges(db: SqliteFile, bucket: string, vector: Vector): Generator<number> {
   const known = expanded(db, vector);
-  const sql = `SELECT max(number), total(bucket = ? AND state > ${OPEN} AND size >= 0) FROM (
+  const sql = `SELECT max(number), total(bucket = ? AND state > ${OPEN} AND ${IS_OBJECT}) FROM (
     SELECT number, bucket, state, size FROM versions INDEXED BY changes
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ? ORDER BY number LIMIT ${STEP_COUNT})`;
   for (const [series, newest] of Object.entries(vectorOf(db, "seen", false))) {

@@ -1,12 +1,13 @@
 /** All writes to the metadata database, and how each is run. */
 
+import { apply, leaveTrace } from "./apply-answer.ts";
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
 import * as localState from "./local-state.ts";
-import * as merging from "./merge.ts";
 import { updateRecord } from "./record-updates.ts";
+import { restoreDamaged } from "./row-repair.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import * as staged from "./staged.ts";
@@ -97,9 +98,9 @@ export const WRITES = {
 
   stage: write(staged.stage, LONG, LOCAL),
   discard: write(staged.discard, LONG, LOCAL),
-  apply: write(merging.apply, LONG, LOCAL),
-  restoreDamaged: write(merging.restoreDamaged, LONG, { changesRecords: "always" }),
-  leaveTrace: write(merging.leaveTrace),
+  apply: write(apply, LONG, LOCAL),
+  restoreDamaged: write(restoreDamaged, LONG, { changesRecords: "always" }),
+  leaveTrace: write(leaveTrace),
   retire: write(retire),
 
   markComplete: write(localState.markComplete, LOCAL),

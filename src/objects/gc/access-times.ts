@@ -21,7 +21,7 @@ export interface AccessTimesOptions extends Uses<"metastore" | "clock" | "log"> 
 export class AccessTimes {
   private readonly options: AccessTimesOptions;
   private readonly unwritten = new Map<string, number>();
-  private readonly leastUsed = new Map<string, { readonly usedMs: number; readonly readMs: number }>();
+  private readonly leastUsed = new Map<string, { readonly accessMs: number; readonly readMs: number }>();
 
   constructor(options: AccessTimesOptions) {
     this.options = options;
@@ -37,8 +37,8 @@ export class AccessTimes {
 
   /** Backdates an object, so that it is evicted before those that it depends on. */
   noteNeeded(object: ObjectVersion, others: readonly ObjectVersion[]): void {
-    const usedMs = Math.min(...others.map(lastUseOf));
-    if (usedMs < lastUseOf(object)) this.add(object.id, usedMs);
+    const accessMs = Math.min(...others.map((other) => other.lastAccessMs));
+    if (accessMs < object.lastAccessMs) this.add(object.id, accessMs);
   }
 
   /** Whether the bucket has `max_bytes`. Otherwise its access times are not recorded. */
@@ -48,21 +48,21 @@ export class AccessTimes {
 
   private isInOlderHalf(object: ObjectVersion, nowMs: number): boolean {
     if (!this.hasLimit(object.bucket)) return false;
-    return 2 * (nowMs - lastUseOf(object)) >= nowMs - this.leastUsedMs(object.bucket, nowMs);
+    return 2 * (nowMs - object.lastAccessMs) >= nowMs - this.leastUsedMs(object.bucket, nowMs);
   }
 
   private leastUsedMs(bucket: string, nowMs: number): number {
     const known = this.leastUsed.get(bucket);
-    if (known && Math.abs(nowMs - known.readMs) < WRITE_AFTER_MS) return known.usedMs;
-    const usedMs = this.options.metastore.table.leastUsedMs(bucket) ?? nowMs;
-    this.leastUsed.set(bucket, { usedMs, readMs: nowMs });
-    return usedMs;
+    if (known && Math.abs(nowMs - known.readMs) < WRITE_AFTER_MS) return known.accessMs;
+    const accessMs = this.options.metastore.table.leastUsedMs(bucket) ?? nowMs;
+    this.leastUsed.set(bucket, { accessMs, readMs: nowMs });
+    return accessMs;
   }
 
-  private add(id: string, usedMs: number): void {
+  private add(id: string, accessMs: number): void {
     const { unwritten } = this;
     if (unwritten.size === 0) this.options.clock.timer(WRITE_AFTER_MS, () => this.write());
-    if (unwritten.size < MAX_COUNT) unwritten.set(id, usedMs);
+    if (unwritten.size < MAX_COUNT) unwritten.set(id, accessMs);
   }
 
   private write(): void {
@@ -73,8 +73,4 @@ export class AccessTimes {
       log.debug({ err: error }, `could not note which objects were used: ${messageOf(error)}`);
     });
   }
-}
-
-function lastUseOf({ details }: ObjectVersion): number {
-  return details.usedMs ?? details.modifiedMs;
 }

@@ -2,9 +2,9 @@ import { DAY_MS, endOfUpload } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { isMultipartUpload, type MetadataRow } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import { PURGE_AFTER_MS } from "../../metadata/store/gc.ts";
+import { type EndedRow, PURGE_AFTER_MS } from "../../metadata/store/gc.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { Uses } from "../services.ts";
 import { Backups } from "./backups.ts";
@@ -128,8 +128,8 @@ export class GarbageCollector {
   private async endExpired(nowMs: number, isCurrent: boolean): Promise<number> {
     const { metastore, replicator, buckets } = this.options;
     await buckets.retainAll();
-    const hasRule = (upload: ObjectVersion) =>
-      upload.details.sha1 === "" && endOfUpload(buckets.history(upload.bucket).lifecycle?.rules ?? [], upload) !== null;
+    const hasRule = (upload: MetadataRow) =>
+      isMultipartUpload(upload) && endOfUpload(buckets.history(upload.bucket).lifecycle?.rules ?? [], upload) !== null;
     const ended = metastore.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT, hasRule);
     if (ended.length > 0) await metastore.write("endAll", ended);
     let count = ended.length;
@@ -172,7 +172,7 @@ export class GarbageCollector {
   }
 
   /** Returns how many of the versions have lost all their replicas on this node. */
-  private async finishRemoval(versions: readonly ObjectVersion[], signal: AbortSignal): Promise<number> {
+  private async finishRemoval(versions: readonly EndedRow[], signal: AbortSignal): Promise<number> {
     const { metastore } = this.options;
     const removed: string[] = [];
     for (const { id, details } of versions) {

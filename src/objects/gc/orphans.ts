@@ -5,11 +5,13 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Services } from "../../core/services.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
-import { importedFieldsOf, isInternal, type ObjectDetails } from "../../metadata/object-version.ts";
+import { isInternal } from "../../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
+import { decodeDetails } from "../../metadata/store/codec.ts";
 import { DEFERRED_MAX_BYTES, DEFERRED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import type { NewVersion } from "../../metadata/store/schema.ts";
+import { type RecoveredRow, rowFromFooter } from "../../metadata/store/recovery-codec.ts";
+import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import type { ForegroundLoad } from "../../repair/foreground-load.ts";
 import { endsWithFooter, type Footer, readFooter } from "../../replica/footer.ts";
 import { copiesOf } from "../../replica/opened.ts";
@@ -170,7 +172,7 @@ export class Orphans {
     if (nowMs === null) return "the time is in doubt: correct the clocks";
     if (found.sidecar || this.predatesMetadata(found))
       return "its metadata may have been lost: restore it, and delete it then";
-    const { legalHold, retention }: ObjectDetails = JSON.parse(found.details);
+    const { legalHold, retention } = decodeDetails(found.details);
     // A lock that was set later is only in the row, which an older copy of the database lacks.
     if (legalHold || retention || this.options.buckets.history(found.bucket).objectLock) return "it may be locked";
     return found.modifiedMs + DISCARD_AFTER_MS > nowMs ? "its upload may still be running: wait five minutes" : null;
@@ -220,10 +222,7 @@ export class Orphans {
     if (metastore.table.version(sidecar.id) || metastore.isDeleted(sidecar.key)) return null;
     await rate.take(sidecar.sizeBytes, signal);
     const row = await sidecars.read(sidecar, signal);
-    // Like a footer, it does not say whether the object was made private in a public bucket.
-    const details: ObjectDetails = { ...JSON.parse(row.details), acl: "private" };
-    const modifiedMs = details.modifiedMs ?? details.shownMs; // a delete marker has only the second
-    return { ...row, details: JSON.stringify(details), key: sidecar.key, modifiedMs, sidecar };
+    return { ...row, key: sidecar.key, sidecar };
   }
 
   private async readTail(key: Key, length: number, signal: AbortSignal): Promise<FoundVersion | null> {
@@ -241,27 +240,16 @@ export class Orphans {
     const tail = Buffer.concat(parts);
     if (!endsWithFooter(tail)) return null;
     const footer = readFooter(tail);
-    if (footer) return versionOf(footer, key, sizeBytes);
+    if (footer) return { ...rowFromFooter(footer, key, sizeBytes), key };
     if (length === TAIL_BYTES) return this.readTail(key, LONG_TAIL_BYTES, signal);
     throw new CaskError("CORRUPT", "the footer is damaged");
   }
 }
 
-interface FoundVersion extends NewVersion {
+interface FoundVersion extends RecoveredRow {
   readonly key: Key;
-  readonly modifiedMs: number;
   /** The sidecar in which the version was found, unless it came from a footer. */
   readonly sidecar?: NewVersion;
-}
-
-function versionOf(footer: Footer, key: Key, blobBytes: number): FoundVersion {
-  const { id, bucket, name, expiresMs, sizeBytes, sha1, type, headers, metadata, modifiedMs } = footer;
-  const parts = [{ key, sizeBytes, blobBytes }];
-  // The footer does not say whether it was made private in a public bucket.
-  const { isVersioned, retention, legalHold, encryption, rewrite } = footer;
-  const more = { isVersioned, retention, legalHold, encryption, rewrite, ...importedFieldsOf(footer) };
-  const details: ObjectDetails = { parts, sha1, type, headers, metadata, acl: "private", modifiedMs, ...more };
-  return { id, bucket, name, expiresMs, sizeBytes, details: JSON.stringify(details), key, modifiedMs };
 }
 
 function orphanOf({ id, bucket, name, sizeBytes, modifiedMs }: FoundVersion): Orphan {

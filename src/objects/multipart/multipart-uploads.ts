@@ -8,14 +8,18 @@ import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import {
-  asUnfinished,
+  type AbortedUpload,
   etagOf,
   isInternal,
-  kindOf,
+  isLiveObject,
+  type MetadataRow,
+  type MultipartUpload,
   type ObjectDetails,
   type ObjectVersion,
+  type UnfinishedUpload,
 } from "../../metadata/object-version.ts";
 import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
+import { encodeDetails, encodeUnfinishedUpload } from "../../metadata/store/codec.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
 import type { Expected } from "../conditional-writes.ts";
@@ -117,13 +121,13 @@ export class MultipartUploads {
     const encryption = encrypted ?? (await objects.keySelector.choose(bucket, requested))?.label;
     const id = reservedId ?? metastore.newId();
     const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
-    const version = asUnfinished({ id, bucket, name, expiresMs: null, details: JSON.stringify(details) });
+    const version = encodeUnfinishedUpload({ id, bucket, name }, details);
     await replicator.write({ needs: "nothing", store: () => metastore.write("begin", version) });
     return id;
   }
 
   /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
-  async find(id: string): Promise<ObjectVersion> {
+  async find(id: string): Promise<UnfinishedUpload> {
     const { metastore, replicator } = this.options;
     const query = () => metastore.table.version(id);
     const found = query() ?? (await replicator.read(query, { what: "the upload" }));
@@ -132,14 +136,14 @@ export class MultipartUploads {
   }
 
   /** Like `find`, but also returns an upload that was aborted: clients repeat an abort. */
-  async findAbortable(id: string): Promise<ObjectVersion> {
+  async findAbortable(id: string): Promise<MultipartUpload> {
     const aborted = () => this.aborted(id);
     return aborted() ?? this.find(id).catch((error: unknown) => aborted() ?? Promise.reject(error));
   }
 
-  private aborted(id: string): ObjectVersion | null {
+  private aborted(id: string): AbortedUpload | null {
     const row = this.options.metastore.table.version(id);
-    return row && kindOf(row) === "aborted" && !isInternal(row) && row.details.sha1 === "" ? row : null;
+    return row?.kind === "abortedUpload" && !isInternal(row) && row.details.sha1 === "" ? row : null;
   }
 
   /** Replicates the upload's end first: the request that ended it may have failed, and NOT_FOUND reads as success. */
@@ -174,13 +178,13 @@ export class MultipartUploads {
     // With a low quorum, uploads go on although this is uncertain.
     if (query()?.state !== "live") await replicator.read(query).catch(ignoring("DONT_KNOW"));
     const found = query();
-    if (found?.state !== "live" || found.details.parts.length === 0) return null;
+    if (!isLiveObject(found) || found.details.parts.length === 0) return null;
     await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });
     await this.endParts(id);
     return this.options.objects.keyring.reveal(found);
   }
 
-  list(bucket: string): Promise<ObjectVersion[]> {
+  list(bucket: string): Promise<MultipartUpload[]> {
     const { metastore, replicator } = this.options;
     // An upload whose abort is not final yet may still become an object.
     const undecided = () => [...this.claims.claimed()].flatMap((id) => this.aborted(id) ?? []);
@@ -211,7 +215,7 @@ export class MultipartUploads {
   }
 
   /** All parts use the encryption key with which the upload began. */
-  private encrypting(upload: ObjectVersion, { customerKey, isEncrypted }: PartEncryption): EncryptionOptions {
+  private encrypting(upload: UnfinishedUpload, { customerKey, isEncrypted }: PartEncryption): EncryptionOptions {
     const { keyring, keySelector } = this.options.objects;
     const { encryption } = upload.details;
     if (!encryption) keySelector.assertOptional(upload.bucket);
@@ -265,7 +269,7 @@ export class MultipartUploads {
 
   /** Gives an upload the content of the chosen parts. Returns false if it has ended. */
   private async finish(
-    upload: ObjectVersion,
+    upload: UnfinishedUpload,
     { id, parts: chosen, check, restored, expected, customerKey, isEncrypted }: Completion,
     { silent }: Known,
   ): Promise<boolean> {
@@ -297,13 +301,14 @@ export class MultipartUploads {
     const content = contentOfParts(parts, checksums, restored?.etag);
     const details: UploadDetails = {
       ...attributes,
+      sha1: "",
       ...(uploadChecksums ? { uploadChecksums } : {}),
       ...(attributes.encryption ? encryptedContent(content, rows, key, random) : content),
       modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
       deletion: metastore.table.knownDeletion(bucket, name),
       acl: objects.uploads.aclOf({ acl: attributes.acl, bucket, name }),
     };
-    return metastore.write("finish", id, { sizeBytes, details: JSON.stringify(details), expiresMs: null });
+    return metastore.write("finish", id, { sizeBytes, details: encodeDetails(details), expiresMs: null });
   }
 
   /** Works in batches, because other uploads wait for each transaction. */
@@ -353,11 +358,13 @@ interface UploadDetails extends ObjectDetails {
 }
 
 /** Returns a version as a pending multipart upload, or null. Drops any content that a failed completion left. */
-function unfinished(version: ObjectVersion | null): ObjectVersion | null {
+function unfinished(version: MetadataRow | null): UnfinishedUpload | null {
   if (version?.state !== "open") return null;
-  if (kindOf(version) === "unfinished") return version;
+  if (version.kind === "unfinishedUpload") return version;
+  if (version.kind !== "object") return null;
   const { uploadChecksums, checksums: _ofObject, etag: _ofParts, ...attributes }: UploadDetails = version.details;
   if (attributes.sha1 !== "") return null; // not a multipart upload
   const details = { ...attributes, parts: [], ...(uploadChecksums ? { checksums: uploadChecksums } : {}) };
-  return asUnfinished({ ...version, details });
+  const { id, bucket, name, changedMs } = version;
+  return { kind: "unfinishedUpload", id, bucket, name, state: "open", changedMs, details };
 }

@@ -2,6 +2,7 @@ import { CaskError, ignoring } from "../../core/errors.ts";
 import { ALL_PARTS, partsOf, uploadOf } from "../../metadata/internal-objects.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
+import { encodeDetails } from "../../metadata/store/codec.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
 /** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. */
@@ -35,7 +36,7 @@ export class UploadClaims {
     const location = partsOf(uploadId).at(CLAIM + (isConditional ? DECIDER : replicator.self));
     const store = async () => {
       const id = metastore.newId();
-      const details = JSON.stringify(EMPTY);
+      const details = encodeDetails(EMPTY);
       await metastore.write("begin", { id, ...location, expiresMs: null, sizeBytes: 0, details });
       await metastore.write("publish", id);
     };

@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
-import { type StrayFooter, StrayFooterSearch, timeOfId } from "./stray-footer.ts";
+import { timeOfId } from "../../metadata/store/order.ts";
+import { type StrayFooter, StrayFooterSearch } from "./stray-footer.ts";
 
 /** `unknown`: the version could not be read, or its content can be proven neither right nor wrong. */
 export type Verdict = { readonly state: "good" } | { readonly state: "damaged" | "unknown"; readonly reason: string };

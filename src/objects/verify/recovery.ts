@@ -1,7 +1,13 @@
 import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { keyOfBytes } from "../../core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
-import type { Lock, ObjectPart, ObjectVersion, Retention } from "../../metadata/object-version.ts";
+import {
+  isLiveObject,
+  type Lock,
+  type ObjectPart,
+  type ObjectVersion,
+  type Retention,
+} from "../../metadata/object-version.ts";
 import { defaultRetention } from "../../metadata/store/versions/versioning.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { footerOf } from "../new-object.ts";
@@ -28,7 +34,7 @@ export class Recovery {
   /** Returns whether it stored any blob of this version. */
   async recover(id: string, signal: AbortSignal): Promise<boolean> {
     const version = this.options.metastore.table.version(id);
-    if (version?.state !== "live") return false;
+    if (!isLiveObject(version)) return false;
     // Nodes encrypt into memory that was never shared, and the content behind a customer's key can't be proven right.
     if (version.details.encryption) return false;
     let hasStored = false;

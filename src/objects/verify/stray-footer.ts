@@ -1,8 +1,4 @@
-/**
- * Up to version 0.5, an UploadPartCopy could write its footer into memory from which other requests were reading the
- * same source. A copy that was hashed after that matches all of its own hashes, so the footer is the only evidence.
- */
-import { ID_TIME_CHARS } from "../../metadata/store/order.ts";
+import { timeOfId } from "../../metadata/store/order.ts";
 
 /** Follows the id in the footer of a part. Only a part can end, and so have its footer, in the middle of its source. */
 const MARKER = Buffer.from('","part":1,"name":"parts/');
@@ -40,8 +36,4 @@ function firstFooterIn(window: Buffer, windowOffset: number): StrayFooter | null
     return { offset: windowOffset + idStart, begunMs: timeOfId(id) };
   }
   return null;
-}
-
-export function timeOfId(id: string): number {
-  return Number.parseInt(id.slice(0, ID_TIME_CHARS), 16);
 }

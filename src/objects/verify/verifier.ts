@@ -2,7 +2,7 @@ import { askEverybody } from "../../blobs/search.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { isLiveObject, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { ReplicaStatus } from "../../peer/peer.ts";
 import { chunksOf, closeOpened, copiesOf } from "../../replica/opened.ts";
 import type { Objects } from "../objects.ts";
@@ -91,6 +91,6 @@ export class Verifier {
 
   private liveVersion(id: string): ObjectVersion | null {
     const version = this.options.metastore.table.version(id);
-    return version?.state === "live" ? version : null;
+    return isLiveObject(version) ? version : null;
   }
 }

@@ -4,8 +4,15 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { rowIdOf } from "../../metadata/foreign-ids.ts";
-import { etagOf, isDeleteMarker, kindOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import {
+  type DeleteMarker,
+  etagOf,
+  isDeleteMarker,
+  type ObjectVersion,
+  type Version,
+} from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
+import { blobsOf } from "../../metadata/store/codec.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
 import type { KeyScope } from "../../metadata/store/version-vectors.ts";
@@ -42,7 +49,7 @@ export class History {
   }
 
   /** Returns a version that S3 lists, or null. The id may be `null`, and the version a delete marker. */
-  find({ bucket, name, id }: VersionAddress): Promise<ObjectVersion | null> {
+  find({ bucket, name, id }: VersionAddress): Promise<Version | null> {
     const { metastore, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
       const found =
@@ -51,7 +58,8 @@ export class History {
           : metastore.table.version(rowIdOf({ bucket, name }, id));
       if (found?.state !== "live" || found.bucket !== bucket || found.name !== name) return null;
       if (id !== "null") return found.details.isVersioned ? keyring.reveal(found) : null;
-      return buckets.hasVersioning(bucket) || !this.expiry.isOver(found) ? keyring.reveal(found) : null;
+      const hasExpired = !buckets.hasVersioning(bucket) && found.kind === "object" && this.expiry.isOver(found);
+      return hasExpired ? null : keyring.reveal(found);
     });
   }
 
@@ -60,7 +68,7 @@ export class History {
     const { metastore } = this.options;
     const found = await this.read({ bucket, name }, () => metastore.table.version(rowIdOf({ bucket, name }, id)));
     const isObject =
-      found?.bucket === bucket && found.name === name && found.state !== "open" && kindOf(found) === "object";
+      found?.bucket === bucket && found.name === name && found.state !== "open" && found.kind === "object";
     const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());
     const isKept = isObject && (found.state === "live" || found.changedMs > horizonMs);
     if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
@@ -85,7 +93,7 @@ export class History {
   }
 
   /** Returns an object's latest version if that is a delete marker, according to the local metadata. */
-  markerOn(bucket: string, name: string): ObjectVersion | null {
+  markerOn(bucket: string, name: string): DeleteMarker | null {
     const [latest] = this.options.metastore.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
     return latest?.name === name && isDeleteMarker(latest) ? latest : null;
   }
@@ -189,7 +197,7 @@ export class History {
     const { buckets } = this.options;
     for (const bucket of buckets.list().filter((each) => buckets.history(each).objectLock)) {
       for await (const page of this.known(bucket, true)) {
-        const owner = page.find(({ details }) => details.parts.some((part) => part.key === blobHash));
+        const owner = page.find((version) => blobsOf(version).some((part) => part.key === blobHash));
         if (!owner) continue;
         throw new CaskError(
           "FORBIDDEN",
@@ -213,11 +221,7 @@ export class History {
     return { atMs, nowMs: this.options.metastore.clock.wallMs(), isKept };
   }
 
-  private page<Entry extends ObjectVersion>(
-    bucket: string,
-    query: ListQuery,
-    step: (rest: ListQuery) => Listing<Entry>,
-  ) {
+  private page<Entry extends Version>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<Entry>) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       const { metastore } = this.options;
       let listing = await inSteps(metastore, step, query);

@@ -9,8 +9,7 @@ import {
 } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { ignoring } from "../../core/errors.ts";
-import { isDeleteMarker } from "../../metadata/object-version.ts";
-import { sinceMsOf } from "../../metadata/store/codec.ts";
+import { isDeleteMarker, lockOf, sinceMsOf } from "../../metadata/object-version.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { Uses } from "../services.ts";
@@ -94,14 +93,14 @@ export class LifecycleWorker {
   /** Returns the uploads to abort, but none while a peer is unreachable: it may have completed one. */
   private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
     const { metastore, replicator } = this.options;
-    const over = () => metastore.table.uploads(bucket).filter(isOver);
+    const over = () => metastore.table.uploads(bucket).filter((row) => !isDeleteMarker(row) && isOver(row));
     if (over().length === 0 || (await replicator.pull("all")).length > 0) return [];
     return metastore.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
   }
 
   private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
     const change = { kind: "destroy", mayBypass: false, onlyIf } as const;
-    const unlocked = versions.filter(({ details }) => refusalByLock(details, change, nowMs) === null);
+    const unlocked = versions.filter((version) => refusalByLock(lockOf(version), change, nowMs) === null);
     const { history } = this.options;
     await Promise.all(unlocked.map((version) => history.change(version, change).catch(ignoring("FORBIDDEN"))));
   }

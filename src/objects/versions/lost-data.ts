@@ -2,7 +2,12 @@ import { createHash, hash } from "node:crypto";
 import type { Get } from "../../blobs/get.ts";
 import { type Put, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import type { ObjectDetails, ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
+import {
+  isLiveObject,
+  type ObjectDetails,
+  type ObjectPart,
+  type ObjectVersion,
+} from "../../metadata/object-version.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
 import { closeOpened } from "../../replica/opened.ts";
@@ -34,7 +39,7 @@ export class LostData {
   async restore(id: string, take: Take, signal: AbortSignal, saved?: Saved): Promise<void> {
     const { metastore, replicator } = this.options;
     const version = await replicator.read(() => metastore.table.version(id), { what: "the version" });
-    if (version?.state !== "live") throw ended();
+    if (!isLiveObject(version)) throw ended();
     const { parts: former, rewrite, encryption } = version.details;
     if (saved && rewrite && encryption && saved.encryption?.hashes !== encryption.hashes) {
       const source = this.decrypting(version, saved, take);

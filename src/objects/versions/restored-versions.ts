@@ -4,9 +4,9 @@ import { CaskError } from "../../core/errors.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
-import { stemOf } from "../../metadata/store/codec.ts";
 import { PROPOSAL_ID } from "../../metadata/store/decisions.ts";
-import type { NewVersion } from "../../metadata/store/schema.ts";
+import { stemOf } from "../../metadata/store/order.ts";
+import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import type { Placement } from "../../metadata/store/versions/placing.ts";
 import type { Uses } from "../services.ts";
 
@@ -58,7 +58,7 @@ export class RestoredVersions {
   /** Returns the row of a multipart upload whose parts have been joined. */
   finished(id: string): ObjectVersion {
     const row = this.options.metastore.table.version(id);
-    if (row) return row;
+    if (row?.kind === "object") return row;
     throw new CaskError("NOT_FOUND", "the upload has ended");
   }
 }

@@ -4,8 +4,15 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
-import { importedFieldsOf, isDeleteMarker, type ObjectVersion } from "../../metadata/object-version.ts";
-import type { NewVersion } from "../../metadata/store/schema.ts";
+import { isDeleteMarker, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
+import { decodeDetails } from "../../metadata/store/codec.ts";
+import {
+  encodeSidecar,
+  type RecoveredRow,
+  rowFromSidecar,
+  sidecarRevisionOf,
+} from "../../metadata/store/recovery-codec.ts";
+import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import { bytesOf, copiesOf } from "../../replica/opened.ts";
 import type { NewObject } from "../new-object.ts";
 import type { ObjectContent } from "../object-content.ts";
@@ -24,7 +31,7 @@ const PAGE_COUNT = 200;
 /** The part of `Objects` that sidecars use. Importing the class would be a cycle. */
 interface ObjectStore {
   readonly buckets: Buckets;
-  readonly history: { known(bucket: string): AsyncIterable<readonly ObjectVersion[]> };
+  readonly history: { known(bucket: string): AsyncIterable<readonly Version[]> };
   readonly uploads: { write(object: NewObject, body: Upload): Promise<unknown> };
   content(version: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent;
 }
@@ -48,7 +55,7 @@ export class Sidecars {
   }
 
   /** Stores the sidecar of a version, if it needs one. Never rejects: `step` makes up for a failure. */
-  async add(version: ObjectVersion): Promise<void> {
+  async add(version: Version): Promise<void> {
     if (needsSidecar(version)) await this.attempt(version.id, () => this.store(version.id));
   }
 
@@ -58,10 +65,9 @@ export class Sidecars {
   }
 
   /** Returns the row that a sidecar contains. */
-  async read(sidecar: NewVersion, signal: AbortSignal): Promise<NewVersion> {
-    const content = this.options.objects().content({ ...sidecar, details: JSON.parse(sidecar.details) });
-    const { sealed, ...row } = JSON.parse((await bytesOf(await content.open(signal))).toString());
-    return { ...row, details: JSON.stringify(sealed ?? row.details) };
+  async read(sidecar: NewVersion, signal: AbortSignal): Promise<RecoveredRow> {
+    const content = this.options.objects().content({ ...sidecar, details: decodeDetails(sidecar.details) });
+    return rowFromSidecar((await bytesOf(await content.open(signal))).toString());
   }
 
   /** Adds missing sidecars: for delete markers from lifecycle rules, after failures, and for older releases' writes. */
@@ -103,11 +109,9 @@ export class Sidecars {
   private async store(id: string): Promise<void> {
     const version = this.options.metastore.table.version(id);
     if (version?.state !== "live" || !needsSidecar(version)) return;
-    // A version that gets other parts is published again, or rewritten.
-    const { shownMs, rewrite } = version.details;
-    const metadata = { shownMs: String(shownMs), ...(rewrite && { rewrite }) };
+    const metadata = sidecarRevisionOf(version);
     if (JSON.stringify(this.find(id)?.details.metadata) === JSON.stringify(metadata)) return;
-    const bytes = Buffer.from(JSON.stringify(rowOf(version)));
+    const bytes = Buffer.from(encodeSidecar(version));
     const object = { ...ALL_SIDECARS.at(id), type: null, headers: {}, metadata, expiresMs: null };
     const body = { chunks: copiesOf([bytes]), sizeBytes: bytes.length, expected: undefined, isOfAnySize: true };
     await this.options.objects().uploads.write(object, { ...body, complete: async () => undefined });
@@ -130,21 +134,6 @@ export class Sidecars {
   }
 }
 
-function needsSidecar(version: ObjectVersion): boolean {
+function needsSidecar(version: Version): boolean {
   return version.details.isVersioned !== undefined && (isDeleteMarker(version) || version.details.sha1 === "");
-}
-
-/**
- * Leaves out tags and the ACL, as footers do, because they may change. Only imported versions keep their `order`: all
- * others are sorted by time after a rebuild.
- */
-function rowOf({ id, bucket, name, expiresMs, sizeBytes, details }: ObjectVersion) {
-  const { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs } = details;
-  const { shownMs, timesMs, isVersioned, retention, legalHold } = details;
-  const content = { parts, sha1, etag, checksums, type, headers, metadata, modifiedMs };
-  const history = { shownMs, timesMs, isVersioned, retention, legalHold, ...importedFieldsOf(details) };
-  const { encryption, rewrite } = details;
-  // An older release can't read `sealed`. It would serve the ciphertext.
-  const field = encryption ? "sealed" : "details";
-  return { id, bucket, name, expiresMs, sizeBytes, [field]: { ...content, ...history, encryption, rewrite } };
 }

@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import type { EncryptionRequest } from "../../encryption/key-selector.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { MultipartUpload, ObjectVersion } from "../../metadata/object-version.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { ALGORITHM, checkEncryption, KMS, masterIdOf, masterKeyFor } from "../../serving/rules/encryption.ts";
@@ -59,7 +59,10 @@ export function kmsHeadersIn({ headers }: S3Request): Record<string, string> {
 }
 
 /** Describes an object's master key, if it has one. After a key rotation, that is not the one that its upload named. */
-export function masterKeyHeaders(context: S3Context, object: Pick<ObjectVersion, "details">): Record<string, string> {
+export function masterKeyHeaders(
+  context: S3Context,
+  object: Pick<ObjectVersion | MultipartUpload, "details">,
+): Record<string, string> {
   const { encryption, headers } = object.details;
   if (!encryption || hasCustomerKey(object)) return {};
   if (headers[ENCRYPTION] !== KMS) return { [ENCRYPTION]: ALGORITHM };
@@ -99,7 +102,10 @@ export function unlocked(exchange: Exchange, object: ObjectVersion, names = CUST
 }
 
 /** Sets the encryption headers of a download or upload response. Omit `object` if it is not stored yet. */
-export function confirmEncryption(exchange: S3Exchange, object?: Pick<ObjectVersion, "details">): void {
+export function confirmEncryption(
+  exchange: S3Exchange,
+  object?: Pick<ObjectVersion | MultipartUpload, "details">,
+): void {
   const { context, request, response } = exchange;
   const [algorithm, , md5] = CUSTOMER_KEY_HEADERS;
   if (object ? hasCustomerKey(object) : request.headers[md5]) {

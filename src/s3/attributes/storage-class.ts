@@ -1,4 +1,4 @@
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { MultipartUpload, ObjectVersion } from "../../metadata/object-version.ts";
 import type { S3Request } from "../request.ts";
 
 export const STORAGE_CLASS = "x-amz-storage-class";
@@ -10,6 +10,6 @@ export function storageClassIn({ headers }: S3Request): Record<string, string> {
   return headers[STORAGE_CLASS] === REDUCED ? { [STORAGE_CLASS]: REDUCED } : {};
 }
 
-export function storageClassOf({ details }: ObjectVersion): string {
+export function storageClassOf({ details }: ObjectVersion | MultipartUpload): string {
   return details.headers?.[STORAGE_CLASS] === REDUCED ? REDUCED : "STANDARD";
 }

@@ -1,5 +1,5 @@
 import { ALGORITHMS, type Algorithm, type Hasher, hasherOf } from "../../core/hashing/hashers.ts";
-import type { ObjectDetails, ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
+import type { MultipartUpload, ObjectDetails, ObjectPart, ObjectVersion } from "../../metadata/object-version.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import { S3Error } from "../errors.ts";
 import { combineCrcs } from "./combine-crcs.ts";
@@ -79,7 +79,7 @@ export function keptMode(mode: ChecksumMode | null): Checksums {
   return mode === null ? {} : { [ALGORITHM]: mode.algorithm.toUpperCase(), [TYPE]: mode.type };
 }
 
-export function modeOf({ details }: Pick<ObjectVersion, "details">): ChecksumMode | null {
+export function modeOf({ details }: Pick<MultipartUpload, "details">): ChecksumMode | null {
   return modeIn(details.checksums ?? {});
 }
 
@@ -152,7 +152,7 @@ function elementOf(header: string): string {
 }
 
 /** `ChecksumAlgorithm` and `ChecksumType` for object listings. */
-export function algorithmElements(object: Pick<ObjectVersion, "details">): Record<string, string | undefined> {
+export function algorithmElements(object: Pick<MultipartUpload, "details">): Record<string, string | undefined> {
   const mode = modeOfObject(object);
   return { ChecksumAlgorithm: mode?.algorithm.toUpperCase(), ChecksumType: mode?.type };
 }

@@ -1,8 +1,13 @@
 import { PAST } from "../../access/route-questions.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
-import { etagOf, isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import {
+  etagOf,
+  isDeleteMarker,
+  type ObjectVersion,
+  type Version,
+  versionIdOf,
+} from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
-import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { storageClassOf } from "../attributes/storage-class.ts";
 import { checkAccess } from "../auth/check-access.ts";
@@ -31,7 +36,7 @@ interface Asked {
 export const listObjects: Answer = async (exchange) => {
   const { query } = exchange.request;
   const marker = query.get("marker") ?? "";
-  const { asked, common, files, next, last } = await list(exchange, startAfter(marker, query));
+  const { asked, common, files, next, last } = await listCurrent(exchange, startAfter(marker, query));
   sendXml(exchange, "ListBucketResult", {
     ...common,
     Marker: asked.encode(marker),
@@ -47,7 +52,7 @@ export const listObjectsV2: Answer = async (exchange) => {
   const token = query.get("continuation-token");
   const after = query.get("start-after") ?? "";
   const from = token === undefined ? startAfter(after, query) : fromToken(token);
-  const { asked, common, files, folders, next } = await list(exchange, from);
+  const { asked, common, files, folders, next } = await listCurrent(exchange, from);
   const owner = query.get("fetch-owner") === "true" ? { Owner: ownerOf(exchange) } : {};
   sendXml(exchange, "ListBucketResult", {
     ...common,
@@ -82,7 +87,7 @@ export const listVersions: Answer = async (exchange) => {
   };
   const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
   const lastVersion = files.at(-1);
-  const entries = (files as readonly ListedVersion[]).map((object) => {
+  const entries = files.map((object) => {
     const named = { VersionId: versionIdOf(object), IsLatest: object.isLatest, Owner: ownerOf(exchange) };
     if (!isDeleteMarker(object)) return rendered("Version", [object], asked, named);
     return new RenderedXml(
@@ -99,8 +104,16 @@ export const listVersions: Answer = async (exchange) => {
   });
 };
 
-/** `all` lists without regard to the caller's permissions. By default, it lists current versions. */
-async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery) => Promise<Listing>) {
+function listCurrent(exchange: S3Exchange, from: string) {
+  return list(exchange, from, (query) => exchange.context.objects.list(exchange.request.bucket, query));
+}
+
+/** `all` lists without regard to the caller's permissions. */
+async function list<Entry extends Version>(
+  exchange: S3Exchange,
+  from: string,
+  all: (query: ListQuery) => Promise<Listing<Entry>>,
+) {
   await mustExist(exchange);
   const { context, request } = exchange;
   const asked = parse(exchange);
@@ -108,8 +121,7 @@ async function list(exchange: S3Exchange, from: string, all?: (query: ListQuery)
   const none = { files: [], folders: [], next: null, last: "" };
   const part = { prefix, delimiter, from, limit: maxKeys };
   const visible = context.access.listFilter(exchange, { action: exchange.action, bucket: request.bucket });
-  const listing =
-    maxKeys === 0 ? none : await visible.list(all ?? ((some) => context.objects.list(request.bucket, some)), part);
+  const listing = maxKeys === 0 ? none : await visible.list(all, part);
   const common = {
     Name: request.bucket,
     Prefix: encode(prefix),

@@ -1,5 +1,5 @@
 import { keyAfter } from "../../metadata/object-key.ts";
-import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf, type MultipartUpload } from "../../metadata/object-version.ts";
 import { customerKeyIn } from "../attributes/encryption.ts";
 import { storageClassOf } from "../attributes/storage-class.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
@@ -76,13 +76,13 @@ export const listUploads: Answer = async (exchange) => {
 };
 
 /** Given its upload id, an add-only access key could swap the parts of an upload that overwrites an object. */
-function isVisible(exchange: S3Exchange, { bucket, name: scope }: ObjectVersion): boolean {
+function isVisible(exchange: S3Exchange, { bucket, name: scope }: MultipartUpload): boolean {
   const may = (action: S3Exchange["action"], isNew = false) =>
     exchange.context.access.may(exchange, { action, bucket, scope, isNew });
   return may(exchange.action) && (may("s3:PutObject") || !may("s3:PutObject", true));
 }
 
-function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
+function uploadElements(exchange: S3Exchange, upload: MultipartUpload) {
   const owner = ownerOf(exchange);
   const mode = modeOf(upload);
   return {
@@ -95,7 +95,7 @@ function uploadElements(exchange: S3Exchange, upload: ObjectVersion) {
   };
 }
 
-function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVersion[] {
+function uploadsAfter(uploads: readonly MultipartUpload[], query: Query): MultipartUpload[] {
   const key = query.get("key-marker") ?? "";
   const id = query.get("upload-id-marker") ?? "";
   if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
@@ -111,8 +111,8 @@ function uploadsAfter(uploads: readonly ObjectVersion[], query: Query): ObjectVe
 }
 
 /** Returns one entry per upload or common prefix. The entry of a common prefix holds its last upload. */
-function groupByPrefix(uploads: readonly ObjectVersion[], prefix: string, delimiter: string) {
-  const entries: { upload: ObjectVersion; commonPrefix?: string }[] = [];
+function groupByPrefix(uploads: readonly MultipartUpload[], prefix: string, delimiter: string) {
+  const entries: { upload: MultipartUpload; commonPrefix?: string }[] = [];
   for (const upload of uploads) {
     if (!upload.name.startsWith(prefix)) continue;
     const at = delimiter === "" ? -1 : upload.name.indexOf(delimiter, prefix.length);

@@ -3,7 +3,7 @@ import { parseRange } from "../../http/transfer/byte-range.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { MultipartUpload, ObjectVersion } from "../../metadata/object-version.ts";
 import { PARTS_MAX_COUNT } from "../../objects/multipart/multipart-uploads.ts";
 import {
   confirmEncryption,
@@ -39,7 +39,10 @@ export const createUpload: Answer = async (exchange) => {
 };
 
 /** Rejects with NoSuchUpload unless the multipart upload belongs to the object key in the path. */
-export async function findUpload(exchange: S3Exchange, how: "find" | "findAbortable" = "find"): Promise<ObjectVersion> {
+export async function findUpload(
+  exchange: S3Exchange,
+  how: "find" | "findAbortable" = "find",
+): Promise<MultipartUpload> {
   const { context, request } = exchange;
   try {
     const upload = await context.multipart[how](uploadIdIn(exchange)).catch(asNoSuchUpload);

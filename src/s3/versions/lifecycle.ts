@@ -13,7 +13,7 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { MultipartUpload, ObjectVersion } from "../../metadata/object-version.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
@@ -43,7 +43,7 @@ export function expirationOf({ context }: S3Exchange, object: ObjectVersion): Re
 }
 
 /** Sets the headers that say when a lifecycle rule aborts this multipart upload, if one does. */
-export function announceAbort({ context, response }: S3Exchange, upload: ObjectVersion): void {
+export function announceAbort({ context, response }: S3Exchange, upload: MultipartUpload): void {
   const due = endOfUpload(context.objects.buckets.history(upload.bucket).lifecycle?.rules ?? [], upload);
   if (!due) return;
   response.setHeader("x-amz-abort-date", httpDate(due.atMs));

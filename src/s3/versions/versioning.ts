@@ -3,7 +3,13 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
 import { FOREIGN_ID } from "../../metadata/foreign-ids.ts";
-import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import {
+  type DeleteMarker,
+  isDeleteMarker,
+  type ObjectVersion,
+  type Version,
+  versionIdOf,
+} from "../../metadata/object-version.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -47,7 +53,7 @@ export function isVersionId(id: string): boolean {
 }
 
 /** Returns a version, which may be a delete marker, or null. Without versioning, `null` is the only id. */
-export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<ObjectVersion | null> {
+export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<Version | null> {
   const { objects } = exchange.context;
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
@@ -82,7 +88,7 @@ export async function findVersion(exchange: S3Exchange, place: Place, id: string
   if (!isOfRequest(exchange, place))
     throw new S3Error(400, "InvalidRequest", "the source of a copy is a delete marker");
   describeMarker(exchange, found);
-  response.setHeader("last-modified", httpDate(found.details.timesMs?.[0] ?? found.details.shownMs ?? 0));
+  response.setHeader("last-modified", httpDate(found.publication.clockReadingsMs[0] ?? 0));
   throw new S3Error(405, "MethodNotAllowed", "the version is a delete marker", { ResourceType: "DeleteMarker" });
 }
 
@@ -96,7 +102,7 @@ function isOfRequest({ request }: S3Exchange, { bucket, name }: Place): boolean 
   return request.headers["x-amz-copy-source"] === undefined && request.bucket === bucket && request.key === name;
 }
 
-function describeMarker({ response }: S3Exchange, marker: ObjectVersion): void {
+function describeMarker({ response }: S3Exchange, marker: DeleteMarker): void {
   response.setHeader(DELETE_MARKER, "true");
   response.setHeader(VERSION_ID, versionIdOf(marker));
 }

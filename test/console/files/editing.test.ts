@@ -1,5 +1,6 @@
 import { ListFilter } from "../../../src/access/list-filter.ts";
 import { momentsIn } from "../../../src/console/files/moments.ts";
+import { decodePublication } from "../../../src/metadata/store/codec.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { sendRaw, sendSigned } from "../../support/s3/signed-request.ts";
@@ -83,7 +84,10 @@ test("the history shows a key for a prefix no change outside it", async () => {
 });
 
 test("changes without a pause are one moment, and the search for moments has an end", async () => {
-  const files = [5_000, 1_000, 1_900].map((shownMs) => ({ name: `${shownMs}`, details: { shownMs } }));
+  const files = [5_000, 1_000, 1_900].map((shownMs) => ({
+    name: `${shownMs}`,
+    publication: decodePublication("", { shownMs }),
+  }));
   const moments = (next: string | null) =>
     momentsIn(stub({ list: async () => ({ files, next }) }), new ListFilter([""]), "docs", "");
   expect(await moments(null)).toEqual([

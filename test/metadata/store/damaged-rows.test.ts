@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../../src/core/log.ts";
 import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
-import { markerOf } from "../../../src/metadata/store/changes.ts";
+import { markerOf } from "../../../src/metadata/store/codec.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";

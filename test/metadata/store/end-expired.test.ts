@@ -4,8 +4,11 @@ import { Expiry, endExpired } from "../../../src/buckets/expiry.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { partsOf } from "../../../src/metadata/internal-objects.ts";
-import { SYSTEM_BUCKET, UNFINISHED } from "../../../src/metadata/object-version.ts";
+import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
+import { decodePublication } from "../../../src/metadata/store/codec.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import type { StoredDetails } from "../../../src/metadata/store/stored-row.ts";
+import { UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -70,7 +73,7 @@ test("does not date an object by the id of an upload that failed", async () => {
   await metastore.write("begin", { id, bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" });
   await metastore.write("abandon", id);
   await addObject(metastore, "docs", "a");
-  expect(metastore.find("docs", "a")?.details.shownMs).toBe(metastore.clock.wallMs());
+  expect(metastore.find("docs", "a")?.publication).toMatchObject({ isRecorded: true, atMs: metastore.clock.wallMs() });
 });
 
 test("an object expires at its millisecond, and an older release's TTL spares older objects", () => {
@@ -78,8 +81,16 @@ test("an object expires at its millisecond, and an older release's TTL spares ol
     { rule: () => ({ ttlSeconds: 2, isForAll: false }), history: () => ({}) },
     { certainMs: () => 2_005 },
   );
-  const files = [{ modifiedMs: 5, shownMs: 5 }, { modifiedMs: 6, shownMs: 6 }, { modifiedMs: 5 }];
-  expect(files.map((details) => expiry.isOver(stub({ expiresMs: null, details })))).toEqual([true, false, false]);
+  const files: Partial<StoredDetails>[] = [
+    { modifiedMs: 5, shownMs: 5 },
+    { modifiedMs: 6, shownMs: 6 },
+    { modifiedMs: 5 },
+  ];
+  expect(
+    files.map((details) =>
+      expiry.isOver(stub({ expiresMs: null, details, publication: decodePublication("", details) })),
+    ),
+  ).toEqual([true, false, false]);
 });
 
 /** Changes a row as a failing disk would. */

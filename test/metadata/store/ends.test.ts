@@ -1,4 +1,4 @@
-import type { NewVersion } from "../../../src/metadata/store/schema.ts";
+import type { NewVersion } from "../../../src/metadata/store/stored-row.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { WRITES } from "../../../src/metadata/store/writes.ts";

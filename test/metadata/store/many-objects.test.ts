@@ -1,4 +1,5 @@
 import { beginSlice } from "../../../src/core/async/slice.ts";
+import type { Version } from "../../../src/metadata/object-version.ts";
 import type { ListOptions } from "../../../src/metadata/store/lists.ts";
 import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
@@ -48,7 +49,7 @@ describe("lists on a slow disk", () => {
       const step = jest.fn((rest: ListOptions) => table[kind]("docs", rest));
       for (let i = 0; i < 20; i++) {
         const query = { limit: 1 + below(60), delimiter: below(2) ? "/" : "", prefix: below(3) ? "" : "1" };
-        expect(await inSteps(slow, step, query)).toEqual(table[kind]("docs", query));
+        expect(await inSteps<Version>(slow, step, query)).toEqual(table[kind]("docs", query));
       }
       expect(step.mock.calls.length).toBeGreaterThan(30);
     }

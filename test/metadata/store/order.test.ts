@@ -1,4 +1,6 @@
-import { compareOrders, idAt, type Ordered, RANK } from "../../../src/metadata/store/order.ts";
+import { decodePublication } from "../../../src/metadata/store/codec.ts";
+import { compareOrders, idAt, RANK } from "../../../src/metadata/store/order.ts";
+import type { StoredPublication } from "../../../src/metadata/store/stored-row.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 
@@ -13,9 +15,9 @@ test.each([1, 2, 3])("RANK and compareOrders order any two versions alike (seed 
     const order = [pick(times), pick(["", ...ids]), pick([0, 1, 9, 16, 2 ** 32 - 1])] as const;
     const id = pick(ids);
     const shownMs = pick(times);
-    const details = pick<Ordered["details"]>([{}, { shownMs }, { shownMs, order }]);
+    const details = pick<StoredPublication>([{}, { shownMs }, { shownMs, order }]);
     const row = table.get(`SELECT ${RANK} AS rank FROM (SELECT ? AS id, ? AS details)`, id, JSON.stringify(details));
-    return { id, details, rank: Buffer.from(row?.["rank"] as string) };
+    return { id, publication: decodePublication(id, details), rank: Buffer.from(row?.["rank"] as string) };
   });
   table.close();
   for (const a of versions) {

@@ -1,7 +1,6 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { UNFINISHED } from "../../../src/metadata/object-version.ts";
 import { after } from "../../../src/metadata/store/lists.ts";
-import type { NewVersion } from "../../../src/metadata/store/schema.ts";
+import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";

@@ -61,14 +61,13 @@ it("lets an object be removed before those that it needs", async () => {
   const { clock, metastore, accessTimes, find } = await setUp();
   accessTimes.noteNeeded(find("d"), [find("b"), find("c")]);
   await clock.advance(1_000);
-  expect(find("d").details.usedMs).toBe(find("b").details.modifiedMs);
+  expect(find("d").lastAccessMs).toBe(find("b").details.modifiedMs);
   await metastore.write("shrink", "cache", 30);
   expect(find("a")).toBeNull();
 });
 
 describe("in a bucket that covers 10 s", () => {
-  const usedAt = (modifiedMs: number, id = "a") =>
-    stub<ObjectVersion>({ id, bucket: "cache", details: { modifiedMs } });
+  const usedAt = (lastAccessMs: number, id = "a") => stub<ObjectVersion>({ id, bucket: "cache", lastAccessMs });
 
   function covering() {
     const clock = new ManualClock(20_000);

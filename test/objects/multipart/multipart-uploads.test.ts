@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { partsOf } from "../../../src/metadata/internal-objects.ts";
-import { etagOf, UNFINISHED } from "../../../src/metadata/object-version.ts";
+import { etagOf } from "../../../src/metadata/object-version.ts";
 import { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
@@ -113,7 +113,7 @@ test("an upload whose check or condition fails is unfinished again, and keeps it
     "wrong checksum",
   );
   await expect(complete(a, { expected: "present" })).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
-  expect(await a.multipart.find(id)).toMatchObject({ sizeBytes: UNFINISHED, details: { checksums: { mode: "m" } } });
+  expect(await a.multipart.find(id)).toMatchObject({ kind: "unfinishedUpload", details: { checksums: { mode: "m" } } });
   expect(await a.textOf(await complete(a))).toBe("one");
 });
 

@@ -1,6 +1,7 @@
 import { DAY_MS, type LifecycleRule } from "../../../src/buckets/lifecycle-rules.ts";
 import { Keyring } from "../../../src/encryption/keyring.ts";
-import { versionIdOf } from "../../../src/metadata/object-version.ts";
+import { type Version, versionIdOf } from "../../../src/metadata/object-version.ts";
+import { storedFormOf } from "../../../src/metadata/store/codec.ts";
 import type { Listing } from "../../../src/metadata/store/lists.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { History } from "../../../src/objects/versions/history.ts";
@@ -50,7 +51,10 @@ async function start(settings = {}, nodes = 1) {
     host.wallErrorMs += days * DAY_MS;
     while ((await run(() => worker.step())) !== "idle");
     await run(() => node.removal.step(new AbortController().signal));
-    return table.listVersions(bucket, { limit: 1_000 }).files.map(({ name, details }) => details.etag ?? `no ${name}`);
+    return table
+      .listVersions(bucket, { limit: 1_000 })
+      .files.map(storedFormOf)
+      .map(({ name, details }) => details.etag ?? `no ${name}`);
   };
   return {
     host,
@@ -236,10 +240,10 @@ test("an object that a conditional write creates after a deletion is the latest 
   const remove = () => run(() => objects.remove(bucket, "a")).then(() => after(0));
   await put("a", "first");
   await remove();
-  const { details } = await put("a", "second", { expected: "absent" });
-  expect(details.order?.[0]).toBe(0);
+  const { publication } = await put("a", "second", { expected: "absent" });
+  expect(publication.order.baseMs).toBe(0);
   const atMs = metastore.clock.wallMs();
-  const etags = ({ files: listed }: Listing) => listed.map((each) => each.details.etag);
+  const etags = ({ files: listed }: Listing<Version>) => listed.map((each) => storedFormOf(each).details.etag);
   expect(etags(table.listVersions(bucket, { limit: 9, withEnded: true }))).toEqual(["second", undefined, "first"]);
   expect(etags(table.listVersions(bucket, { limit: 9, below: { name: "a", id: "null" } }))).toEqual([]);
   expect(etags(table.listChanges(bucket, { limit: 9, atMs, isKept: true }))).toEqual([]);
@@ -278,7 +282,7 @@ test("a database moves to format 2 with its first version, and ignores a peer th
   other.transaction(() =>
     other.apply(1, rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never),
   );
-  expect(other.listVersions(bucket, { limit: 9 }).files.map(({ details }) => details.etag)).toEqual([
+  expect(other.listVersions(bucket, { limit: 9 }).files.map((each) => storedFormOf(each).details.etag)).toEqual([
     "two",
     "one",
     "null",

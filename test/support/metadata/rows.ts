@@ -1,5 +1,6 @@
-import { isIntact } from "../../../src/metadata/store/codec.ts";
+import { isIntact } from "../../../src/metadata/store/checksum.ts";
 import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import type { VersionRow } from "../../../src/metadata/store/stored-row.ts";
 import type { MetadataTable } from "../../../src/metadata/store/table.ts";
 import type { Steps } from "../../conformance/steps.ts";
 
@@ -12,7 +13,7 @@ export async function addObject(metastore: MetadataStore, bucket: string, name: 
 }
 
 export function matchesChecksum(table: MetadataTable, id: string): boolean {
-  return table.all("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
+  return table.all<VersionRow>("SELECT * FROM versions WHERE id = ?", id).every(isIntact);
 }
 
 /** Stands in for `Records` in tests with a stubbed metadata store. It is always empty. */

@@ -1,8 +1,7 @@
 /** What an event is, and which ones a filter selects. */
 
-import { isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
-import { timesOf } from "../codec.ts";
-import { idAt, publishedMsOf } from "../order.ts";
+import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
+import { idAt } from "../order.ts";
 
 export const EVENT_KINDS = [
   "s3:ObjectCreated:Put",
@@ -18,7 +17,7 @@ export type EventKind = (typeof EVENT_KINDS)[number];
 export interface ObjectEvent {
   readonly kind: EventKind;
   /** The object or delete marker, without its parts. */
-  readonly version: ObjectVersion;
+  readonly version: Version;
   readonly stamp: string;
   readonly timeMs: number;
   /** Like `timeMs`, but later than the object's earlier versions even under clock skew. */
@@ -47,29 +46,29 @@ export interface EventRule extends EventFilter {
   readonly target: string;
 }
 
-export function eventOf(version: ObjectVersion, stamp: string): ObjectEvent {
-  const { id, details } = version;
-  const isEnd = stamp === details.ended;
-  const shownMs = publishedMsOf(version);
-  const sequencer = `${idAt(shownMs)}${id}${Number(isEnd)}`.toUpperCase();
+export function eventOf(version: Version, stamp: string): ObjectEvent {
+  const { id, details, publication, ending } = version;
+  const isEnd = stamp === ending?.eventStamp;
+  const publishedMs = publication.atMs;
+  const sequencer = `${idAt(publishedMs)}${id}${Number(isEnd)}`.toUpperCase();
   if (isEnd) {
-    const timeMs = details.endTimesMs?.at(-1) ?? details.endedMs ?? shownMs;
-    const orderMs = Math.max(timeMs, shownMs + 0.5);
-    return { kind: "s3:ObjectRemoved:Delete", version, stamp, timeMs, orderMs, sequencer, by: details.endedBy };
+    const timeMs = ending.clockReadingsMs?.at(-1) ?? ending.atMs ?? publishedMs;
+    const orderMs = Math.max(timeMs, publishedMs + 0.5);
+    return { kind: "s3:ObjectRemoved:Delete", version, stamp, timeMs, orderMs, sequencer, by: ending.deletedBy };
   }
-  const timeMs = (details.restoredMs ?? timesOf(version)).at(-1) as number;
-  return { kind: kindOf(version), version, stamp, timeMs, orderMs: shownMs, sequencer, by: details.uploader };
+  const timeMs = (publication.restoreReadingsMs ?? publication.clockReadingsMs).at(-1) as number;
+  return { kind: kindOf(version), version, stamp, timeMs, orderMs: publishedMs, sequencer, by: details.uploader };
 }
 
-function kindOf(version: ObjectVersion): EventKind {
-  const { isVersioned, via, sha1 } = version.details;
+function kindOf(version: Version): EventKind {
   if (isDeleteMarker(version))
-    return `s3:ObjectRemoved:${isVersioned === undefined ? "Delete" : "DeleteMarkerCreated"}`;
+    return `s3:ObjectRemoved:${version.details.isVersioned === undefined ? "Delete" : "DeleteMarkerCreated"}`;
+  const { via, sha1 } = version.details;
   return `s3:ObjectCreated:${via ?? (sha1 === "" ? "CompleteMultipartUpload" : "Put")}`;
 }
 
-export function isCreation({ kind }: ObjectEvent): boolean {
-  return kind.startsWith("s3:ObjectCreated:");
+export function isCreation(event: ObjectEvent): event is ObjectEvent & { readonly version: ObjectVersion } {
+  return event.kind.startsWith("s3:ObjectCreated:");
 }
 
 export function isOfKind(pattern: string, kind: EventKind): boolean {

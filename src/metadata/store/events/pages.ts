@@ -1,17 +1,18 @@
 /** Reads the events of a bucket between two version vectors. The first one is the reader's *cursor*. */
 import { below, covers, joinVectors, type Vector } from "../../../peer/replication-protocol.ts";
-import type { ObjectVersion } from "../../object-version.ts";
-import { withoutParts } from "../lists.ts";
+import type { Version } from "../../object-version.ts";
+import { decodeVersion, withoutParts } from "../codec.ts";
 import { recall } from "../local-state.ts";
-import { compareOrders, publishedMsOf } from "../order.ts";
+import { compareOrders } from "../order.ts";
+import { hasEvent, STAMPS, type StampName, stampIn } from "../predicates.ts";
 import { rowOf } from "../rows.ts";
-import { hasEvent, OPEN, STAMPS, type StampName, stampIn, versionOf } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import { OPEN } from "../stored-row.ts";
 import { expanded, marksIn, versionVector } from "../version-vectors.ts";
 import { topOf } from "../versions/current-version.ts";
 import { eventOf, type ObjectEvent } from "./event.ts";
 import { lastPurgedEvent } from "./purged-events.ts";
-import { placeOf, stampAt } from "./stamps.ts";
+import { parseStamp, stampAt } from "./stamps.ts";
 
 /** `changedBuckets` reads at most so many rows of a series. */
 const CHANGES_MAX_COUNT = 2_000;
@@ -23,7 +24,12 @@ export interface EventPage {
   readonly hasMore: boolean;
 }
 
-type Range = readonly [bucket: string, after: string, last: string];
+/** The stamps of one series that follow `after`, up to and including `last`. */
+interface Range {
+  readonly bucket: string;
+  readonly after: string;
+  readonly last: string;
+}
 
 const inRange = (name: StampName) => `FROM versions INDEXED BY ${name}
   WHERE ${hasEvent(name)} AND bucket = ?1 AND ${stampIn(name)} > ?2 AND ${stampIn(name)} <= ?3`;
@@ -36,11 +42,11 @@ const COUNT = `SELECT count(*) AS count FROM (${STAMPS.map((name) => `SELECT 1 $
 function rangesOf(db: SqliteFile, bucket: string, cursor: Vector, end: Vector): Range[] {
   const from = expanded(db, cursor);
   const to = expanded(db, end);
-  return Object.entries(below(to, from)).map(([series, number]) => [
+  return Object.entries(below(to, from)).map(([series, number]) => ({
     bucket,
-    stampAt(series, number),
-    stampAt(series, to[series] as number),
-  ]);
+    after: stampAt(series, number),
+    last: stampAt(series, to[series] ?? 0),
+  }));
 }
 
 /** Counts up to `limit` events after a cursor, also those that are not settled. */
@@ -52,15 +58,18 @@ export function countEvents(
   end = versionVector(db),
 ): number {
   const ranges = rangesOf(db, bucket, cursor, end);
-  return ranges.reduce((sum, range) => sum + Number(db.get(COUNT, ...range, limit - sum)?.["count"]), 0);
+  return ranges.reduce(
+    (sum, { after, last }) => sum + Number(db.get<{ count: number }>(COUNT, bucket, after, last, limit - sum)?.count),
+    0,
+  );
 }
 
 /** The number of a bucket's last event in a series, up to the change `until`. 0 if there is none. */
 export function lastEvent(db: SqliteFile, bucket: string, series: string, until: number): number {
   const numbers = STAMPS.map((name) => {
     const sql = `SELECT ${stampIn(name)} AS stamp ${inRange(name)} ORDER BY stamp DESC LIMIT 1`;
-    const row = db.get(sql, bucket, stampAt(series, 0), stampAt(series, until));
-    return row ? placeOf(row["stamp"] as string)[1] : 0;
+    const row = db.get<{ stamp: string }>(sql, bucket, stampAt(series, 0), stampAt(series, until));
+    return row ? parseStamp(row.stamp).number : 0;
   });
   return Math.max(...numbers, Math.min(until, lastPurgedEvent(db, bucket, series)));
 }
@@ -92,7 +101,7 @@ export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: V
  */
 function partWay(db: SqliteFile, read: Vector, unread: readonly ObjectEvent[], end: Vector): Vector {
   const limits: Record<string, number> = { ...expanded(db, end) };
-  for (const [series, number] of unread.map(({ stamp }) => placeOf(stamp))) limits[series] = number - 1;
+  for (const { series, number } of unread.map(({ stamp }) => parseStamp(stamp))) limits[series] = number - 1;
   const marks = marksIn(limits).reverse(); // a mark then follows the earlier ones for which it stands
   for (const mark of marks) limits[mark] = 0;
   for (const mark of marks) {
@@ -105,32 +114,38 @@ function partWay(db: SqliteFile, read: Vector, unread: readonly ObjectEvent[], e
 /** Stamps that one query reads. A page may need few of each of many series. */
 const STEP_COUNT = 64;
 
-function* eventsIn(db: SqliteFile, [bucket, begin, last]: Range): Generator<ObjectEvent, undefined> {
+interface StampedId {
+  readonly stamp: string;
+  readonly id: string;
+}
+
+function* eventsIn(db: SqliteFile, { bucket, after: begin, last }: Range): Generator<ObjectEvent, undefined> {
   for (let after: string | undefined = begin; after !== undefined; ) {
-    const found = db.all(NEXT, bucket, after, last, STEP_COUNT) as { stamp: string; id: string }[];
+    const found: StampedId[] = db.all<StampedId>(NEXT, bucket, after, last, STEP_COUNT);
     for (const { stamp, id } of found) {
       const row = rowOf(db, id);
-      const version = row && db.checked(() => versionOf(row, withoutParts(row.details)));
+      const version = row && db.checked(() => decodeVersion(row, withoutParts(row.details)));
       // The writer thread may have replaced the row meanwhile. Its new stamp is after `last`.
-      if (!version || !STAMPS.some((name) => version.details[name] === stamp)) continue;
-      const isNoncurrent = stamp === version.details.ended && wasNoncurrent(db, version);
+      if (!version || (stamp !== version.publication.eventStamp && stamp !== version.ending?.eventStamp)) continue;
+      const isNoncurrent = stamp === version.ending?.eventStamp && wasNoncurrent(db, version);
       yield { ...eventOf(version, stamp), ...(isNoncurrent && { isNoncurrent }) };
     }
     after = found[STEP_COUNT - 1]?.stamp;
   }
 }
 
-/** Older releases don't record it. For their deletions, it is enough that the current version existed already. */
-function wasNoncurrent(db: SqliteFile, ended: ObjectVersion): boolean {
-  const { bucket, name, details } = ended;
-  if (details.wasNoncurrent !== undefined) return details.wasNoncurrent;
+/** Older releases don't record whether a deleted version was noncurrent. It was if the current one existed by then. */
+function wasNoncurrent(db: SqliteFile, ended: Version): boolean {
+  const { bucket, name, ending } = ended;
+  if (ending?.wasNoncurrent !== undefined) return ending.wasNoncurrent;
   const top = topOf(db, bucket, name);
-  return top !== null && compareOrders(top, ended) > 0 && publishedMsOf(top) < (details.endedMs ?? 0);
+  return top !== null && compareOrders(top, ended) > 0 && top.publication.atMs < (ending?.atMs ?? 0);
 }
 
 /** Advances a cursor past `events`, which must be the first ones of its page. */
 export function cursorAfter(cursor: Vector, events: readonly Pick<ObjectEvent, "stamp">[]): Vector {
-  return joinVectors(cursor, Object.fromEntries(events.map(({ stamp }) => placeOf(stamp))));
+  const changes = events.map(({ stamp }) => parseStamp(stamp));
+  return joinVectors(cursor, Object.fromEntries(changes.map(({ series, number }) => [series, number])));
 }
 
 /** Returns a cursor that has passed what any of these has, without the entries for which its marks stand. */
@@ -148,5 +163,5 @@ export function changedBuckets(db: SqliteFile, before: Vector, now: Vector): str
   const news = Object.entries(below(now, before));
   const areMany = news.some(([series, number]) => (now[series] as number) - number > CHANGES_MAX_COUNT);
   if (areMany || marksIn(now).some((mark) => !before[mark])) return null;
-  return news.flatMap((change) => db.all(sql, ...change).map(({ bucket }) => bucket as string));
+  return news.flatMap((change) => db.all<{ bucket: string }>(sql, ...change).map(({ bucket }) => bucket));
 }

@@ -5,11 +5,12 @@ import {
   type PurgedEvents,
   type Vector,
 } from "../../../peer/replication-protocol.ts";
-import { GONE, STAMPS, type StampName } from "../schema.ts";
+import { STAMPS, type StampName } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import { GONE } from "../stored-row.ts";
 import { expanded, seenOf } from "../version-vectors.ts";
 import { knownSinceMs } from "../versions/horizons.ts";
-import { NUMBER_CHARS, placeOf, stampAt } from "./stamps.ts";
+import { NUMBER_CHARS, parseStamp, stampAt } from "./stamps.ts";
 
 const ANY_BUCKET = "";
 
@@ -53,13 +54,19 @@ function assumedFrom(purged: Vector): PurgedEvents[] {
 }
 
 function untracked(db: SqliteFile): PurgedEvents[] {
-  const all = db.getColumns("SELECT json_group_object(name, purged) FROM series WHERE purged > 0");
-  return assumedFrom(JSON.parse(all?.[0] as string));
+  const all = db.getColumns<[string]>("SELECT json_group_object(name, purged) FROM series WHERE purged > 0");
+  return assumedFrom(JSON.parse(all?.[0] ?? "{}"));
 }
 
 function store(db: SqliteFile, all: readonly PurgedEvents[]): void {
   for (const [bucket, stamp, timeMs] of all) {
-    db.run(`INSERT INTO purged_events VALUES (?, ?, ?, ?) ${KEEP_LATEST}`, bucket, placeOf(stamp)[0], stamp, timeMs);
+    db.run(
+      `INSERT INTO purged_events VALUES (?, ?, ?, ?) ${KEEP_LATEST}`,
+      bucket,
+      parseStamp(stamp).series,
+      stamp,
+      timeMs,
+    );
   }
 }
 
@@ -87,7 +94,7 @@ export function hasPurgedEvents(db: SqliteFile, bucket: string, cursor: Vector, 
   // A row is purged only after its data, so the bucket's horizon limits what an entry for any bucket can mean.
   const isAfterHorizon = fromMs !== undefined && fromMs > knownSinceMs(db, bucket, UNKNOWN_MS);
   return select(db, sql, bucket, isAfterHorizon ? bucket : ANY_BUCKET).some(([, stamp, timeMs]) => {
-    const [series, number] = placeOf(stamp);
+    const { series, number } = parseStamp(stamp);
     const reached = passed[series] ?? 0;
     // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
     return number > reached && timeMs >= (fromMs ?? 0) && seenOf(db, series) > reached;
@@ -97,6 +104,6 @@ export function hasPurgedEvents(db: SqliteFile, bucket: string, cursor: Vector, 
 /** The number of a bucket's last purged event in a series, or 0. */
 export function lastPurgedEvent(db: SqliteFile, bucket: string, series: string): number {
   const sql = "SELECT stamp FROM purged_events WHERE bucket = ? AND series = ?";
-  const row = db.defines("purged_events") && db.get(sql, bucket, series);
-  return row ? placeOf(row["stamp"] as string)[1] : 0;
+  const row = db.defines("purged_events") && db.get<{ stamp: string }>(sql, bucket, series);
+  return row ? parseStamp(row.stamp).number : 0;
 }

@@ -1,7 +1,8 @@
 /** Keeps rows with undelivered events from being purged. Their data is garbage-collected as usual. */
 import type { Vector } from "../../../peer/replication-protocol.ts";
-import { GONE, stampIn } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { stampIn } from "../predicates.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { GONE, type NumberedRow } from "../stored-row.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
 import { bucketOf, eventSources, isFinished, queuesOf } from "./queues.ts";
 import { hasStamp } from "./stamps.ts";
@@ -9,35 +10,43 @@ import { hasStamp } from "./stamps.ts";
 /** Uploads wait during the scan, so one call skips at most this many rows with undelivered events. */
 const SPARED_MAX_COUNT = 5_000;
 
-type Place = readonly [changedMs: number, id: string];
+interface RemovedRow extends Pick<NumberedRow, "id" | "bucket" | "changed_ms" | "number"> {
+  /** The name of the series. */
+  readonly name: string;
+  readonly publicationStamp: string | null;
+  readonly endingStamp: string | null;
+}
 
-/** Where the next scan resumes. */
-const places = new WeakMap<SqliteFile, Place>();
+/** The row after which the next scan resumes. */
+const lastScanned = new WeakMap<SqliteFile, RemovedRow>();
 
 const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series WHERE id = series) AS name,
-    ${stampIn("born")} AS born, ${stampIn("ended")} AS ended
+    ${stampIn("born")} AS publicationStamp, ${stampIn("ended")} AS endingStamp
   FROM versions WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? AND (changed_ms, id) > (?, ?)
   ORDER BY changed_ms, id`;
 
 /** Returns rows that ended by `untilMs`, whose data is removed, and that no queue needs. `name` is their series. */
-export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Row[] {
+export function unneededRows(db: SqliteFile, untilMs: number, limit: number): RemovedRow[] {
   const cursors = cursorsByBucket(db);
   const own = expanded(db, versionVector(db));
-  const isNeeded = ({ bucket, born, ended }: Row) => {
+  const isNeeded = ({ bucket, publicationStamp, endingStamp }: RemovedRow) => {
     // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
-    const stamps = [born, ended].filter((stamp) => typeof stamp === "string" && hasStamp(own, stamp)) as string[];
-    return cursors.get(bucket as string)?.some((cursor) => stamps.some((stamp) => !hasStamp(cursor, stamp)));
+    const stamps = [publicationStamp, endingStamp]
+      .filter((stamp) => typeof stamp === "string")
+      .filter((stamp) => hasStamp(own, stamp));
+    return cursors.get(bucket)?.some((cursor) => stamps.some((stamp) => !hasStamp(cursor, stamp)));
   };
-  const rows: Row[] = [];
+  const rows: RemovedRow[] = [];
+  const start = lastScanned.get(db) ?? { changed_ms: Number.MIN_SAFE_INTEGER, id: "" };
   let sparedCount = 0;
   db.checked(() => {
-    for (const row of db.iterate(REMOVED, untilMs, ...(places.get(db) ?? [Number.MIN_SAFE_INTEGER, ""]))) {
+    for (const row of db.iterate<RemovedRow>(REMOVED, untilMs, start.changed_ms, start.id)) {
       if (rows.length === limit || sparedCount === SPARED_MAX_COUNT) return;
       if (isNeeded(row)) sparedCount++;
       else rows.push(row);
-      if (sparedCount > 0 || places.has(db)) places.set(db, [row["changed_ms"] as number, row["id"] as string]);
+      if (sparedCount > 0 || lastScanned.has(db)) lastScanned.set(db, row);
     }
-    places.delete(db);
+    lastScanned.delete(db);
   });
   return rows;
 }

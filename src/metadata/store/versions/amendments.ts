@@ -1,12 +1,14 @@
 /** Conditional writes to an existing version: permanent deletion, retention and legal hold. */
 
 import type { VersionChange } from "../../../peer/replication-protocol.ts";
-import type { ObjectDetails } from "../../object-version.ts";
-import { endingNow, isIntact, mergedDetails, updatedDetails, withTimes } from "../codec.ts";
-import { newStamp } from "../events/stamps.ts";
-import { detailsOf, end, liveRowOf, update } from "../rows.ts";
-import { LIVE, LIVE_OF_KEY, type NewVersion, NONCURRENT, wireRowOf } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { isIntact } from "../checksum.ts";
+import { decodeDetails, decodeHistory, newVersionOf } from "../codec.ts";
+import { withAttributes, withEnding } from "../details-updates.ts";
+import { mergedDetails } from "../merge-rule.ts";
+import { LIVE_OF_KEY } from "../predicates.ts";
+import { end, endingNow, liveRowOf, update } from "../rows.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { LIVE, type NewVersion, NONCURRENT, type VersionRow } from "../stored-row.ts";
 import { arrange, latestNoncurrent } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
 
@@ -21,28 +23,21 @@ export function amended(
   const row = liveRowOf(db, id);
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
   if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
-  const former: ObjectDetails = JSON.parse(row.details);
+  const former = decodeDetails(row.details);
   const refusal = refusalByLock(former, change, certainMs) ?? refusalByPosition(db, row, change);
   if (refusal !== null) return { refusal };
-  const lock =
-    change.kind === "retention"
-      ? { retention: change.retention ?? undefined }
-      : { legalHold: change.kind === "hold" && change.isOn };
-  const ending = () => ({
-    ...endingNow(db),
-    ended: newStamp(db, row.bucket),
-    endedBy: by,
-    wasNoncurrent: isNoncurrent(db, row),
-  });
-  const details = updatedDetails(row, change.kind === "destroy" ? ending() : withTimes(lock, former, db.nowMs));
-  const { bucket, name, expiresMs, sizeBytes } = wireRowOf(row);
-  return { id, bucket, name, expiresMs, sizeBytes, details };
+  if (change.kind === "destroy") {
+    const ending = { ...endingNow(db, row.bucket), deletedBy: by, wasNoncurrent: isNoncurrent(db, row) };
+    return { ...newVersionOf(row), details: withEnding(row, ending) };
+  }
+  const lock = change.kind === "retention" ? { retention: change.retention ?? undefined } : { legalHold: change.isOn };
+  return { ...newVersionOf(row), details: withAttributes(row, lock, db.nowMs) };
 }
 
 /** Rechecks a lifecycle deletion, because a client may have deleted the later versions since the rule chose this one. */
-function refusalByPosition(db: SqliteFile, row: Row, change: VersionChange): string | null {
+function refusalByPosition(db: SqliteFile, row: VersionRow, change: VersionChange): string | null {
   if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
-  const { id, bucket, name } = wireRowOf(row);
+  const { id, bucket, name } = row;
   const other = (state: number) =>
     db.get(`SELECT 1 FROM versions WHERE state = ${state} AND bucket = ? AND name = ? AND id <> ?`, bucket, name, id);
   if (change.onlyIf === "alone") return other(LIVE) || other(NONCURRENT) ? "the object has other versions" : null;
@@ -50,11 +45,11 @@ function refusalByPosition(db: SqliteFile, row: Row, change: VersionChange): str
 }
 
 /** The state alone does not tell, because a current delete marker has that of noncurrent versions. */
-function isNoncurrent(db: SqliteFile, row: Row): boolean {
-  const { id, bucket, name } = wireRowOf(row);
-  if (row["state"] !== NONCURRENT) return false;
+function isNoncurrent(db: SqliteFile, row: VersionRow): boolean {
+  const { id, bucket, name } = row;
+  if (row.state !== NONCURRENT) return false;
   const current = db.get(`SELECT 1 FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
-  return current !== undefined || latestNoncurrent(db, bucket, name)?.["id"] !== id;
+  return current !== undefined || latestNoncurrent(db, bucket, name)?.id !== id;
 }
 
 /** Stores a result of `amended` on top of any tags or repeated completion that the row has received meanwhile. */
@@ -62,8 +57,8 @@ export function amend(db: SqliteFile, { id, bucket, name, details }: NewVersion)
   const own = liveRowOf(db, id);
   if (!own) return;
   if (!isIntact(own)) update(db, id, { details });
-  const { endedMs, endTimesMs, ended, endedBy, wasNoncurrent } = detailsOf(details);
-  if (endedMs !== undefined) end(db, id, "destroyed", { time: { endedMs, endTimesMs, ended, endedBy, wasNoncurrent } });
+  const { ending } = decodeHistory({ id, details });
+  if (ending?.atMs !== undefined) end(db, id, "destroyed", { ending });
   else if (isIntact(own)) update(db, id, { details: mergedDetails(own, details) });
   arrange(db, bucket, name);
 }

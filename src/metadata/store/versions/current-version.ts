@@ -1,26 +1,32 @@
-/** Computes the current version of an object in a versioned bucket. */
-import { MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
-import { isIntact } from "../codec.ts";
+import { isProtected, type Version } from "../../object-version.ts";
+import { isIntact } from "../checksum.ts";
+import { decodeVersion, detailsOf, isMarkerRow, isObjectSize } from "../codec.ts";
 import { top } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { detailsOf, end, isProtected } from "../rows.ts";
-import { IS_NULL_VERSION, LIVE, LIVE_OF_KEY, NONCURRENT, versionOf, WITH_HISTORY } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { IS_NULL_VERSION, LIVE_OF_KEY } from "../predicates.ts";
+import { end } from "../rows.ts";
+import { WITH_HISTORY } from "../schema.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { LIVE, NONCURRENT, type RankedRow } from "../stored-row.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const NONCURRENT_OF_KEY = `state = ${NONCURRENT} AND bucket = ? AND name = ?`;
 const ANY_NONCURRENT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} LIMIT 1`;
 
-export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): Row | undefined {
+export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): RankedRow | undefined {
   if (!db.getColumns(ANY_NONCURRENT, bucket, name)) return undefined; // faster, and most objects have none
-  return db.get(`${RANKED} INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} ORDER BY ${RANK} DESC LIMIT 1`, bucket, name);
+  return db.get<RankedRow>(
+    `${RANKED} INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} ORDER BY ${RANK} DESC LIMIT 1`,
+    bucket,
+    name,
+  );
 }
 
 /** Returns an object's latest version, which may be a delete marker. */
-export function topOf(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
+export function topOf(db: SqliteFile, bucket: string, name: string): Version | null {
   const live = top(db, bucket, name);
   const noncurrent = live ? undefined : latestNoncurrent(db, bucket, name);
-  return noncurrent ? versionOf(noncurrent) : live;
+  return noncurrent ? decodeVersion(noncurrent) : live;
 }
 
 /** Whether a row was written or locked in a versioned bucket. */
@@ -35,31 +41,31 @@ export function isOfHistory(details: string): boolean {
  */
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
   // Older releases would end all versions but one.
-  if (db.get("PRAGMA user_version")?.["user_version"] === 1) db.exec(WITH_HISTORY);
-  const live = db.all(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
-  const noncurrentNull = db.all(
+  if (db.get<{ user_version: number }>("PRAGMA user_version")?.user_version === 1) db.exec(WITH_HISTORY);
+  const live = db.all<RankedRow>(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
+  const noncurrentNull = db.all<RankedRow>(
     `${RANKED} INDEXED BY kept_null WHERE ${NONCURRENT_OF_KEY} AND ${IS_NULL_VERSION}`,
     bucket,
     name,
   );
   const superseded = [...live, ...noncurrentNull.filter(isIntact)]
-    .filter((row) => !detailsOf(row["details"] as string).isVersioned)
+    .filter((row) => !detailsOf(row.details).isVersioned)
     .sort(byRank)
     .slice(0, -1)
-    .filter(({ id }) => end(db, id as string, "replaced"));
+    .filter(({ id }) => end(db, id, "replaced"));
   const rows = [...live.filter((row) => !superseded.includes(row)), latestNoncurrent(db, bucket, name) ?? []].flat();
   const latest = rows.sort(byRank).at(-1);
   for (const row of rows) {
     // A delete marker from before versioning was enabled is not kept as a version.
-    if (row !== latest && row["size"] === MARKER_SIZE && !isOfHistory(row["details"] as string)) {
-      end(db, row["id"] as string, "replaced");
+    if (row !== latest && isMarkerRow(row) && !isOfHistory(row.details)) {
+      end(db, row.id, "replaced");
       continue;
     }
-    const state = row === latest && (row["size"] as number) >= 0 ? LIVE : NONCURRENT;
-    if (state !== row["state"]) db.run("UPDATE versions SET state = ? WHERE id = ?", state, row["id"] as string);
+    const state = row === latest && isObjectSize(row.size) ? LIVE : NONCURRENT;
+    if (state !== row.state) db.run("UPDATE versions SET state = ? WHERE id = ?", state, row.id);
   }
 }
 
-function byRank(a: Row, b: Row): number {
-  return (a["rank"] as string) < (b["rank"] as string) ? -1 : 1;
+function byRank(a: RankedRow, b: RankedRow): number {
+  return a.rank < b.rank ? -1 : 1;
 }

@@ -1,10 +1,11 @@
 /** Tracks which nodes have erased what an operator has purged, and erases it from the database file. */
 import { MIB } from "../../../core/limits.ts";
-import { MARKER_SIZE, SYSTEM_BUCKET } from "../../object-version.ts";
+import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { recall, remember } from "../local-state.ts";
+import { IS_NOT_MARKER, PARTS } from "../predicates.ts";
 import { reset, valueIn } from "../registers.ts";
-import { GONE, PARTS } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import { GONE } from "../stored-row.ts";
 import { lastPurgeMs } from "./horizons.ts";
 import { NEEDS_VACUUM } from "./rewrites.ts";
 
@@ -52,8 +53,8 @@ export function hasErased(db: SqliteFile, uuid: string): boolean {
 /** Counts the purged versions whose data this node has not removed yet. Parts count with their upload. */
 export function countUnremoved(db: SqliteFile): number {
   const rows = `SELECT 1 FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0 AND changed_ms <= ?
-    AND size <> ${MARKER_SIZE} AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ${COUNTED_MAX_COUNT}`;
-  return db.get(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.["count"] as number;
+    AND ${IS_NOT_MARKER} AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ${COUNTED_MAX_COUNT}`;
+  return db.get<{ count: number }>(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.count ?? 0;
 }
 
 /** `busy`: a reader needs the log. `large`: it would take long. `lackingBytes`: it needs that much more free space. */
@@ -64,8 +65,9 @@ export function vacuum(db: SqliteFile, mayTakeLong: boolean, roomBytes: number):
   const needed = recall<boolean | "log">(db, NEEDS_VACUUM);
   if (!needed) return "done";
   if (needed !== "log") {
-    const usedBytes = db.get(`SELECT (page_count - freelist_count) * page_size AS bytes
-      FROM pragma_page_count, pragma_freelist_count, pragma_page_size`)?.["bytes"] as number;
+    const used = db.get<{ bytes: number }>(`SELECT (page_count - freelist_count) * page_size AS bytes
+      FROM pragma_page_count, pragma_freelist_count, pragma_page_size`);
+    const usedBytes = used?.bytes ?? 0;
     const lackingBytes = Math.ceil(VACUUM_SPACE_FACTOR * usedBytes - Math.min(roomBytes, db.roomBytes()));
     if (lackingBytes > 0) {
       db.truncateLog(); // an interrupted vacuum leaves a large one

@@ -7,11 +7,12 @@ import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
 import { after, list } from "../lists.ts";
 import { recall } from "../local-state.ts";
 import { idAt } from "../order.ts";
+import { PARTS, PUBLISHED_MS } from "../predicates.ts";
 import { readRecord } from "../record-rows.ts";
 import { REGISTERS, raise, reset, valueIn } from "../registers.ts";
 import { update } from "../rows.ts";
-import { GONE, LIVE, OPEN, PARTS } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import { GONE, LIVE, OPEN } from "../stored-row.ts";
 
 /** Written when an operator purges the deleted objects. */
 export const LAST_PURGE = collection("purged-files", {});
@@ -62,9 +63,9 @@ export function knownSinceMs(db: SqliteFile, bucket: string, nowMs: number): num
 export function bornMs(db: SqliteFile, nowMs: number): number {
   const value = valueIn(db, BORN);
   if (value) return LAST_MS - value;
-  const first = `SELECT details ->> '$.shownMs' AS ms FROM versions
+  const first = `SELECT ${PUBLISHED_MS} AS ms FROM versions
     WHERE id > ? AND ms IS NOT NULL AND details ->> '$.isVersioned' IS NULL ORDER BY id LIMIT 1`;
-  return Math.min(nowMs, (db.get(first, idAt(1))?.["ms"] ?? nowMs) as number);
+  return Math.min(nowMs, db.get<{ ms: number }>(first, idAt(1))?.ms ?? nowMs);
 }
 
 /** Records when the metadata was created, unless that is known already or the time is uncertain. */
@@ -89,7 +90,7 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
     raise(db, BORN, LAST_MS - nowMs);
   }
   const ended = `SELECT id FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0 AND changed_ms > ?`;
-  for (const { id } of db.all(ended, futureMs)) update(db, id as string, { changed_ms: nowMs });
+  for (const { id } of db.all<{ id: string }>(ended, futureMs)) update(db, id, { changed_ms: nowMs });
   const isPart = `state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= '${PARTS}' AND name < '${after(PARTS)}'`;
   const sets = [`state = ${OPEN}`, isPart, `state = ${GONE} AND removed = 1`];
   for (const set of sets) db.run(`UPDATE versions SET changed_ms = ? WHERE ${set} AND changed_ms > ?`, nowMs, futureMs);
@@ -109,11 +110,15 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
 
 /** Release 0.3 noted what it had removed only on its own disk, and by its own period for keeping. */
 function shareOwnHorizons(db: SqliteFile): void {
-  for (const { name } of db.all("SELECT name FROM agreement WHERE name >= ? AND name < ?", HORIZON, after(HORIZON))) {
-    const bucket = (name as string).slice(HORIZON.length);
-    const ms = recall<number>(db, name as string) ?? db.nowMs;
+  for (const { name } of db.all<{ name: string }>(
+    "SELECT name FROM agreement WHERE name >= ? AND name < ?",
+    HORIZON,
+    after(HORIZON),
+  )) {
+    const bucket = name.slice(HORIZON.length);
+    const ms = recall<number>(db, name) ?? db.nowMs;
     if (bucket !== SYSTEM_BUCKET) raise(db, KNOWN + bucket, Math.min(ms, db.nowMs));
-    db.run("DELETE FROM agreement WHERE name = ?", name as string);
+    db.run("DELETE FROM agreement WHERE name = ?", name);
   }
 }
 

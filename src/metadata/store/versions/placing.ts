@@ -1,43 +1,48 @@
 /** Restores from a backup: puts a version back at its former position, or replaces its lost blobs. */
 
-import type { ObjectDetails, ObjectPart } from "../../object-version.ts";
+import type { ObjectPart } from "../../object-version.ts";
 import { publishOrdered } from "../changes.ts";
-import { isIntact, publishedDetails, timesOf, updatedDetails } from "../codec.ts";
+import { isIntact } from "../checksum.ts";
+import { decodeObject, decodePublication, detailsOf } from "../codec.ts";
+import { publishedDetails, republishedDetails } from "../details-updates.ts";
 import { newStamp } from "../events/stamps.ts";
-import { compareOrders, idAt, type Order, orderOf, publishedMsOf } from "../order.ts";
-import { detailsOf, liveRowOf, rowOf, update } from "../rows.ts";
-import { IS_NULL_VERSION, LIVE, type NewVersion, NONCURRENT, OPEN, versionOf } from "../schema.ts";
+import { compareOrders, idAt, LOWEST_ORDER } from "../order.ts";
+import { IS_NULL_VERSION } from "../predicates.ts";
+import { liveRowOf, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import { LIVE, type NewVersion, NONCURRENT, OPEN, type StoredDetails } from "../stored-row.ts";
 import { topOf } from "./current-version.ts";
 
-/** The details that determine a version's position among those of its object. */
-export interface Placement extends Pick<ObjectDetails, "isVersioned" | "timesMs" | "foreignId"> {
+/** A version's position among those of its object. Snapshots and restore requests carry it in the stored spelling. */
+export interface Placement extends Pick<StoredDetails, "isVersioned" | "timesMs" | "foreignId" | "order"> {
   readonly shownMs: number;
-  readonly order?: Order | undefined;
 }
 
-/** Sorts before all rows, even one that a conditional write created under an unused key. */
-const FIRST: Order = [0, "", 0];
-
 /** Returns false if the id has ended, or if one null version would supersede another. */
-export function place(
-  db: SqliteFile,
-  row: NewVersion,
-  { shownMs, timesMs, order, isVersioned, foreignId }: Placement,
-): boolean {
+export function place(db: SqliteFile, row: NewVersion, placement: Placement): boolean {
   const { id, bucket, name } = row;
+  const { isVersioned, foreignId } = placement;
   const state = rowOf(db, id)?.state ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === NONCURRENT;
   if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
   const latest = topOf(db, bucket, name);
-  const own = { id, details: { shownMs, ...(order && { order }) } };
-  const hidesNewer = latest && publishedMsOf(latest) > shownMs && compareOrders(own, latest) > 0;
-  // With `isVersioned` set, all nodes recompute the current version, even for a lone delete marker.
-  const place = { order: hidesNewer ? FIRST : order, isVersioned: isVersioned ?? false };
+  const saved = decodePublication(id, placement);
+  const hidesNewer =
+    latest && latest.publication.atMs > saved.atMs && compareOrders({ id, publication: saved }, latest) > 0;
   // A delete marker has no blob, and so no nonce yet. It needs one to win against a former row that is not purged.
   const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
-  const fixed = { ...place, foreignId, timesMs, restoredMs: db.timesMs, nonce, born: newStamp(db, bucket) };
-  publishOrdered(db, { ...row, details: publishedDetails(row, shownMs, fixed) });
+  const details = publishedDetails(row, {
+    atMs: saved.atMs,
+    order: hidesNewer ? LOWEST_ORDER : placement.order && saved.order,
+    // With `isVersioned` set, all nodes recompute the current version, even for a lone delete marker.
+    isVersioned: isVersioned ?? false,
+    foreignId,
+    clockReadingsMs: placement.timesMs,
+    restoreReadingsMs: db.timesMs,
+    nonce,
+    eventStamp: newStamp(db, bucket),
+  });
+  publishOrdered(db, { ...row, details });
   return true;
 }
 
@@ -54,8 +59,7 @@ export function hasNullVersion(db: SqliteFile, bucket: string, name: string): bo
 export function replaceParts(db: SqliteFile, id: string, former: readonly ObjectPart[], parts: readonly ObjectPart[]) {
   const row = liveRowOf(db, id);
   if (!row || !isIntact(row)) return false;
-  const version = versionOf(row);
+  const version = decodeObject(row);
   if (JSON.stringify(version.details.parts) !== JSON.stringify(former)) return false;
-  const republished = { order: orderOf(version), shownMs: publishedMsOf(version) + 1, timesMs: timesOf(version) };
-  return update(db, id, { details: updatedDetails(row, { parts, ...republished }) });
+  return update(db, id, { details: republishedDetails(row, parts) });
 }

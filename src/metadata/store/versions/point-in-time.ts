@@ -1,12 +1,11 @@
 /** Finds the versions that were current at an earlier time. */
 
 import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
-import { etagOf, isDeleteMarker, type ObjectVersion } from "../../object-version.ts";
+import { etagOf, isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { stemOf, timesOf } from "../codec.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
-import { publishedMsOf } from "../order.ts";
+import { stemOf } from "../order.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
 import { CURRENT, ENDED, listKeys, OLD, type Parse, rowsOf } from "./walk.ts";
@@ -98,7 +97,7 @@ class Past {
   }
 
   /** Whether a change with the clock readings `times` took place by `atMs`. Undefined if they don't tell. */
-  private hasHappened(times: readonly number[], { changedMs }: ObjectVersion): boolean | undefined {
+  private hasHappened(times: readonly number[], { changedMs }: Version): boolean | undefined {
     const { atMs, nowMs } = this;
     // This node knew of the change by then, so a clock that showed a later time was wrong.
     const knownMs = Math.min(changedMs, nowMs);
@@ -113,48 +112,45 @@ class Past {
     function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
       for (const row of rowsOf(db, sets, location)) {
         const version = parse(row);
-        if (publishedMsOf(version) <= afterMs) return;
+        if (version.publication.atMs <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.
         if (version.state === "gone" && !isDeleteMarker(version) && version.changedMs <= removedUntilMs) continue;
         // While history is complete, a restored version's former row covers the time before the restore.
-        const times = (isKept && version.details.restoredMs) || possibleTimes(db, version, parse);
+        const times = (isKept && version.publication.restoreReadingsMs) || possibleTimes(db, version, parse);
         if (isOver(times, version, "begin")) yield version;
       }
     }
-    const wasOver = (version: ObjectVersion) => {
+    const wasOver = (version: Version) => {
       const times = endOf(db, version);
       return times !== null && isOver(times, version, "end");
     };
     const [lasting = null] = begun([CURRENT, OLD]);
     const current =
-      endedAbove(lasting, begun([ENDED], lasting ? publishedMsOf(lasting) : undefined), wasOver) ?? lasting;
+      endedAbove(lasting, begun([ENDED], lasting ? lasting.publication.atMs : undefined), wasOver) ?? lasting;
     return current && !isDeleteMarker(current) && (current.expiresMs ?? Number.POSITIVE_INFINITY) > atMs
       ? current
       : null;
   }
 }
 
-type HasHappened = (times: readonly number[], version: ObjectVersion, event: "begin" | "end") => boolean;
+type HasHappened = (times: readonly number[], version: Version, event: "begin" | "end") => boolean;
 
-/** Like `timesOf`, without the clocks that a later version of the object proves to have been ahead. */
-function possibleTimes(db: SqliteFile, version: ObjectVersion, parse: Parse): readonly number[] {
-  const times = timesOf(version);
+/** Returns the clock readings of a publication, without those that a later version proves to have been ahead. */
+function possibleTimes(db: SqliteFile, version: Version, parse: Parse): readonly number[] {
+  const times = version.publication.clockReadingsMs;
   if (times.length === 1) return times;
   let nextMs = Number.POSITIVE_INFINITY;
   for (const row of rowsOf(db, ALL, version)) {
     const later = parse(row);
     if (later.id === version.id) break;
-    if (publishedMsOf(later) > publishedMsOf(version)) nextMs = Math.min(nextMs, timesOf(later).at(-1) as number);
+    if (later.publication.atMs > version.publication.atMs)
+      nextMs = Math.min(nextMs, later.publication.clockReadingsMs.at(-1) as number);
   }
   return times.filter((ms, i) => i === 0 || ms <= nextMs + DIFFERENCE_MAX_MS);
 }
 
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
-function endedAbove(
-  lasting: ObjectVersion | null,
-  ended: Iterable<ObjectVersion>,
-  wasOver: (row: ObjectVersion) => boolean,
-) {
+function endedAbove(lasting: Version | null, ended: Iterable<Version>, wasOver: (row: Version) => boolean) {
   // A surviving null version has superseded all other null versions.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;
   for (const version of ended) {
@@ -166,10 +162,10 @@ function endedAbove(
 }
 
 /** Returns when a version ended, or null if the next version replaced it. Older releases stored no end time. */
-function endOf(db: SqliteFile, version: ObjectVersion): readonly number[] | null {
-  const { bucket, name, changedMs, details } = version;
+function endOf(db: SqliteFile, version: Version): readonly number[] | null {
+  const { bucket, name, changedMs, ending } = version;
   // `correctPast` has set `changedMs` to the present if a clock was ahead.
   const isPossible = (ms: number, i: number) => i === 0 || ms <= changedMs + DIFFERENCE_MAX_MS;
-  if (details.endedMs !== undefined) return details.endTimesMs?.filter(isPossible) ?? [details.endedMs];
-  return !isDeleteMarker(version) && publishedMsOf(version) >= lastPublishedMs(db, bucket, name) ? [changedMs] : null;
+  if (ending?.atMs !== undefined) return ending.clockReadingsMs?.filter(isPossible) ?? [ending.atMs];
+  return !isDeleteMarker(version) && version.publication.atMs >= lastPublishedMs(db, bucket, name) ? [changedMs] : null;
 }

@@ -6,20 +6,21 @@ import { hash } from "node:crypto";
 import { isRewritten } from "../../../peer/encryption-protocol.ts";
 import type { VersionRecord } from "../../../peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
-import type { ObjectDetails, ObjectPart } from "../../object-version.ts";
-import { columnsOf, isIntact, publishedDetails, updatedDetails } from "../codec.ts";
+import type { ObjectPart } from "../../object-version.ts";
+import { columnsOf, isIntact } from "../checksum.ts";
+import { decodeDetails, decodeHistory, detailsOf } from "../codec.ts";
+import { type Content, publishedDetails, withContent } from "../details-updates.ts";
 import { allowRewrites, hasRewrites } from "../key-uses.ts";
 import { remember } from "../local-state.ts";
+import { mergedTimeOf } from "../merge-rule.ts";
 import { idAt } from "../order.ts";
-import { detailsOf, liveRowOf, put, rowOf, update, type VersionRow } from "../rows.ts";
-import { GONE, type NewVersion, OPEN, STATES } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { liveRowOf, put, rowOf, update } from "../rows.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "../stored-row.ts";
 import { changeOf } from "../version-vectors.ts";
 
 /** Local state: unused space in the database file may hold the hashes of former contents. */
 export const NEEDS_VACUUM = "needs-vacuum";
-
-export type Content = Pick<ObjectDetails, "parts" | "sha1" | "etag" | "checksums" | "encryption" | "rewrite">;
 
 /** All nodes derive the same id for the row that tracks a blob. */
 function idOf({ prefix }: { readonly prefix: string }, part: ObjectPart | undefined): string {
@@ -38,11 +39,11 @@ export function pendingRowOf(versionId: string, part: ObjectPart): NewVersion {
 /** Gives a version the blobs of pending rows. Returns false if it has ended or changed since `read`, or one of them has. */
 export function rewrite(db: SqliteFile, id: string, read: readonly ObjectPart[], content: Content): boolean {
   const row = liveRowOf(db, id);
-  if (!row || !isIntact(row) || JSON.stringify(JSON.parse(row.details).parts) !== JSON.stringify(read)) return false;
+  if (!row || !isIntact(row) || JSON.stringify(decodeDetails(row.details).parts) !== JSON.stringify(read)) return false;
   const pending = content.parts.map((part) => ({ ...pendingRowOf(id, part), details: '{"parts":[]}' }));
   if (pending.some((each) => rowOf(db, each.id)?.state !== OPEN)) return false;
   // With a publication time, these ends win against a peer that takes the rewrite for abandoned.
-  for (const each of pending) put(db, { ...each, details: publishedDetails(each, db.nowMs) }, GONE);
+  for (const each of pending) put(db, { ...each, details: publishedDetails(each, { atMs: db.nowMs }) }, GONE);
   replaceContent(db, row, content);
   return update(db, id, { removed: 0 });
 }
@@ -51,7 +52,7 @@ export function rewrite(db: SqliteFile, id: string, read: readonly ObjectPart[],
 export function isUntrackedContent(db: SqliteFile, found: NewVersion): boolean {
   const row = liveRowOf(db, found.id);
   if (!row || !isOtherContent(row, found)) return false;
-  const [first] = (JSON.parse(found.details) as Content).parts;
+  const [first] = decodeDetails(found.details).parts;
   return [NEW_CONTENTS, FORMER_CONTENTS].every((kind) => !rowOf(db, idOf(kind, first)));
 }
 
@@ -60,7 +61,7 @@ export function adoptContent(db: SqliteFile, found: NewVersion): void {
   if (!isUntrackedContent(db, found)) return;
   const row = rowOf(db, found.id) as VersionRow;
   if (rewriteOf(found) > rewriteOf(row)) {
-    replaceContent(db, row, JSON.parse(found.details));
+    replaceContent(db, row, decodeDetails(found.details));
     update(db, row.id, { removed: 0 });
   } else retire(db, row, found.details);
 }
@@ -73,11 +74,11 @@ export function mergeContent(db: SqliteFile, theirs: VersionRecord, mergeRest: (
     return mergeRest(theirs);
   }
   if (rewriteOf(theirs) > rewriteOf(own)) {
-    replaceContent(db, own, JSON.parse(theirs.details));
+    replaceContent(db, own, decodeDetails(theirs.details));
     mergeRest(theirs);
   } else {
     retire(db, own, theirs.details);
-    if (!mergeRest({ ...theirs, details: withContent(columnsOf(theirs), JSON.parse(own.details)) })) return false;
+    if (!mergeRest({ ...theirs, details: withContent(columnsOf(theirs), decodeDetails(own.details)) })) return false;
   }
   // A mix of both copies is a change of its own. If the version has ended, it has other blobs to remove.
   const { details, state } = rowOf(db, own.id) as VersionRow;
@@ -100,18 +101,11 @@ function replaceContent(db: SqliteFile, row: VersionRow, content: Content): void
   db.run("UPDATE versions SET details = ? WHERE id = ?", withContent(row, content), row.id);
 }
 
-/** The content comes first and in a fixed order, because nodes compare the texts. */
-function withContent(row: Row, { parts, sha1, etag, checksums, encryption, rewrite }: Content): string {
-  const content = { parts, sha1, etag, checksums, encryption, rewrite };
-  const details = JSON.stringify({ ...content, ...JSON.parse(row["details"] as string), ...content });
-  return updatedDetails({ ...row, details }, {});
-}
-
 /** Hands the blobs in `details` to an ended row, so that running downloads and backups can still read them. */
 function retire(db: SqliteFile, version: VersionRow, details: string): void {
   allowRewrites(db);
   remember(db, NEEDS_VACUUM, true);
-  const { parts, sha1, encryption, shownMs = 1 }: ObjectDetails = JSON.parse(details);
+  const { parts, sha1, encryption } = decodeDetails(details);
   const id = idOf(FORMER_CONTENTS, parts[0]);
   if (rowOf(db, id)) return;
   const withoutHashes = JSON.stringify({
@@ -126,5 +120,6 @@ function retire(db: SqliteFile, version: VersionRow, details: string): void {
     sizeBytes: version.size,
     details: withoutHashes,
   };
-  put(db, { ...row, details: publishedDetails(row, shownMs) }, GONE);
+  const atMs = mergedTimeOf(decodeHistory({ id: version.id, details }).publication);
+  put(db, { ...row, details: publishedDetails(row, { atMs }) }, GONE);
 }

@@ -1,6 +1,7 @@
-import { ABORTED, SYSTEM_BUCKET } from "../../object-version.ts";
-import { GONE } from "../schema.ts";
-import type { LogSize, Row, SqliteFile } from "../sqlite-file.ts";
+import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { IS_ABORTED, IS_OBJECT } from "../predicates.ts";
+import type { LogSize, SqliteFile } from "../sqlite-file.ts";
+import { GONE } from "../stored-row.ts";
 
 /** The sample size for all buckets together, and the minimum per bucket. */
 const SAMPLE_COUNT = 5_000;
@@ -22,22 +23,25 @@ export interface EndedTotals {
 
 /** Counts the overwritten and deleted versions that are not garbage-collected yet. */
 export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): EndedTotals {
-  const last = db.get(
+  const last = db.get<{ bucket: string }>(
     `SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1 OFFSET ?`,
     SYSTEM_BUCKET,
     maxCount,
   );
   const counting = `SELECT bucket, count(*) AS count ${ENDED} AND bucket > ? ${last ? "AND bucket < ?" : ""} GROUP BY bucket`;
-  const buckets = db.all(counting, SYSTEM_BUCKET, ...(last ? [last["bucket"] as string] : []));
-  if (last) buckets.push({ ...last, count: buckets.reduce((rest, { count }) => rest - (count as number), maxCount) });
+  const buckets = db.all<{ bucket: string; count: number }>(counting, SYSTEM_BUCKET, ...(last ? [last.bucket] : []));
+  if (last) buckets.push({ ...last, count: buckets.reduce((rest, { count }) => rest - count, maxCount) });
   const limit = Math.max(SAMPLE_MIN_COUNT, Math.ceil(SAMPLE_COUNT / Math.max(1, buckets.length)));
-  const sql = `SELECT total(size >= 0) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
+  const sql = `SELECT total(${IS_OBJECT}) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
   const totals = { files: 0, bytes: 0, isExact: true };
   for (const { bucket, count } of buckets) {
-    const sample = db.get(sql, bucket as string, Math.min(limit, count as number)) as Row;
-    const factor = Math.max(1, (count as number) / limit);
-    totals.files += Math.round((sample["files"] as number) * factor);
-    totals.bytes += Math.round((sample["bytes"] as number) * factor);
+    const sample = db.get<{ files: number; bytes: number }>(sql, bucket, Math.min(limit, count)) ?? {
+      files: 0,
+      bytes: 0,
+    };
+    const factor = Math.max(1, count / limit);
+    totals.files += Math.round(sample.files * factor);
+    totals.bytes += Math.round(sample.bytes * factor);
     totals.isExact &&= factor === 1;
   }
   return last ? { ...totals, isExact: false, hasMore: true } : totals;
@@ -56,8 +60,8 @@ export function endOfOldest(
   const rows = oldestEnded(db, untilMs, spared);
   let foundBytes = 0;
   for (const row of rows) {
-    foundBytes += row["bytes"] as number;
-    if (foundBytes >= sizeBytes || row === rows.at(-1)) return row["changed_ms"] as number;
+    foundBytes += row.bytes;
+    if (foundBytes >= sizeBytes || row === rows.at(-1)) return row.changed_ms;
   }
   return null;
 }
@@ -65,17 +69,22 @@ export function endOfOldest(
 /** False if collecting all versions that ended by `untilMs` certainly frees less than `sizeBytes`. */
 export function mayFree(db: SqliteFile, sizeBytes: number, untilMs: number, spared: readonly string[]): boolean {
   const rows = oldestEnded(db, untilMs, spared);
-  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + (row["bytes"] as number), 0) >= sizeBytes;
+  return rows.length === OLDEST_MAX_COUNT || rows.reduce((sum, row) => sum + row.bytes, 0) >= sizeBytes;
 }
 
 /** The row of a failed upload has no size of its own. That of a multipart upload leaves the data to its parts. */
-const DATA_BYTES = `CASE WHEN size = ${ABORTED} AND json_valid(details) AND details ->> '$.sha1' IS NOT ''
+const DATA_BYTES = `CASE WHEN ${IS_ABORTED} AND json_valid(details) AND details ->> '$.sha1' IS NOT ''
   THEN (SELECT sum(value ->> '$.sizeBytes') FROM json_each(details, '$.parts')) ELSE size END`;
 
-function oldestEnded(db: SqliteFile, untilMs: number, spared: readonly string[]): Row[] {
+function oldestEnded(db: SqliteFile, untilMs: number, spared: readonly string[]) {
   const oldest = `SELECT changed_ms, ${DATA_BYTES} AS bytes FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0
     AND changed_ms <= ? AND bytes > 0 AND bucket NOT IN (SELECT value FROM json_each(?)) ORDER BY changed_ms LIMIT ?`;
-  return db.all(oldest, untilMs, JSON.stringify([SYSTEM_BUCKET, ...spared]), OLDEST_MAX_COUNT);
+  return db.all<{ changed_ms: number; bytes: number }>(
+    oldest,
+    untilMs,
+    JSON.stringify([SYSTEM_BUCKET, ...spared]),
+    OLDEST_MAX_COUNT,
+  );
 }
 
 /** A small write-ahead log makes writes slower, but leaves a few MiB of a full disk to compaction. */

@@ -3,10 +3,10 @@
 import * as v from "valibot";
 import { collection, json } from "../../collection.ts";
 import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
+import { detailsOf, isObjectSize } from "../codec.ts";
 import { readRecord } from "../record-rows.ts";
-import { detailsOf } from "../rows.ts";
-import type { NewVersion } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
+import type { NewVersion } from "../stored-row.ts";
 
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";
@@ -57,7 +57,7 @@ export function fixedFor(db: SqliteFile, row: NewVersion): Pick<ObjectDetails, "
   if (isFromBackup) return { isVersioned: true };
   // The node that received the upload knew the exact time.
   const nowMs = db.hasExactTime ? db.nowMs : modifiedMs;
-  const takesDefault = row.sizeBytes >= 0 && !retention;
+  const takesDefault = isObjectSize(row.sizeBytes) && !retention;
   return {
     isVersioned: isVersioned(settings),
     retention: takesDefault ? defaultRetention(settings, nowMs) : undefined,

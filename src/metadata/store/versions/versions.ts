@@ -2,11 +2,13 @@
 
 import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
-import { isDeleteMarker, MARKER_SIZE, type ObjectVersion } from "../../object-version.ts";
+import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
+import { decodeVersion, isMarkerRow } from "../codec.ts";
 import { find, type Listing, type ListOptions } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { IS_NULL_VERSION, LIVE, versionOf } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { LIVE, type VersionRow } from "../stored-row.ts";
 import { CURRENT, ENDED, listKeys, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
 
 export interface VersionsOptions extends ListOptions {
@@ -16,9 +18,7 @@ export interface VersionsOptions extends ListOptions {
   readonly withEnded?: boolean;
 }
 
-export interface ListedVersion extends ObjectVersion {
-  readonly isLatest: boolean;
-}
+export type ListedVersion = Version & { readonly isLatest: boolean };
 
 /** Lists each object's versions and delete markers, latest first. */
 export function listVersions(db: SqliteFile, bucket: string, options: VersionsOptions): Listing<ListedVersion> {
@@ -27,11 +27,11 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
   return listKeys(db, bucket, sets, options, function* (name, parse) {
     const location = { bucket, name };
     const rank = below?.name === name ? rankOf(db, location, below.id, withEnded ? PAST_RANK : RANK) : TOP;
-    let latest = rank === TOP ? undefined : first(rowsOf(db, [CURRENT, OLD], location))?.["id"];
+    let latest = rank === TOP ? undefined : first(rowsOf(db, [CURRENT, OLD], location))?.id;
     for (const row of rowsOf(db, sets, location, rank)) {
       const version = parse(row);
       if (version.state === "live") latest ??= version.id;
-      const isOver = row["state"] === LIVE && (isDeleteMarker(version) || isExpired?.(version));
+      const isOver = row.state === LIVE && (isDeleteMarker(version) || isExpired?.(version));
       if (withEnded || !isOver) yield { ...version, isLatest: version.id === latest };
     }
   });
@@ -41,24 +41,24 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
 function rankOf(db: SqliteFile, location: ObjectLocation, given: string, rank: string): string {
   const id =
     given === "null"
-      ? (nullRow(db, [CURRENT, OLD], location) ?? nullRow(db, [ENDED], location))?.["id"]
+      ? (nullRow(db, [CURRENT, OLD], location) ?? nullRow(db, [ENDED], location))?.id
       : rowIdOf(location, given);
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
-  return (db.get(sql, id ?? "", location.bucket, location.name)?.["rank"] ?? TOP) as string;
+  return db.get<{ rank: string }>(sql, id ?? "", location.bucket, location.name)?.rank ?? TOP;
 }
 
 /** Returns an object's null version, which may be a delete marker. */
-export function nullVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
+export function nullVersion(db: SqliteFile, bucket: string, name: string): Version | null {
   const row = nullRow(db, [CURRENT, OLD], { bucket, name });
-  return row && !(row["state"] === LIVE && row["size"] === MARKER_SIZE) ? versionOf(row) : null;
+  return row && !(row.state === LIVE && isMarkerRow(row)) ? decodeVersion(row) : null;
 }
 
-function nullRow(db: SqliteFile, sets: readonly string[], location: ObjectLocation): Row | undefined {
+function nullRow(db: SqliteFile, sets: readonly string[], location: ObjectLocation): VersionRow | undefined {
   const nulls = sets.map((set) => `${set.replace("BY kept", "BY kept_null")} AND ${IS_NULL_VERSION}`);
   return first(rowsOf(db, nulls, location));
 }
 
-function first([row]: Iterable<Row>): Row | undefined {
+function first([row]: Iterable<VersionRow>): VersionRow | undefined {
   return row;
 }
 
@@ -74,10 +74,11 @@ export function listReplaced(db: SqliteFile, bucket: string, options: ListOption
 
 function listFormer(db: SqliteFile, bucket: string, options: ListOptions, hasCurrent: boolean): Listing {
   const sets = [OLD, ENDED];
-  const withContent = sets.map((set) => `${set} AND size >= 0`);
+  const objectSets = sets.map((set) => `${set} AND ${IS_OBJECT}`);
   return listKeys(db, bucket, sets, options, (name, parse) => {
     const isMeant = (find(db, bucket, name) !== null) === hasCurrent;
-    const [row] = isMeant ? rowsOf(db, withContent, { bucket, name }) : [];
-    return row ? [parse(row)] : [];
+    const [row] = isMeant ? rowsOf(db, objectSets, { bucket, name }) : [];
+    const version = row && parse(row);
+    return version?.kind === "object" ? [version] : [];
   });
 }

@@ -1,17 +1,19 @@
 /** Iterates over object keys and their rows, for version listings and point-in-time listings. */
 
 import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
-import type { ObjectVersion } from "../../object-version.ts";
-import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS, withoutParts } from "../lists.ts";
+import type { Version } from "../../object-version.ts";
+import { decodeVersion, withoutParts } from "../codec.ts";
+import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { HAS_ENDED, LIVE, NONCURRENT, versionOf } from "../schema.ts";
-import type { Row, SqliteFile } from "../sqlite-file.ts";
+import { HAS_ENDED, PUBLISHED_MS } from "../predicates.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { LIVE, NONCURRENT, type VersionRow } from "../stored-row.ts";
 
 /** The most keys that one listing step reads. Other requests run between steps. */
 const STEP_COUNT = 200;
 
 /** Parses a row, and adds its size to the work of the current step. */
-export type Parse = (row: Row) => ObjectVersion;
+export type Parse = (row: VersionRow) => Version;
 
 /** Sorts after every rank. */
 export const TOP = "~";
@@ -26,7 +28,7 @@ export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
  * its time counts instead. Noncurrent versions keep the order of their index.
  */
 export const PAST_RANK = `iif(state <> ${NONCURRENT} AND details ->> '$.order[0]' IS 0,
-  printf('%012x%s00000000', details ->> '$.shownMs', id) || id, ${RANK})`;
+  printf('%012x%s00000000', ${PUBLISHED_MS}, id) || id, ${RANK})`;
 
 /** Returns an object's rows below a rank, latest first. */
 export function rowsOf(
@@ -34,20 +36,20 @@ export function rowsOf(
   sets: readonly string[],
   { bucket, name }: ObjectLocation,
   below = TOP,
-): Iterable<Row> {
+): Iterable<VersionRow> {
   const hasEnded = sets.some((set) => set.startsWith(ENDED));
   const selects = sets.map((set) => {
     const rank = hasEnded && !set.startsWith(OLD) ? PAST_RANK : RANK;
     return `SELECT *, ${rank} AS rank FROM versions ${set} AND bucket = :bucket AND name = :name AND ${rank} < :below`;
   });
-  return db.iterate(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
+  return db.iterate<VersionRow>(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
 }
 
 /**
  * Lists one step. If it stops at its work limit, `next` is after the last key. If the page fills up before all entries
  * of a key are listed, `next` is that key.
  */
-export function listKeys<T extends ObjectVersion>(
+export function listKeys<T extends Version>(
   db: SqliteFile,
   bucket: string,
   sets: readonly string[],
@@ -71,9 +73,9 @@ export function listKeys<T extends ObjectVersion>(
   const isFull = () => page.files.length + page.folders.length === limit;
   let chars = 0;
   const parse: Parse = (row) => {
-    const details = row["details"] as string;
+    const details = row.details;
     chars += details.length + ROW_CHARS;
-    return versionOf(row, withParts ? details : withoutParts(details));
+    return decodeVersion(row, withParts ? details : withoutParts(details));
   };
   /** Returns where to continue. */
   const add = (name: string): string | null => {
@@ -91,8 +93,12 @@ export function listKeys<T extends ObjectVersion>(
   db.checked(() => {
     for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
       if (!isFull() && mustPause?.()) break;
-      const [first]: Iterable<Row> = db.iterate(sql, { bucket, from: next, end });
-      const name = (first?.["name"] ?? null) as string | null;
+      const [first]: Iterable<{ name: string | null }> = db.iterate<{ name: string | null }>(sql, {
+        bucket,
+        from: next,
+        end,
+      });
+      const name: string | null = first?.name ?? null;
       next = name === null ? null : add(name);
       if (next === name) break;
     }

@@ -86,7 +86,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "edit-keeps-removal",
     "an edit revives a service account that is removed at the same moment",
-    ["metadata/store/record-updates.ts", "{ order, ...timesFor(db, shownMs) }", "timesFor(db, shownMs)"],
+    ["metadata/store/record-updates.ts", "{ atMs, order, ", "{ atMs, "],
     NO_CONSENSUS,
   ],
   [

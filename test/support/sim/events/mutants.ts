@@ -4,9 +4,6 @@ const PAGES = "metadata/store/events/pages.ts";
 const PURGING = "metadata/store/events/purging.ts";
 const QUEUES = "metadata/store/events/queues.ts";
 
-/** Returns a placeholder as a template in the source has it. */
-const inTemplate = (code: string) => `$\{${code}}`;
-
 /** The rules of decision 113, each with what happens without it, and the edits that take it out. */
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
   [
@@ -14,8 +11,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a row that gets tags is an event again",
     [
       "metadata/store/changes.ts",
-      "(details) => withTimes(attributes, details, db.nowMs)",
-      '(details) => ({ ...withTimes(attributes, details, db.nowMs), born: newStamp(db, "any") })',
+      "withAttributes(row, attributes, db.nowMs)",
+      'withAttributes(row, { ...attributes, born: newStamp(db, "any") }, db.nowMs)',
     ],
   ],
   [
@@ -27,8 +24,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "spared-by-stamps",
     "a row is forgotten when the cursor has its last change",
-    [PURGING, "({ bucket, born, ended }: Row)", "({ bucket, name, number }: Row)"],
-    [PURGING, "[born, ended].filter", '[name + ":" + number.toString(16).padStart(10, "0")].filter'],
+    [PURGING, "({ bucket, publicationStamp, endingStamp }: RemovedRow)", "({ bucket, name, number }: RemovedRow)"],
+    [PURGING, "[publicationStamp, endingStamp]", '[name + ":" + number.toString(16).padStart(10, "0")]'],
   ],
   [
     "proposal-has-stamps",
@@ -36,7 +33,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     [
       "metadata/store/decisions.ts",
       "import { publishedDetails,",
-      "import { columnsOf, updatedDetails, publishedDetails,",
+      'import { columnsOf } from "./checksum.ts"; import { updatedDetails, publishedDetails,',
     ],
     [
       "metadata/store/decisions.ts",
@@ -52,20 +49,20 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "born-breaks-ties",
     "two nodes that publish one row each keep their stamp",
-    ["metadata/store/schema.ts", inTemplate('stamp(row, "born")'), "0"],
+    ["metadata/store/merge-rule.ts", "compareTexts(a.publicationStamp, b.publicationStamp)", "0"],
   ],
   [
     "ended-breaks-ties",
     "two nodes that expire one row each keep their stamp",
-    ["metadata/store/schema.ts", inTemplate('stamp(row, "ended")'), "0"],
+    ["metadata/store/merge-rule.ts", "compareTexts(a.endingStamp, b.endingStamp)", "0"],
   ],
   [
     "own-copy-stamped",
     "a node ends its copy of a destroyed version without the stamp",
     [
       "metadata/store/versions/amendments.ts",
-      "time: { endedMs, endTimesMs, ended, endedBy, wasNoncurrent }",
-      "time: { endedMs, endTimesMs }",
+      '"destroyed", { ending }',
+      '"destroyed", { ending: { atMs: ending.atMs, clockReadingsMs: ending.clockReadingsMs } }',
     ],
   ],
   ["marks-expanded", "a page leaves out retired series", [PAGES, "expanded(db, end);", "end;"]],
@@ -121,7 +118,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "sequencer-by-time",
     "the sequencer follows the order of rows",
-    ["metadata/store/events/event.ts", "idAt(shownMs)", "idAt(details.order?.[0] ?? shownMs)"],
+    ["metadata/store/events/event.ts", "idAt(publishedMs)", "idAt(publication.order.baseMs)"],
   ],
   [
     "replacing-is-silent",

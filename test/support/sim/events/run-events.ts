@@ -1,5 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { placeOf } from "../../../../src/metadata/store/events/stamps.ts";
+import { parseStamp } from "../../../../src/metadata/store/events/stamps.ts";
+import type { StoredDetails } from "../../../../src/metadata/store/stored-row.ts";
 import { textOfCursor } from "../../../../src/notifications/feed-cursor.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { BUCKET } from "../protocol/world.ts";
@@ -165,9 +166,12 @@ class Run {
   private disagreement(): string | undefined {
     const { nodes, judge } = this.site;
     for (const { id, event } of new Map(judge.arrived.map((each) => [each.event.stamp, each])).values()) {
-      const change = Object.fromEntries([placeOf(event.stamp)]);
+      const { series, number } = parseStamp(event.stamp);
+      const change = { [series]: number };
       if (!nodes.every(({ table }) => table.has(change))) return `invented: ${id} was sent, but never took effect`;
-      const rows = nodes.flatMap(({ table }) => table.version(event.version.id)?.details ?? []);
+      const rows = nodes.flatMap(
+        ({ table }) => (table.version(event.version.id)?.details as StoredDetails | undefined) ?? [],
+      );
       if (new Set(rows.map(({ born, ended }) => `${born} ${ended}`)).size > 1) return `nodes differ about ${id}`;
     }
     return undefined;

@@ -2,8 +2,9 @@ import { Readable } from "node:stream";
 import { savedVersionOf } from "../../../../src/backup/restoring/current-files.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf, isDeleteMarker } from "../../../../src/metadata/object-version.ts";
-import { stemOf } from "../../../../src/metadata/store/codec.ts";
+import { storedFormOf } from "../../../../src/metadata/store/codec.ts";
 import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
+import { stemOf } from "../../../../src/metadata/store/order.ts";
 import { type RestoreOptions, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
@@ -39,9 +40,9 @@ export async function restore(parts: Parts, host: Host, backup: Backup): Promise
 }
 
 async function restoreOne({ machines, clients }: Parts, host: Host, name: Name, saved: SavedVersion): Promise<void> {
-  const { retention, legalHold, ...placement } = savedVersionOf(saved);
+  const { retention, legalHold, ...placement } = savedVersionOf(storedFormOf(saved));
   const version = { id: saved.id, ...placement };
-  const { sha1, type, modifiedMs, headers, metadata, etag } = saved.details;
+  const { sha1, type, modifiedMs, headers, metadata, etag } = storedFormOf(saved).details;
   const place = { bucket: saved.bucket, name: saved.name };
   const kept = { sha1, type, modifiedMs, headers, metadata, etag, retention, legalHold };
   const file = { ...place, ...kept, expiresMs: null, partBytes: [1] };
@@ -56,7 +57,8 @@ async function restoreOne({ machines, clients }: Parts, host: Host, name: Name, 
   await machines.exchange();
   const listed = listOf(host, name);
   const row = name.bucket === "plain" ? listed[0] : listed.find(({ id }) => stemOf(id) === stemOf(saved.id));
-  if (!row || etagOf(row) !== etagOf(saved)) throw new Breach(`${name} lacks ${etag} after its restore`);
+  if (!row || etagOf(storedFormOf(row)) !== etagOf(storedFormOf(saved)))
+    throw new Breach(`${name} lacks ${etag} after its restore`);
   if (name.bucket === "plain") return name.add(versionOf(row), machines.moment);
   // The cluster chooses the place. The truth follows it.
   const live = [...name.live, versionOf(row)];

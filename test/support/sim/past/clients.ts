@@ -1,5 +1,11 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf, isDeleteMarker, type ObjectVersion } from "../../../../src/metadata/object-version.ts";
+import {
+  type DeleteMarker,
+  etagOf,
+  isDeleteMarker,
+  type ObjectVersion,
+} from "../../../../src/metadata/object-version.ts";
+import { storedFormOf } from "../../../../src/metadata/store/codec.ts";
 import type { NewObject } from "../../../../src/objects/new-object.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
@@ -107,8 +113,8 @@ export class Clients {
   }
 }
 
-export function versionOf(file: ObjectVersion): Version {
-  const { id, expiresMs, details } = file;
+export function versionOf(file: ObjectVersion | DeleteMarker): Version {
+  const { id, expiresMs, details } = storedFormOf(file);
   const lock = { lockedUntilMs: details.retention?.untilMs ?? 0, isHeld: details.legalHold === true };
   return { id, value: isDeleteMarker(file) ? null : etagOf(file), key: details.parts[0]?.key, expiresMs, ...lock };
 }

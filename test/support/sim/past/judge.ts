@@ -1,5 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf } from "../../../../src/metadata/object-version.ts";
+import { blobsOf, storedFormOf } from "../../../../src/metadata/store/codec.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";
@@ -115,7 +116,10 @@ export class Judge {
     const nodes = hosts.map(({ node }) => node as NamesNode);
     for (const bucket of BUCKETS) {
       const lists = nodes.map(({ table }) =>
-        table.listVersions(bucket, ALL).files.map(({ name, id, details }) => `${name} ${id} ${details.legalHold}`),
+        table
+          .listVersions(bucket, ALL)
+          .files.map(storedFormOf)
+          .map(({ name, id, details }) => `${name} ${id} ${details.legalHold}`),
       );
       if (new Set(lists.map(String)).size > 1)
         throw new Breach(`the nodes disagree on ${bucket}:\n${lists.join("\n")}`);
@@ -146,5 +150,6 @@ export class Judge {
 
 /** A restore may have given the id to a version with other bytes. */
 function isKeptBy({ table }: NamesNode, { id, key }: Version): boolean {
-  return key !== undefined && table.version(id)?.details.parts[0]?.key === key && !table.isDeleted(key);
+  const row = table.version(id);
+  return key !== undefined && row !== null && blobsOf(row)[0]?.key === key && !table.isDeleted(key);
 }

@@ -5,7 +5,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "end-travels",
     "a node dates the end of a row by when it learns of it",
-    ["metadata/store/merge.ts", 'believed === "gone" ? version.goneMs : undefined', "undefined"],
+    ["metadata/store/merge.ts", 'outcome.state === "gone" ? theirs.goneMs : undefined', "undefined"],
   ],
   [
     "horizon-shared",
@@ -29,7 +29,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "time-apart-from-order",
     "the order of a row counts as its time",
-    ["metadata/store/codec.ts", "version.details.timesMs ?? [publishedMsOf(version)]", "[publishedMsOf(version)]"],
+    ["metadata/store/codec.ts", "stored.timesMs ?? [atMs]", "[atMs]"],
   ],
   [
     "clocks-agree",
@@ -39,12 +39,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "restored-wins",
     "a restored row loses against the record of its former end",
-    ["metadata/store/schema.ts", "$" + "{nonce(row)}, ", ""],
+    ["metadata/store/merge-rule.ts", "compareTexts(a.nonce, b.nonce) ||", ""],
   ],
   [
     "old-copy-noticed",
     "a node that receives a change of its own which it lacks stays complete",
-    ["metadata/store/merge.ts", "as number)) markIncomplete(db);", "as number)) db.owner.trim();"],
+    ["metadata/store/apply-answer.ts", "as number)) markIncomplete(db);", "as number)) db.owner.trim();"],
   ],
   [
     "trace-left",

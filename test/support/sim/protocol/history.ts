@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ObjectVersion } from "../../../../src/metadata/object-version.ts";
+import { lockOf, type ObjectVersion } from "../../../../src/metadata/object-version.ts";
 import type { ListedVersion } from "../../../../src/metadata/store/versions/versions.ts";
 import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
 import type { NamesNode } from "./names-node.ts";
@@ -105,7 +105,7 @@ export class HistorySchedule extends Schedule {
     }
     const lists = world.hosts.map(listOf);
     const texts = lists.map((list) =>
-      list.map(({ id, isLatest, details }) => `${id} ${isLatest} ${details.legalHold}`).join(),
+      list.map((each) => `${each.id} ${each.isLatest} ${lockOf(each).legalHold}`).join(),
     );
     if (new Set(texts).size > 1) return `the nodes disagree:\n${texts.join("\n")}`;
     return world.hosts.flatMap((host, i) => this.problemsAt(host, lists[i] as ListedVersion[]))[0] ?? null;
@@ -114,15 +114,16 @@ export class HistorySchedule extends Schedule {
   private problemsAt({ node }: Host, list: readonly ListedVersion[]): string[] {
     const problems = this.told.flatMap(({ version: { id, details }, isLocked, isDestroyed, isDoomed }) => {
       const listed = list.find((each) => each.id === id);
+      const lock = listed && lockOf(listed);
       const isListed = listed !== undefined;
       const hasBytes = isListed && !details.parts.some(({ key }) => node?.table.isDeleted(key));
       if (isLocked && isDestroyed) return `a lock and the deletion of ${id} have both won`;
       if (!hasBytes && (isLocked || !isDoomed)) return `${id} is lost${isLocked ? ", although it is locked" : ""}`;
-      if (isLocked && !listed?.details.legalHold && !listed?.details.retention) return `${id} has lost its lock`;
+      if (isLocked && !lock?.legalHold && !lock?.retention) return `${id} has lost its lock`;
       return isDestroyed && isListed ? `${id} has returned` : [];
     });
     const isShown = (name: string) => {
-      const latest = list.find((each) => each.name === name && each.isLatest && each.sizeBytes >= 0);
+      const latest = list.find((each) => each.name === name && each.isLatest && each.kind === "object");
       return node?.table.find(BUCKET, name)?.id === latest?.id;
     };
     return ["plain", "ruled"].every(isShown) ? problems : ["a name does not show its latest version"];

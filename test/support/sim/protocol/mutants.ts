@@ -147,7 +147,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "whole-list",
     "a node that missed a purge gets only the changes",
-    ["metadata/store/merge.ts", "!covers(since, own.purged)", "false"],
+    ["metadata/store/outgoing-changes.ts", "!covers(since, own.purged)", "false"],
   ],
   [
     "retire-series",

@@ -1,0 +1,71 @@
+/** Compares rows with a peer's for anti-entropy, and replaces those that the disk has damaged. */
+
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import { keepLatest, recount } from "./changes.ts";
+import { columnsOf, hasChecksum, isIntact } from "./checksum.ts";
+import { kindOfSize, wireRowOf } from "./codec.ts";
+import { merge } from "./merge.ts";
+import { RANK } from "./order.ts";
+import { LIVE_OF_KEY } from "./predicates.ts";
+import { rowOf } from "./rows.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { type CheckedColumns, GONE, LIVE, NONCURRENT, type NumberedRow, STATES } from "./stored-row.ts";
+
+/** Returns rows in key order for anti-entropy, through the indexes that lookups use. Pauses only between keys. */
+export function page(
+  db: SqliteFile,
+  after: ObjectLocation,
+  limit: number,
+  until: ObjectLocation | null = null,
+  mustPause = () => false,
+) {
+  const range = `(bucket, name) > (:bucket, :name) ${until ? "AND (bucket, name) <= (:lastBucket, :lastName)" : ""}`;
+  const select = (index: string, state: number, rank: string) =>
+    `SELECT *, (SELECT name FROM series WHERE id = series) AS series_name, ${rank} AS rank
+     FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${range}`;
+  const sql = `${select("live", LIVE, "''")} UNION ALL ${select("kept", NONCURRENT, RANK)} ORDER BY bucket, name, rank LIMIT :limit`;
+  const upperBound = until && { lastBucket: until.bucket, lastName: until.name };
+  const values = { bucket: after.bucket, name: after.name, limit, ...upperBound };
+  return db.checked(() => {
+    const versions: VersionRecord[] = [];
+    for (const row of db.iterate<NumberedRow>(sql, values)) {
+      const last = versions.at(-1);
+      if (last && last.name !== row.name && mustPause()) return { versions, pausedAfter: last };
+      versions.push(wireRowOf(row));
+    }
+    return { versions, pausedAfter: null };
+  });
+}
+
+/** Whether a peer's live version is missing or corrupt here, or can't be found by its object key. */
+export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
+  const { id, bucket, name, details } = theirs;
+  const other = columnsOf(theirs);
+  const row = rowOf(db, id);
+  if (row?.state === GONE && kindOfSize(row.size) !== "abortedUpload") return false;
+  // Only a version that was published has a checksum.
+  if (row && STATES[row.state] !== "live") return hasChecksum(details) && isIntact(other);
+  const isSame = Object.entries(other).every(([column, value]) => row?.[column as keyof CheckedColumns] === value);
+  const index =
+    row?.state === NONCURRENT
+      ? `kept WHERE state = ${NONCURRENT} AND bucket = ? AND name = ?`
+      : `live WHERE ${LIVE_OF_KEY}`;
+  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY ${index}`, bucket, name) === undefined;
+  return (!row || !isIntact(row)) && isIntact(other);
+}
+
+/** Replaces damaged versions by those of a peer. */
+export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[]): void {
+  db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
+  for (const version of versions) {
+    db.run("DELETE FROM versions WHERE id = ?", version.id);
+    // The same row under a damaged id. If it ended, the data of the object would be removed.
+    const { bucket, name, details } = version;
+    if (hasChecksum(details))
+      db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);
+    merge(db, version);
+    keepLatest(db, bucket, name);
+  }
+  recount(db); // the triggers did not see what the disk changed
+}
