@@ -6,7 +6,7 @@ import { publicRoutes } from "./blobs/blobs.ts";
 import { localRoutes } from "./nodes/routes.ts";
 import { adminRoutes } from "./operators/routes.ts";
 
-/** All routes. request-handler.ts answers the most frequent ones before express sees them. */
+/** Creates the app with all routes. request-handler.ts answers the most frequent ones before express sees them. */
 export function createApp({ blobs, peers, operators, pages }: MainPortContexts): Express {
   const app = express();
   app.disable("x-powered-by");

@@ -134,13 +134,19 @@ function answerOtherMethod(
   else fail(new CaskError("BAD_METHOD", `${pathOf(req).slice(0, 100)} supports ${allow}, not ${req.method}`));
 }
 
-/** A person with the key of a bucket opens the address of the node, and may not see the cluster. */
+/**
+ * Whether a browser opened the dashboard with a scoped access key. It is then sent to its buckets instead of being
+ * refused.
+ */
 function leadsToFiles({ access }: BaseContext, req: IncomingMessage): boolean {
   const key = access.keyFor(req);
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
 
-/** Leaves what `getBlob` refuses to the other path. */
+/**
+ * Returns the bytes that the fast path may send. For blobs that `getBlob` may refuse, null hands the request over to
+ * it.
+ */
 function shown({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;
   if (opened) closeOpened(opened);
@@ -150,7 +156,8 @@ function shown({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): 
 /** The socket fast path answers GET requests for small blobs before node:http parses them. */
 export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
-  // It does not look at credentials. Access keys may change.
+  // The fast path checks no credentials, so it needs public access. That is checked again for each request, because
+  // access keys may change.
   if (!access.isPublic) return undefined;
   const isPublic = () => access.isPublic && access.closedBecause === null;
   const source: FastPathSource = {

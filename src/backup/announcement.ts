@@ -11,7 +11,7 @@ const ID_BYTES = 8;
 export interface AnnouncementOptions {
   readonly cask: Cask;
   readonly clock: Clock;
-  /** See `BackupReport`. */
+  /** The expected interval between backups. See `BackupReport`. */
   readonly everySeconds?: number | null | undefined;
   readonly onNote?: ((text: string) => void) | undefined;
 }

@@ -28,9 +28,9 @@ import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
 const FILES_CONCURRENCY = 32;
-/** Their sizes are not known in advance. */
+/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
 const BLOBS_CONCURRENCY = 8;
-/** Of one file, and of all files together: each may need three parts of S3 in memory. */
+/** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
 const LARGE_CONCURRENCY = 8;
 const LOCK_RETRY_MS = 2_000;
@@ -41,25 +41,25 @@ export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" 
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
   readonly signal?: AbortSignal;
-  /** A person agrees that the cluster lacks files of earlier snapshots. */
+  /** The operator accepts that the cluster lacks objects of earlier snapshots (`--accept-loss`). */
   readonly acceptsLoss?: boolean | undefined;
   /** Called with the bytes that were sent until now. */
   readonly onProgress?: (bytes: number) => void;
-  /** Called for each file or blob that could not be read. The snapshot does not name it. */
+  /** Called for each object or blob that could not be read. The snapshot does not name it. */
   readonly onProblem: (problem: string) => void;
 }
 
 export interface BackupResult {
   readonly snapshot: string;
   readonly files: number;
-  /** Old versions and delete markers. Missing if there are none. */
+  /** The number of noncurrent versions and delete markers. It is omitted if there are none. */
   readonly old?: number;
   readonly blobs: number;
-  /** New contents. */
+  /** The number of contents that were new to the target. */
   readonly sent: number;
   readonly sentBytes: number;
   readonly problems: number;
-  /** Whether it lacks much of an earlier snapshot. */
+  /** Whether the new snapshot lacks much of an earlier snapshot. */
   readonly shrunk: boolean;
   /** Why blobs that were stored by their hash may be missing. The list of objects is complete even then. */
   readonly unverified?: string;
@@ -88,7 +88,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     const catalog = await readCatalog(target, onNote);
     const last = catalog.at(-1);
     if (last?.error?.code === "STORAGE_FAILED") {
-      // Without it, a loss may go unnoticed.
+      // The new snapshot is compared with the last one. Without that comparison, a loss could go unnoticed.
       throw new CaskError("STORAGE_FAILED", `can't read ${snapshotPath(last.name)}: ${last.error.message}`, last.error);
     }
     if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
@@ -99,7 +99,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
     let unverified: string | undefined;
-    // The blobs of files that are stored after this are not in the list.
+    // The blobs of objects that are stored after this are not in the list.
     const blobs = await lists.blobs((reason) => {
       unverified = reason;
     });
@@ -165,7 +165,7 @@ class Backup {
     };
   }
 
-  /** Returns the lines of the snapshot. The target has the contents of each. */
+  /** Yields the lines of the snapshot, each only after the target has stored its contents. */
   async *saved(names: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
     const versioned = new Set<string>();
     const work = async (line: BackupLine): Promise<Saved | null> => {
@@ -205,7 +205,7 @@ class Backup {
     return saved && { old: saved.file, id, contents: saved.contents, version };
   }
 
-  /** Returns null if the bytes can't be read. Removes the blobs of the file from `blobs`. */
+  /** Returns null if the bytes can't be read. Removes the blobs of the object from `blobs`. */
   private async saveFile(file: ListedFile, blobs: KeyTable, detail = ""): Promise<SavedFile | null> {
     const { id, bucket, name, details } = file;
     for (const { key } of details.parts) blobs.delete(key);
@@ -249,7 +249,7 @@ class Backup {
     return resumed(await open(0), open, failed);
   }
 
-  /** Returns null for blobs that belong to files which were replaced or deleted. */
+  /** Returns null for blobs that belong to objects which were replaced or deleted. */
   private async saveBlob(key: Key): Promise<Key | null> {
     if (this.contents.has(hexOf(key))) return key;
     try {
@@ -264,7 +264,7 @@ class Backup {
     }
   }
 
-  /** Throws the error unless it concerns only this file. */
+  /** Throws the error unless it concerns only this object. */
   private note(what: string, error: unknown): void {
     if (!isUnreadable(error)) throw error;
     this.problems++;

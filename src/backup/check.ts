@@ -24,14 +24,17 @@ export interface CheckOptions {
 }
 
 export interface CheckResult {
-  /** Names, the oldest first. */
+  /** The names of the snapshots, the oldest first. */
   readonly snapshots: readonly string[];
   readonly contents: number;
   readonly bytes: number;
   readonly problems: number;
 }
 
-/** Reads and hashes all contents that a snapshot names. Names a file for each one that is damaged or missing. */
+/**
+ * Reads and hashes all contents that any snapshot refers to. For each damaged or missing one, reports an affected
+ * object.
+ */
 export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   const { target, onProgress } = options;
   const rate = new RateLimit(options.bytesPerSecond, new SystemClock());
@@ -45,7 +48,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   const snapshots = (await readCatalog(target, options.onNote)).map(({ name }) => name);
   for (const name of snapshots) {
     const addAll = (saved: Saved) => hashesIn(saved).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
-    // The lines of a damaged snapshot may have any form.
+    // The first pass only verifies the checksum, because the lines of a damaged snapshot may have any form.
     await eachLine(target, name, () => undefined)
       .then(() => eachLine(target, name, addAll))
       .catch((error: unknown) => {
@@ -78,7 +81,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
     if (key) unproven.delete(key);
     onProgress?.(bytes);
   }
-  // A removal may have deleted snapshots meanwhile, and what only they named.
+  // List the snapshots again: a concurrent removal may have deleted some, with the contents that only they used.
   for (const name of unproven.count > 0 ? (await listSnapshots(target)).reverse() : []) {
     const report = (saved: Saved) => {
       for (const sha1 of hashesIn(saved)) {

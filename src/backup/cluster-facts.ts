@@ -5,9 +5,9 @@ import type { ClusterState } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
 export interface ClusterFacts {
-  /** Has the cluster's time of day, because that of this machine may be wrong. */
+  /** A clock with the cluster's time of day, because this machine's may be wrong. */
   readonly clock: Clock;
-  /** Empty if the node has version 0.2. */
+  /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
   readonly volumes: readonly string[];
 }
 

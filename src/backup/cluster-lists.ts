@@ -18,12 +18,12 @@ const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
 const PAUSE_MS = 1_000;
 
-/** A node that sends nothing for this time does not respond. */
+/** A listing fails if the node sends nothing for this long. */
 const STALL_MS = 120_000;
 
 /**
- * What the cluster has at one moment. The list of names is copied to a temporary file at once,
- * because a node keeps the old state of its database while it sends the list.
+ * Fetches listings of what the cluster stores. The metadata listing is copied to a temporary file at once, because the
+ * node must keep an old state of its database for as long as it is sending.
  */
 export class ClusterLists {
   private readonly cask: Cask;
@@ -85,7 +85,7 @@ export class ClusterLists {
     });
   }
 
-  /** Returns the files whose bytes can't be read. A node of version 0.2 knows of none. */
+  /** Returns the objects whose bytes can't be read. A node of version 0.2 knows of none. */
   lost(): Promise<LostVersions> {
     return this.repeated(async () => {
       const keyOf = (id: string) => keyOfBytes(Buffer.from(id));
@@ -119,12 +119,12 @@ export interface LostVersions {
   has(id: string): boolean;
 }
 
-/** Lets a node search for files whose bytes can't be read. */
+/** Lets a node search for objects whose bytes can't be read. */
 export async function* lostFiles(cask: Cask): AsyncGenerator<LostFile> {
   for await (const line of requestList<LostLine>(cask, pathTo("files-lost"))) if ("state" in line) yield line;
 }
 
-/** Rejects if the list ends early. */
+/** Yields the JSON lines of a listing. Rejects if it ends early, so that a truncated listing never looks complete. */
 export async function* requestList<Line extends object>(
   { requests }: Cask,
   path: string,
@@ -149,7 +149,7 @@ export async function* requestList<Line extends object>(
   throw new CaskError("PEER_FAILED", "the object listing ended early");
 }
 
-/** Only the time counts in which the node sends nothing. */
+/** Runs the idle timeout only while waiting for the node, so that a slow consumer does not trigger it. */
 async function* watched(chunks: AsyncIterable<Buffer>, idle: IdleTimeout): AsyncGenerator<Buffer> {
   for await (const chunk of chunks) {
     idle.pause();
@@ -170,7 +170,7 @@ async function* linesIn<T>(file: FileHandle): AsyncGenerator<T> {
   }
 }
 
-/** A stream of the handle would close it when it is destroyed. */
+/** Reads by position, because destroying a read stream would close the handle, which is needed again. */
 async function* chunksIn(file: FileHandle): AsyncGenerator<Uint8Array> {
   for (let position = 0; ; ) {
     const { buffer, bytesRead } = await file.read({ position });

@@ -23,7 +23,7 @@ export function isUnreadable(error: unknown): boolean {
   return (["NOT_FOUND", "DONT_KNOW", "CORRUPT"] as const).some((code) => hasCode(error, code));
 }
 
-/** The bytes of all files in a target, each stored once under its SHA-1. */
+/** The bytes of all objects in a target, each stored once under its SHA-1. */
 export class Contents {
   /** Bytes that were sent to the target. */
   sentBytes = 0;
@@ -58,7 +58,7 @@ export class Contents {
   ): Promise<void> {
     while (this.sending.has(sha1)) {
       await this.sending.get(sha1)?.catch((error: unknown) => {
-        // Another file with this content has its own blob, which may be lost.
+        // Another object with this content has its own blob, which may be lost.
         if (!isUnreadable(error)) throw error;
       });
     }
@@ -109,7 +109,7 @@ export async function* readContent(target: Target, sha1: string): AsyncGenerator
   }
 }
 
-/** Holds the last chunk back until the hash was right. */
+/** Holds the last chunk back until the hash is verified, so that no receiver gets a complete but damaged content. */
 async function* verified(
   chunks: AsyncIterable<Uint8Array>,
   sha1: string,

@@ -8,22 +8,22 @@ import { CONTENTS } from "./contents.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
 
-/** Files that are not complete. */
+/** The folder in which files are written before they are renamed into place. */
 const UNFINISHED = "unfinished";
 
-/** Folders that only their owner can read. */
+/** The mode of folders that only their owner can read. */
 const PRIVATE = 0o700;
 
 const ID_BYTES = 16;
 
-/** Each read and write is handed to another thread. Up to 32 large files are read at a time. */
+/** Reads and writes are large because each is handed to another thread. Up to 32 reads hold a buffer at a time. */
 const READ_BYTES = MIB / 2;
 const WRITE_BYTES = MIB;
 
 /** The disk writes this much while the next bytes arrive. */
 const SYNC_BYTES = 32 * MIB;
 
-/** An interrupted backup leaves some. */
+/** An unfinished file of this age was left by an interrupted backup, and is deleted. */
 const UNFINISHED_FOR_MS = 2 * 86_400_000;
 
 /** Backups in a folder of this machine. */
@@ -99,7 +99,12 @@ export class FolderTarget implements Target {
     }
   }
 
-  /** Many contents share the sync of a folder. After a failure, all later calls fail: names may be lost. */
+  /**
+   * Makes the directory entries of new contents durable, with one sync for each folder. This must precede the write of
+   * a snapshot, which could otherwise survive a power cut that its contents don't.
+   *
+   * After a failed sync, entries may be lost without a trace, so all later calls fail too.
+   */
   private syncContents(): Promise<void> {
     this.syncing = this.syncing.then(async () => {
       for (const folder of [...this.unsynced]) {
@@ -180,7 +185,7 @@ export class FolderTarget implements Target {
     }
   }
 
-  /** `absent`: the result if there is no such file. */
+  /** Converts errors to STORAGE_FAILED. If the file does not exist and `absent` is given, returns that instead. */
   private async attempt<T>(work: () => Promise<T>, absent?: T): Promise<T> {
     try {
       return await work();

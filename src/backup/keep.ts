@@ -11,7 +11,10 @@ import type { Target } from "./target.ts";
 
 const DAY_MS = 86_400_000;
 
-/** Somebody must have time to notice a loss, before a later snapshot of the same day replaces the last good one. */
+/**
+ * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the
+ * same day replaces the last good one.
+ */
 const YOUNG_MS = 2 * DAY_MS;
 
 /** 1970 began on a Thursday, and weeks begin on Mondays. */
@@ -172,7 +175,13 @@ function keptByRules(entries: readonly Entry[], rules: readonly KeepRule[]): Set
   return new Set([...snapshotsToKeep(all, rules), ...snapshotsToKeep(complete, rules)]);
 }
 
-/** A loss in many small steps marks no snapshot as shrunk. The totals keep the usual change of names from counting. */
+/**
+ * Returns the snapshots of which `last` lacks more than half.
+ *
+ * A loss in many small steps marks no snapshot as shrunk, because each is compared only with its predecessor. So old
+ * snapshots are compared with the newest before they are removed. Only those with more than twice its totals count,
+ * because ordinary turnover also replaces most object keys over time.
+ */
 async function muchLarger(target: Target, entries: readonly Entry[], last: Entry): Promise<string[]> {
   const units = ["files", "bytes", "blobs"] as const;
   const doubles = entries.filter((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));

@@ -5,7 +5,7 @@ import { SystemRandom } from "../core/random.ts";
 import type { Target } from "./target.ts";
 
 const LOCKS = "locks/";
-/** File managers and NFS leave other files in the folder. */
+/** Matches only cask's locks, because file managers and NFS leave other files in the folder. */
 const LOCK_PATH = /^locks\/[\w-]+\.json$/;
 const ID_BYTES = 8;
 const RENEW_MS = 60_000;
@@ -13,7 +13,7 @@ const RENEW_MS = 60_000;
 /** A lock that was not renewed for this time belongs to a process that has ended. */
 export const STALE_MS = 15 * RENEW_MS;
 
-/** `backup`: adds contents. `removal`: removes contents that no snapshot names. */
+/** A `backup` adds contents, and a `removal` deletes those that no snapshot refers to. */
 export type Purpose = "backup" | "removal";
 
 interface Holder {
@@ -23,8 +23,11 @@ interface Holder {
 }
 
 /**
- * Keeps a removal and backups apart. Each writes its own lock first and reads the others then, so of
- * two that begin at the same moment at least one sees the other.
+ * Keeps a removal from running during a backup. A backup skips contents that the target already has, and writes its
+ * snapshot last, so a concurrent removal could delete contents that this snapshot needs.
+ *
+ * Each process writes its own lock before it reads the others. Of two that begin at the same moment, at least one
+ * therefore sees the other.
  */
 export class Lock {
   private readonly target: Target;
@@ -64,7 +67,7 @@ export class Lock {
     throw new CaskError("STORAGE_FAILED", `could not renew ${this.path} in time: run the command again`);
   }
 
-  /** Like `check`. Also notices that a process with another time has taken this lock for a stale one. */
+  /** Like `check`, but also notices that a process with a skewed clock has deleted this lock as stale. */
   async confirm(): Promise<void> {
     if (!(await this.target.exists(this.path))) this.wasDeleted = true;
     this.check();
@@ -115,7 +118,7 @@ export class Lock {
 
   private renewLater(): void {
     this.cancel = this.clock.timer(RENEW_MS, () => {
-      // If it fails, the next one may succeed. `check` finds out.
+      // If a renewal fails, the next one may succeed. `check` throws once the lock is too old.
       this.renewing = this.confirm()
         .then(() => this.write())
         .catch(() => undefined);

@@ -3,7 +3,7 @@ import { FolderTarget } from "./folder-target.ts";
 import { S3Target, type S3TargetOptions } from "./s3-target.ts";
 import type { Target } from "./target.ts";
 
-/** `text`: a folder, or `s3://bucket/prefix`. */
+/** Opens the target that `text` names: a folder, or `s3://bucket/prefix`. */
 export function openTarget(text: string, server: Pick<S3TargetOptions, "endpoint" | "region" | "signal"> = {}): Target {
   const [, bucket, prefix = ""] = /^s3:\/\/([^/]+)\/?(.*)$/s.exec(text) ?? [];
   if (bucket !== undefined) return new S3Target({ bucket, prefix, ...server });

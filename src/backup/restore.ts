@@ -44,7 +44,7 @@ import { plainFetch } from "./streams/plain-fetch.ts";
 import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
-/** Uploads at the same moment share syncs, and requests between nodes. */
+/** The limit is high because concurrent uploads share disk syncs and requests between nodes. */
 const CONCURRENCY = 128;
 
 export interface RestoreOptions {
@@ -52,36 +52,36 @@ export interface RestoreOptions {
   readonly target: Target;
   /** The beginning of the name of a snapshot. Default: see `findSnapshot`. */
   readonly snapshot?: string | undefined;
-  /** Restore only files whose `bucket/name` begins with it. Without a slash, it is a bucket. */
+  /** Restore only objects whose `bucket/key` begins with this text. Without a slash, it names a bucket. */
   readonly place?: string | undefined;
-  /** `place` is the whole name of one file. */
+  /** Restore only the one object whose `bucket/key` equals the given text. */
   readonly exact?: boolean | undefined;
   /** Makes it a dry run: nothing is stored, and this is called instead. */
   readonly onPlanned?: ((what: string) => Promise<void>) | undefined;
-  /** Replace newer files and settings in the cluster. */
+  /** Replace newer objects and settings in the cluster. */
   readonly replace?: boolean | undefined;
-  /** Restore files that would expire at once, as if they were uploaded now. */
+  /** Restore objects that would expire at once, as if they were uploaded now. */
   readonly expired?: boolean | undefined;
-  /** Restore access keys. One may have been removed because it was stolen. */
+  /** Restore access keys too. This is optional because a key may have been removed after it was stolen. */
   readonly keys?: boolean | undefined;
   /** Called for what is left out on purpose. */
   readonly onNote?: (text: string) => void;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
   readonly onProgress?: (bytes: number) => void;
-  /** Called for each file or blob that could not be restored. */
+  /** Called for each object or blob that could not be restored. */
   readonly onProblem: (problem: string) => void;
 }
 
 export interface RestoreResult {
   readonly snapshot: string;
-  /** Files, old versions, delete markers, blobs and access keys. */
+  /** The number of restored objects, noncurrent versions, delete markers, blobs and access keys. */
   readonly restored: number;
-  /** The cluster had them already. */
+  /** The number of items that the cluster already had. */
   readonly unchanged: number;
-  /** The cluster has newer ones. */
+  /** The number of items of which the cluster has a newer version. */
   readonly newer: number;
-  /** They have expired since. */
+  /** The number of objects that were left out because they have expired since the backup. */
   readonly expired: number;
   readonly problems: number;
 }
@@ -97,7 +97,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   const { clock, volumes } = await clusterFacts(cask, options.clock ?? new SystemClock());
   let damaged = 0;
   const onDamaged = (problem: string) => {
-    // Files would be replaced by older ones than the operator expects.
+    // Falling back to an earlier snapshot would overwrite objects with older data than the operator expects.
     if (options.replace) throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot`);
     damaged++;
     options.onProblem(`${problem}; the one before it is used`);
@@ -130,17 +130,17 @@ interface Current {
   readonly lost: LostVersions;
 }
 
-/** One run, given the lists of both sides. */
+/** One restore, which walks through the snapshot and the cluster's listing side by side. */
 export class Restore {
   private readonly options: RestoreOptions;
   private readonly current: CurrentFiles;
   private readonly names: CurrentFiles<ListedName>;
-  /** Buckets that lack the settings for their versions. */
+  /** The buckets that were reported to lack the versioning or object lock that their saved versions need. */
   private readonly unfit = new Set<string>();
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly lost: LostVersions;
-  /** Lost files that the snapshot has a name for. */
+  /** The ids of lost versions whose object the snapshot has. */
   private readonly lostSeen = new Set<string>();
   private readonly savedKeys = new Set<string>();
   /** Saved policies whose name means something else in the cluster, or nothing. */
@@ -171,7 +171,7 @@ export class Restore {
 
   async run(snapshot: AsyncIterable<Saved>) {
     const { onProgress, onNote, onProblem, keys, place } = this.options;
-    // Started one after the other, and run at the same time.
+    // Steps start in the order of the snapshot, and run concurrently.
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
     for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
       for (const each of [outcome ?? []].flat()) this.counts[each]++;
@@ -199,7 +199,7 @@ export class Restore {
       if (enclosing) await this.restoreSettings(enclosing, true);
       enclosing = undefined;
       if ("settings" in saved)
-        await this.restoreSettings(saved); // before its files
+        await this.restoreSettings(saved); // before its objects
       else if ("accessKey" in saved || "accessPolicy" in saved) {
         // One at a time: policies precede their users, and users their service accounts.
         const outcome = await ("accessKey" in saved ? this.restoreKey(saved) : this.restorePolicy(saved));
@@ -268,7 +268,7 @@ export class Restore {
       if (!current) onNote?.(`left out the access key ${name}; --keys restores it`);
       return null;
     }
-    // A restore keeps the time at which a key was made, and with it the secret.
+    // The creation time stands for the secret in this comparison, because a restore preserves both.
     const compared = (key: SavedKey["accessKey"]) => [
       key.right,
       key.buckets,
@@ -291,7 +291,10 @@ export class Restore {
     return null;
   }
 
-  /** It changes the S3 API for all buckets, so a part of a backup does not bring it into a cluster that is in use. */
+  /**
+   * Restores the record that the data came from MinIO. That record changes the S3 API for all buckets, so a partial
+   * restore does not bring it into a cluster that is in use.
+   */
   private async restoreOrigin(): Promise<void> {
     const { place, onNote, onPlanned } = this.options;
     const isCarried = !place || !this.settings.hasObjects;
@@ -321,7 +324,10 @@ export class Restore {
     this.guard.add(bucket, { ...DEFAULTS, ...saved.settings }, this.settings.get(bucket));
   }
 
-  /** `isPlaced`: the saved version has just become the latest one, with its former time. */
+  /**
+   * Restores the current version of an object, unless the cluster has the same or a newer one. `isPlaced` says that
+   * this restore has just made the saved version the latest one, with its original time.
+   */
   private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
     const isLost = current !== null && this.meetsLost(current.id);
@@ -355,10 +361,10 @@ export class Restore {
       );
       return "problems";
     }
-    // Until a worker applies the lifecycle rule, the name shows the placed version.
+    // The placed version stays current until a worker applies the lifecycle rule, so expect its ETag first.
     const placed = isPlaced && !replace ? await this.sendFile({ ...saved, file }, file.etag ?? file.sha1) : "newer";
     if (placed !== "newer") return placed;
-    // A file that was stored meanwhile is newer, too.
+    // The write is conditional, because an object that was uploaded since the listing is newer too.
     return this.sendFile(
       { ...saved, file },
       replace ? undefined : current ? etagOf(current) : "absent",
@@ -397,7 +403,7 @@ export class Restore {
     return this.settings.expiryOf(file) <= this.clock.wallMs();
   }
 
-  /** Whether its own expiry, a `ttl` or a lifecycle rule would delete the file at once. */
+  /** Whether its own expiry, a `ttl` or a lifecycle rule would delete the object at once. */
   private isDue(saved: SavedFile): boolean {
     return this.settings.endOf(saved) <= this.clock.wallMs();
   }
@@ -412,7 +418,7 @@ export class Restore {
     });
   }
 
-  /** Names what can't be restored. Throws errors that concern all files. */
+  /** Restores one item, and reports its failure as a problem. Throws errors that would affect all items. */
   private async attempt(what: string, work: () => Promise<unknown>, detail = ""): Promise<Outcome> {
     const { onPlanned } = this.options;
     try {
@@ -475,7 +481,7 @@ export class Restore {
   }
 }
 
-/** Empty for what belongs to no bucket. */
+/** Returns `bucket/key` for an object, `bucket/` for bucket settings, and "" for all other lines. */
 function placeOf(saved: Saved | SavedName): string {
   if ("lines" in saved) return `${saved.bucket}/${saved.name}`;
   if ("settings" in saved) return `${saved.bucket}/`;

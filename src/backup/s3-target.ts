@@ -23,10 +23,10 @@ const ATTEMPTS = 5;
 const CONNECT_MS = 5_000;
 /** Without a byte for this time, a request fails. */
 const IDLE_MS = 60_000;
-/** More than a restore uses: to wait for a socket counts as connecting. */
+/** Allows more sockets than a restore uses, because waiting for one counts toward the connection timeout. */
 const AGENT = { maxSockets: 256 };
 const PART_BYTES = 8 * MIB;
-/** S3 allows 10,000. */
+/** Stays below S3's limit of 10,000 parts, because the size of an upload is only an estimate. */
 const PARTS_MAX_COUNT = 9_000;
 /** Amazon redirects from here to the region of the bucket. */
 const FIRST_REGION = "us-east-1";
@@ -34,9 +34,9 @@ const FIRST_REGION = "us-east-1";
 export interface S3TargetOptions extends TargetOptions {
   readonly bucket: string;
   readonly prefix: string;
-  /** Undefined: Amazon's. */
+  /** The server's URL. The default is Amazon S3. */
   readonly endpoint?: string | undefined;
-  /** Undefined: the SDK finds it. Most other servers accept any. */
+  /** By default, the SDK finds the region. Most servers other than Amazon's accept any. */
   readonly region?: string | undefined;
 }
 
@@ -87,7 +87,10 @@ export class S3Target implements Target {
     }
   }
 
-  /** `Upload` can neither send Content-MD5, which buckets with a retention demand, nor end a request. */
+  /**
+   * Wraps the client, because `Upload` can neither abort a request nor send Content-MD5, which buckets with retention
+   * require.
+   */
   private uploader(): S3Client {
     const { client, signal } = this;
     const send = (command: PutObjectCommand) => {
@@ -153,7 +156,9 @@ export class S3Target implements Target {
   }
 }
 
-/** Reads the files of `aws`. Only for Amazon's S3, the SDK then asks the machine in which region it runs. */
+/**
+ * Reads the region from the AWS configuration. Only for Amazon S3 does the SDK then ask the instance for its region.
+ */
 function regionOfProfile(endpoint: string | undefined): () => Promise<string> {
   const ofMachine = NODE_REGION_CONFIG_OPTIONS.default as () => Promise<string>;
   const fallback = async () => (endpoint === undefined ? ofMachine().catch(() => FIRST_REGION) : FIRST_REGION);

@@ -21,7 +21,7 @@ function formatOf(header: Header | undefined): number {
 export const SNAPSHOTS = "snapshots/";
 const END = ".jsonl.gz";
 
-/** A file may have 10,000 parts. */
+/** A line must have room for an object with 10,000 parts. */
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 
 export interface SavedBucket {
@@ -33,20 +33,20 @@ export interface SavedBucket {
 
 export interface SavedFile {
   readonly file: Omit<RestoredObject, "partBytes" | keyof Lock>;
-  /** Of the version in the cluster that was saved. */
+  /** The id that the version had in the cluster. */
   readonly id: string;
   /** The hash and the size of each part. */
   readonly contents: readonly (readonly [sha1: string, sizeBytes: number])[];
-  /** Only in a bucket with versioning. */
+  /** The version's position in the history, and its lock. Only objects in versioned buckets have this. */
   readonly version?: Placement & Lock;
 }
 
-/** An old version, or a delete marker. A marker has only its bucket and name, and no contents. */
+/** An noncurrent version, or a delete marker. A marker has only its bucket and name, and no contents. */
 export interface SavedOld extends Required<Omit<SavedFile, "file">> {
   readonly old: SavedFile["file"] | RestoredMarker;
 }
 
-/** Was stored by its hash, without a name. */
+/** A standalone blob, which was stored by its hash and has no object key. */
 export interface SavedBlob {
   readonly blob: string;
 }
@@ -63,28 +63,31 @@ export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedFile | SavedOld 
 
 /** The first line of a snapshot. Those of version 0.2 have none of these fields. */
 export interface Header {
-  /** Greater than that of all earlier snapshots in the target. */
+  /** A sequence number, greater than that of all earlier snapshots in the target. */
   readonly number: number;
-  /** Equal in all snapshots of one cluster. */
+  /** An id that is equal in all snapshots of one cluster. */
   readonly cluster: string;
   /** The ids of the cluster's volumes. While one of them is left, it is the same cluster. */
   readonly volumes: readonly string[];
   /** The snapshot with which this one was compared. */
   readonly previous?: string | undefined;
-  /** The snapshot of another cluster whose files this cluster had at its beginning. */
+  /** The snapshot of another cluster whose objects this cluster had at its beginning. */
   readonly origin?: string | undefined;
-  /** It lacks much of `previous`, and nobody has agreed. */
+  /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */
   readonly partial?: true | undefined;
-  /** A person has agreed to all that the cluster has lost until now. */
+  /** The operator has accepted all losses of the cluster up to this snapshot. */
   readonly accepted?: true | undefined;
   readonly files: number;
   readonly bytes: number;
   readonly blobs: number;
-  /** The number of old versions and delete markers. Missing unless it has these, ids of versions, or locks. */
+  /**
+   * The number of noncurrent versions and delete markers. It is omitted unless the snapshot has these, version ids or
+   * locks.
+   */
   readonly old?: number | undefined;
-  /** The ids of the master keys that a restore needs. Missing unless it has encrypted files. */
+  /** The ids of the master keys that a restore needs. They are omitted unless the snapshot has encrypted objects. */
   readonly encryptionKeys?: readonly string[] | undefined;
 }
 

@@ -1,12 +1,14 @@
 /** Where backups are stored: files with paths such as `snapshots/a`. Methods reject with STORAGE_FAILED. */
 export interface Target {
-  /** For people. */
+  /** The target's name in messages. */
   readonly name: string;
   /**
-   * Stores a file, or replaces it. It is visible only when it is complete. A power cut may lose a
-   * content, but no other file, and none that was stored before such a one. If `chunks`
-   * throws, nothing is stored, and the error is passed on. `sizeBytes`: about, if it is known.
-   * Chunks may be pooled buffers, which the target releases.
+   * Stores or replaces a file, which becomes visible only when it is complete. If `chunks` throws, nothing is stored
+   * and the error is passed on. `sizeBytes` may be an estimate. Chunks may be pooled buffers, which the target
+   * releases.
+   *
+   * A file in `contents/` may still be lost in a power cut. Any other file is durable on return, together with all
+   * contents that were stored before it. A snapshot therefore never outlives its contents.
    */
   put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes?: number): Promise<void>;
   /** Resolves with null if there is no such file. The caller must read the result. */

@@ -4,7 +4,7 @@ import { type Html, html } from "../http/html.ts";
 const WORDS: Readonly<Record<Reach, string>> = { yes: "Yes", no: "No", depends: "Depends", unknown: "Unknown" };
 const COLUMNS = ["Read", "List", "Create", "Overwrite", "Delete", "Configure"];
 
-/** By bucket. Null stands for all others. */
+/** The effective access by bucket name. Null stands for all other buckets. */
 export type AccessByBucket = ReadonlyMap<string | null, BucketAccess>;
 
 export function accessTable(all: AccessByBucket): Html {

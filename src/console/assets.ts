@@ -29,7 +29,7 @@ interface Asset {
   readonly etag: string;
 }
 
-/** Compressed, as all browsers accept it. Filled when an asset is requested first. */
+/** Caches each asset from its first request on. Only the gzip form is kept, which all browsers accept. */
 const loaded = new Map<string, Asset>();
 
 /** Scripts and styles of the pages. Browsers keep them, and ask whether they changed. */

@@ -20,7 +20,7 @@ export function correctable(error: unknown): { readonly status: number; readonly
   return { status: STATUS_OF_CODE[error.code], problem: error.message };
 }
 
-/** Takes the focus, so that the browser scrolls to the form. A page has at most one. */
+/** Renders a form's error. It takes the focus, so that the browser scrolls to the form. A page has at most one. */
 export function problemNotice(problem: string | undefined): Html | false {
   return (
     problem !== undefined &&
@@ -40,7 +40,7 @@ export function choice(
   return html`<label class="choice"><input type="${type}" name="${name}" value="${value}" ${fields.has(name, value) && "checked"}> <span>${label}</span></label>`;
 }
 
-/** `options`: the values, or their labels by value. */
+/** Renders a drop-down list. `options` lists the values, or maps them to their labels. */
 export function select(
   label: string,
   name: string,
@@ -58,7 +58,7 @@ export function input(label: string, name: string, fields: URLSearchParams, attr
   return html`<label>${label} <input name="${name}" value="${fields.get(name)}" autocomplete="off" ${attributes}></label>`;
 }
 
-/** With a syntax error in `problem`, it quotes the text before the error. */
+/** Renders the text area for a policy. If `problem` is a syntax error, it also quotes the text before the error. */
 export function policyEditor(label: string, text: string | null, problem?: string): Html {
   const at = Number(/JSON at position (\d+)/.exec(problem ?? "")?.[1]);
   const place =

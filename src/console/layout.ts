@@ -4,7 +4,7 @@ import { pathTo } from "../protocol/routes.ts";
 export interface Page {
   readonly path: string;
   readonly title: string;
-  /** Names of files in `assets/`, for example. They load nothing from other sites. */
+  /** The scripts to load, by their file names in `assets/`. They load nothing from other sites. */
   readonly scripts?: readonly string[];
   /** True if the body has a heading of its own. */
   readonly hasHeading?: boolean;

@@ -10,7 +10,10 @@ export const LOGGED_OUT = `Basic ${btoa("logged-out:-")}`;
 /** A 401 must name a scheme. For this one, browsers show the page instead of their own dialog. */
 export const QUIET_CHALLENGE = 'Bearer realm="cask"';
 
-/** False for programs, some of which accept HTML, and for browsers that use basic authentication. */
+/**
+ * Whether a 401 should show the login page. This is false for programs, some of which accept HTML, and for browsers
+ * that use basic authentication.
+ */
 export function usesLoginPage(req: IncomingMessage): boolean {
   const { authorization = LOGGED_OUT, ...headers } = req.headers;
   if (pathOf(req) === pathTo("logout")) return false;

@@ -72,7 +72,7 @@ async function cluster(context: ConsoleContext, res: Response): Promise<void> {
   });
 }
 
-/** One machine, with any number of drives. */
+/** Whether the cluster is one machine, with any number of drives. */
 function isSingleServer({ cluster }: PageContext): boolean {
   return machinesOf([cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)]).length === 1;
 }
@@ -123,7 +123,7 @@ export function addressOf({ cluster }: Pick<PageContext, "cluster">, req: Incomi
   return url && /^https?:\/\/[\w.:[\]-]+$/.test(url.origin) ? url.origin : cluster.baseUrl;
 }
 
-/** At the host of `address`. Null without CASK_S3_API_PORT. */
+/** Returns the S3 endpoint on the host of `address`, or null without CASK_S3_API_PORT. */
 export function s3AddressOf(
   { cluster, settings }: Pick<PageContext, "cluster" | "settings">,
   address: string,
@@ -133,7 +133,7 @@ export function s3AddressOf(
   return `${new URL(cluster.baseUrl).protocol}//${new URL(address).hostname}:${port}`;
 }
 
-/** JSON by default, as in Go Cask; a page for browsers. */
+/** Sends the node's settings as JSON, as Go Cask does, or as a page to browsers. */
 function config(context: ConsoleContext, req: Request, res: Response): void {
   const { cluster, settings } = context;
   if (req.accepts(["json", "html"]) === "html") {
@@ -197,7 +197,7 @@ export function sendErrorPage(context: PageContext, res: ServerResponse, thrown:
   sendRefusal(context, res, thrown, page);
 }
 
-/** Like `sendError`, but a browser that needs another key gets the page to log in with its 401. */
+/** Like `sendError`, but a browser that needs another key gets the login page with its 401. */
 export function sendRefusal(
   context: PageContext,
   res: ServerResponse,

@@ -9,7 +9,7 @@ export function utcText(at: number | string, precision: Precision = "seconds"): 
     .replace("T", " ")} UTC`;
 }
 
-/** In UTC, until `assets/times.js` shows it in the zone of the browser. */
+/** Renders a time in UTC, until `assets/times.js` shows it in the zone of the browser. */
 export function time(at: number | string, precision?: Precision): Html {
   return html`<time datetime="${new Date(at).toISOString()}">${utcText(at, precision)}</time>`;
 }

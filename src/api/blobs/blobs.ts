@@ -27,7 +27,7 @@ export function publicRoutes(context: BlobContext): Router {
   return router;
 }
 
-/** For legal requests: no node keeps or accepts the blob any more. `?lift` allows it again. */
+/** Deletes a blob for a legal takedown: no node keeps or accepts it any more. `?lift` allows it again. */
 async function deleteBlob(context: BlobContext, req: Request, res: Response): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
@@ -37,13 +37,13 @@ async function deleteBlob(context: BlobContext, req: Request, res: Response): Pr
   sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
 }
 
-/** Also answers HEAD. */
+/** Answers GET and HEAD for a blob. */
 export function getBlob(context: BlobContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
   return serveBlob(req, res, { key, content: publicContent(context, key, isRange), stallMs: context.writeTimeoutMs });
 }
 
-/** Clients can't fetch blobs that belong to named files, or that were deleted by their key. */
+/** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */
 function publicContent({ get, objects }: BlobContext, key: Key, isRange: boolean): Content {
   return {
     getCached() {
@@ -80,7 +80,7 @@ async function refuseFile(key: Key, opened: Opened): Promise<Opened> {
   }
 }
 
-/** `key`: that in the path, if there is one. */
+/** Stores the body as a blob. `key` is the hash that it must have, if the path gives one. */
 export async function putBlob(
   context: BlobContext,
   req: IncomingMessage,
@@ -90,7 +90,7 @@ export async function putBlob(
   answerStored(req, res, await store(context, req, res, key));
 }
 
-/** Go Cask's `key` and `success`, and the number of replicas. */
+/** Responds with Go Cask's `key` and `success`, and the number of replicas. */
 function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResult): void {
   const { key, success, wanted, isNew } = result;
   const copies = result.copies.length;

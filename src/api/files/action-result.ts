@@ -1,6 +1,6 @@
 /**
- * The blobs that Bazel's results of actions name. The messages are ActionResult, Tree and Directory
- * of build.bazel.remote.execution.v2; everything else in them is skipped.
+ * Finds the blobs that Bazel's action results refer to. The messages are ActionResult, Tree and Directory of
+ * build.bazel.remote.execution.v2; everything else in them is skipped.
  */
 
 /** `tree` and `directory` name further blobs. */
@@ -26,10 +26,10 @@ const DIGESTS: Readonly<Record<Kind, ReadonlyArray<readonly [path: readonly numb
   blob: [],
 };
 
-/** A result that names more counts as a miss. */
+/** An action result that refers to more blobs than this counts as a cache miss. */
 const BLOBS_MAX_COUNT = 200_000;
 
-/** Hexadecimal digits. */
+/** Matches the hexadecimal hash of any digest function. */
 const HASH = /^[0-9a-f]{32,128}$/;
 
 /**

@@ -17,7 +17,10 @@ export function settingsJson({ objects }: FilesContext, bucket: string) {
   };
 }
 
-/** `ttl` and `max_bytes` are set together. The quota and `keep` are set apart from them, because they need another right. */
+/**
+ * `ttl` and `max_bytes` are set together. The quota and `keep` are set apart from them, because they need another
+ * permission.
+ */
 export async function changeSettings(
   { context, req }: FileExchange,
   bucket: string,
@@ -36,7 +39,10 @@ export async function changeSettings(
   await context.objects.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
 }
 
-/** A shorter period erases the past, and a longer one fills the disks past any quota. */
+/**
+ * Parses `keep`. Only administrators may set it: a shorter period erases history, and a longer one fills the disks past
+ * any quota.
+ */
 async function keepIn({ context, req }: Pick<FileExchange, "context" | "req">, bucket: string, given: unknown) {
   const { history, bucketRequests } = context.objects;
   context.access.check(req, { action: "cask:Administer", bucket });

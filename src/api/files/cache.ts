@@ -18,7 +18,7 @@ import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
 import { answerProperties } from "./webdav.ts";
 
-/** The route has POST too, for Turborepo's own paths. */
+/** The methods of a cache entry. The route has POST too, for Turborepo's own paths. */
 const ENTRY_METHODS = "GET, HEAD, PUT, DELETE, PROPFIND, OPTIONS";
 
 interface Entry {
@@ -30,9 +30,9 @@ interface Entry {
 }
 
 /**
- * `/cache/`: the protocols of Turborepo, Nx and Bazel, plain GET and PUT for ccache, Gradle and
- * others, and as much of WebDAV as sccache needs. The key of a space (CASK_CACHE_SPACES) writes
- * there, and reads entries of both: builds of pull requests can't change what others use.
+ * `/cache/`: the protocols of Turborepo, Nx and Bazel, plain GET and PUT for ccache, Gradle and others, and as much of
+ * WebDAV as sccache needs. The access key of a cache space (CASK_CACHE_SPACES) writes there, and reads from both its
+ * space and the shared cache. Thus builds of pull requests can't change what others use.
  */
 export async function answerCache(context: FilesContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const path = decodePath(pathOf(req).replace(/^\/cache\//, ""));
@@ -141,7 +141,10 @@ async function putEntry(exchange: FileExchange, bucket: string, entry: Entry): P
   sendJson(res, 200, { name });
 }
 
-/** Without its blobs, a result would only take space. */
+/**
+ * Records which blobs an action result needs, so that they are not evicted first. Without them it would only take
+ * space.
+ */
 async function noteBlobs(exchange: FileExchange, bucket: string, name: string): Promise<void> {
   const { objects, accessTimes } = exchange.context;
   const entry = accessTimes.hasLimit(bucket) ? objects.current(bucket, name) : null;

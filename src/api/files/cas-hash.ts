@@ -9,7 +9,7 @@ import { copiesOf } from "../../replica/opened.ts";
 /** The functions of Bazel's `--digest_function`, by the number of hexadecimal digits. */
 const FUNCTIONS: Readonly<Record<number, string>> = { 40: "sha1", 64: "sha256", 96: "sha384", 128: "sha512" };
 
-/** Blocks the event loop for half a millisecond. */
+/** Hashing this many bytes blocks the event loop for half a millisecond. */
 const BLAKE3_STEP_BYTES = 65_536;
 
 /** The hash of a blob in Bazel's cache, or undefined for other paths. */
@@ -46,7 +46,7 @@ function mismatch(): CaskError {
   return new CaskError("KEY_MISMATCH", "the body does not have the hash in its key");
 }
 
-/** Of the first bytes: the rest is cask's own. */
+/** Hashes the first `sizeBytes` of a staged blob. The rest is cask's footer. */
 async function blake3Of(staged: BlobSource, sizeBytes: number): Promise<string> {
   const hash = blake3.create();
   let left = sizeBytes;

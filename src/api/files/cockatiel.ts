@@ -14,7 +14,7 @@ import type { FileExchange, FilesContext } from "../../serving/context.ts";
 import { countUpload, measure } from "../../serving/measure.ts";
 import { sendFile } from "./files.ts";
 
-/** Files never change, so clients may keep them for a year. */
+/** Objects never change, so clients may keep them for a year. */
 const CACHE_CONTROL = "max-age=31536000";
 
 const METHODS = ["GET", "HEAD", "PUT", "DELETE"];
@@ -72,7 +72,7 @@ async function putFile(
   res.writeHead(isNew ? 201 : 302, headers).end();
 }
 
-/** To count may take long, so the requests to a node share the work. */
+/** Counting may take long, so concurrent requests to a node share one run. */
 const countings = new WeakMap<MetadataStatus, SharedRun<Awaited<ReturnType<MetadataStatus["missingChanges"]>>>>();
 
 /** The number of changes that each other node lacks. */

@@ -20,7 +20,7 @@ export async function answerFeed({ context, req, res }: FileExchange, bucket: st
   const suffix = query.get("suffix") ?? "";
   const { access } = context;
   const caller = () => access.callerOf(req);
-  // A cursor can reach into the past, so the feed shows deleted names.
+  // A cursor can reach into the past, so the feed shows the keys of deleted objects.
   const watcher = new Watcher({ access, req, caller, bucket, prefix, action: "s3:ListBucketVersions" });
   const isWanted = ({ version: { name } }: ObjectEvent) => name.endsWith(suffix);
   const asked = {

@@ -77,7 +77,7 @@ async function answerChange(exchange: FileExchange, { bucket, name }: Place): Pr
   return deleteFile(exchange, { bucket, name });
 }
 
-/** Answers a refused request if everybody may read the file, or it has a link that somebody shared. */
+/** Answers a request that the route refused, if the object is public or the URL is presigned. */
 export async function answerPublic(
   context: FilesContext,
   req: IncomingMessage,
@@ -101,7 +101,7 @@ export async function answerPublic(
   return sendFile(exchange, await context.objects.find(place.bucket, place.name), headers);
 }
 
-/** Otherwise a mistyped expiry would keep the file for ever. */
+/** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */
 function checkHeaders({ headers }: IncomingMessage, known: readonly string[]): void {
   const isOwn = (name: string) =>
     name === HEADER.contentSha1 || (name.startsWith("x-cask-") && !name.startsWith(METADATA_PREFIX));
@@ -113,20 +113,20 @@ interface Place {
   readonly name: string;
 }
 
-/** Decodes each part once, so that every name is possible. */
+/** Returns the bucket and object key in the path. Each is decoded exactly once, so that any key can be expressed. */
 function placeIn(req: IncomingMessage): Place {
   const [, bucket = "", name = ""] = FILES_PATH.exec(pathOf(req)) ?? [];
-  // otherwise it would be the bucket in which nodes keep their own records
+  // The empty name belongs to the bucket in which nodes keep their own records.
   if (bucket === "" && name !== "") throw new CaskError("BAD_REQUEST", "the bucket is missing: use /files/BUCKET/NAME");
   return { bucket: decodePath(bucket), name: decodePath(name) };
 }
 
-/** Answers GET and HEAD. `more`: headers in addition to those of all files. */
+/** Answers GET and HEAD for an object, and adds the headers in `more`. */
 export function sendFile(exchange: FileExchange, version: ObjectVersion, more: Headers = {}): Promise<void> {
   return sendFileWith(exchange, version, [], more);
 }
 
-/** Like `sendFile`. `needed`: files without which this one is of no use. A download is a use of them too. */
+/** Like `sendFile`, but a download also counts as a use of the `needed` objects, so that a cache keeps them as long. */
 export function sendFileWith(
   { context, req, res }: FileExchange,
   version: ObjectVersion,
@@ -134,7 +134,7 @@ export function sendFileWith(
   more: Headers,
 ): Promise<void> {
   if (req.method === "GET") context.accessTimes.note([version, ...needed]);
-  // Otherwise the file's own `Cache-Control` could let a shared cache pass it on.
+  // With a login cookie, the object's own `Cache-Control` could let a shared cache serve it to other users.
   const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
   const content = context.objects.content(version);
   const headers = headersOf(version, own);
@@ -216,18 +216,18 @@ async function deleteFile({ context, req, res }: FileExchange, { bucket, name }:
 
 function headersOf(version: ObjectVersion, more: Headers): Headers {
   const { name, expiresMs, details } = version;
-  const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its files may be cached, also if they are stale
+  const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its objects may be cached, also if they are stale
   const headers: Record<string, string> = {
     "content-type": details.type ?? typeOf(name) ?? "application/octet-stream",
-    "cache-control": "no-cache", // the name may show another version a moment later
+    "cache-control": "no-cache", // the object may be overwritten a moment later
     "accept-ranges": "bytes",
     "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf(version)}"`,
-    // A file may be a page: its scripts must not run as if they belonged to this site.
+    // An object may be a page: its scripts must not run as if they belonged to this site.
     "x-content-type-options": "nosniff",
     "content-security-policy": "sandbox",
   };
-  if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after an upload in parts
+  if (details.sha1 !== "") headers["x-content-sha1"] = details.sha1; // unknown after a multipart upload
   for (const key in details.metadata) headers[METADATA_PREFIX + key] = details.metadata[key] as string;
   if (details.isVersioned) headers["x-cask-version-id"] = versionIdOf(version);
   if (expiresMs !== null) headers["x-cask-expires"] = httpDate(expiresMs);

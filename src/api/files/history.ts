@@ -16,7 +16,7 @@ export function asksForHistory(query: URLSearchParams): boolean {
   return query.has(VERSION_ID) || query.has(AS_OF);
 }
 
-/** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. That everybody may read a file does not include its past. */
+/** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. Public read access does not extend to earlier versions. */
 export async function findEarlier(
   { context, req }: FileExchange,
   { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,

@@ -61,7 +61,7 @@ function answerGet(exchange: FileExchange, bucket: string, query: URLSearchParam
   return listFiles(exchange, bucket, query);
 }
 
-/** In a bucket, the route needs only the right to read, for archives. The other forms check what they need. */
+/** In a bucket, the route needs only the permission to read, for archives. The other forms check what they need. */
 function answerForm(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   if (bucket === "") return createBucket(exchange);
   if (query.has("archive")) return answerArchive(exchange, bucket, query);
@@ -94,9 +94,9 @@ async function listBuckets(exchange: FileExchange, query: URLSearchParams): Prom
 }
 
 /**
- * `?prefix=&delimiter=&after=&limit=`. `next` in the response is the value of `after` for the next
- * page. After a folder, its files are left out. `?deleted`: files that can be restored, and under
- * `replaced` the former version of those that exist.
+ * Lists objects by `?prefix=&delimiter=&after=&limit=`. `next` in the response is the value of `after` for the next
+ * page. After a folder, its objects are left out. `?deleted`: objects that can be restored, and under `replaced` the
+ * former version of those that exist.
  */
 async function listFiles(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
@@ -127,7 +127,7 @@ async function listFiles(exchange: FileExchange, bucket: string, query: URLSearc
   const nextAfter = ends[0] ?? null;
   const isOnPage = ({ name }: ObjectVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
   const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(shownVersion) };
-  // A node that is out of date gets the files from another one, but not the settings.
+  // A node that is out of date gets the objects from another one, but not the settings.
   const isHidden =
     context.objects.metadataStatus.mayBeNewer() ||
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });

@@ -13,10 +13,10 @@ import type { FileExchange } from "../../serving/context.ts";
 const LIST_MAX_BYTES = 2 ** 20;
 const CONDITIONS = ["if-match", "if-none-match", "if-unmodified-since"];
 
-/** An upload in parts, as a request names it. */
+/** A multipart upload, as a request names it. */
 type Named = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
-/** `?upload=<id>`: PUT with `part` stores a part, POST makes the file, and DELETE ends the upload without one. */
+/** `?upload=<id>`: PUT with `part` stores a part, POST makes the object, and DELETE ends the upload without one. */
 export async function answerUpload(exchange: FileExchange, upload: Named, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const { multipart } = context;
@@ -58,7 +58,7 @@ async function complete(
   return completeAs(uploader, found, { id: upload.id, parts, expected, check: async () => undefined });
 }
 
-/** The right to write was checked for the file in the path. */
+/** The right to write was checked for the object in the path. */
 function assertSameFile(found: MetadataRow, { bucket, name }: Named): void {
   if (found.bucket !== bucket || found.name !== name)
     throw new CaskError("NOT_FOUND", "this object has no such upload");

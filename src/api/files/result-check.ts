@@ -4,7 +4,7 @@ import { bytesOf } from "../../replica/opened.ts";
 import type { FilesContext } from "../../serving/context.ts";
 import { blobsOf } from "./action-result.ts";
 
-/** Results of actions. Other tools store entries of their own under such names. */
+/** Matches the keys of Bazel's action results. Other tools store entries of their own under such keys. */
 const RESULT_NAME = /(?:^|\/)ac\/[0-9a-f]{32,128}$/;
 
 /** Larger entries belong to other tools. */

@@ -14,7 +14,7 @@ const LINK_MAX_DAYS = 365;
 
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
-/** `GET /files/<bucket>/?share=<name>&for=7d`. The key of the request signs the link, so nothing is stored. */
+/** `GET /files/<bucket>/?share=<name>&for=7d`. The access key of the request signs the URL, so nothing is stored. */
 export async function answerShare({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   assertKnown("parameter", query.keys(), ["share", "for"]);
   const { access, objects, clock } = context;
@@ -36,7 +36,7 @@ export async function answerShare({ context, req, res }: FileExchange, bucket: s
   sendJson(res, 200, { path: `${pathOfFile(file)}?${signed}`, expires } satisfies SharedLink);
 }
 
-/** Throws FORBIDDEN unless the query is that of a link to this file, by a key that may still read it. */
+/** Throws FORBIDDEN unless the URL was signed for this object, by an access key that may still read it. */
 export function checkLink(
   { context: { access, clock }, req }: Omit<FileExchange, "res">,
   place: Place,

@@ -10,10 +10,10 @@ import type { FileExchange } from "../../serving/context.ts";
 /** What Turborepo gets back with an artifact: its signature, the time saved, and the commit. */
 const ARTIFACT_HEADERS = ["tag", "duration", "sha", "dirty-hash"];
 
-/** Artifacts in one question. */
+/** The most artifacts that one query may ask about. */
 const HASHES_MAX_COUNT = 1_000;
 
-/** For the metadata of an entry. */
+/** Returns the artifact headers of an upload, as user metadata for its cache entry. */
 export function artifactMetadata(headers: IncomingHttpHeaders): Record<string, string> {
   const sent = ARTIFACT_HEADERS.map((name) => [`artifact-${name}`, headers[`x-artifact-${name}`]?.toString()]);
   return Object.fromEntries(sent.filter(([, value]) => value !== undefined));

@@ -36,10 +36,10 @@ import { getLocal } from "./get-replica.ts";
 /** After this many interim responses (15 minutes) the request is considered stuck. */
 export const PEER_PROCESSING_MAX_COUNT = 1_200;
 
-/** Must be well below PEER_ASK_TIMEOUT_MS. */
+/** The interval between interim responses, which must be well below PEER_ASK_TIMEOUT_MS. */
 export const PEER_PROCESSING_MS = 750;
 
-/** For a node that has lost its list, each part is followed by a pause: this time, plus what the part took. */
+/** For a node that has lost its metadata, each part is followed by a pause: this time, plus what the part took. */
 const PART_PAUSE_MS = 1;
 const PART_PAUSE_MAX_MS = 100;
 
@@ -57,7 +57,7 @@ export function localRoutes(context: PeerContext): Router {
     // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
     res.setTimeout(context.writeTimeoutMs, () => res.destroy());
     const parts = sealedParts(await context.exchange.answerFetch(request));
-    // Other members get no pauses: while many files change, they might never catch up.
+    // Other members get no pauses: while many objects change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
   const { cluster, localPeer, vouchServer, objects, placements, dashboard } = context;
@@ -146,7 +146,7 @@ async function postLocal(context: PeerContext, req: Request, res: Response): Pro
   });
 }
 
-/** For callers that have passed `guard`. */
+/** Stores a replica on this node. The caller must have passed `guard`. */
 export async function putLocal(
   context: PeerContext,
   req: IncomingMessage,
@@ -185,7 +185,10 @@ async function withStaged(
   }
 }
 
-/** Keeps uploads fast meanwhile: they take many turns of the event loop, and making a part blocks one. */
+/**
+ * Pauses between parts to keep uploads fast. An upload takes many turns of the event loop, and building a part blocks
+ * one.
+ */
 async function* withPauses<Part extends Pick<ChangesPart, "end">>(
   parts: Iterable<Part>,
   clock: Clock,

@@ -94,7 +94,7 @@ async function names(
     for (const version of all) {
       const row = storedFormOf(version);
       const { details } = row;
-      // An older command would take the former parts of a re-encrypted version from its last snapshot.
+      // An older CLI would take the former parts of a re-encrypted version from its last snapshot.
       const needed = details.rewrite && details.sha1 === "" ? "rewritten" : "encrypted";
       if (details.encryption && !(needed in query)) {
         throw new CaskError("NOT_BUILT", "the cluster has encrypted objects: upgrade the cask command");
@@ -121,8 +121,8 @@ async function* blobs({ cluster, objects }: OperatorContext, signal: AbortSignal
 }
 
 /**
- * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to a file.
- * HEAD returns their hash. Both sizes are in the list of names.
+ * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to an object. HEAD returns
+ * their hash. Both sizes are in the metadata listing.
  */
 async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
@@ -149,7 +149,10 @@ function sizeIn({ query }: Request, name: string): number {
   throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
 }
 
-/** Restores the settings of a bucket, an access key, a policy, a delete marker, or a file whose contents follow the first line. */
+/**
+ * Restores the settings of a bucket, an access key, a policy, a delete marker, or an object whose contents follow the
+ * first line.
+ */
 async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const { objects, multipart } = context;

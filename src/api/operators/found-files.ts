@@ -9,8 +9,8 @@ import type { OperatorContext } from "../../serving/context.ts";
 const PROGRESS_EVERY_MS = 1_000;
 
 /**
- * Sends one line of JSON for each file that this node has and the directory does not know, and the
- * progress every second. The last line has `done`, or `error`.
+ * Sends one line of JSON for each orphaned blob on this node, and the progress every second. The last line has `done`
+ * or `error`.
  */
 export async function answerFound(context: OperatorContext, res: Response, options: ScanOptions): Promise<void> {
   const signal = closeSignal(res);

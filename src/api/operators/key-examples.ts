@@ -35,7 +35,7 @@ rclone lsf ${quoted(`${name}:${place}`)}`,
   };
 }
 
-/** As one word for a shell. */
+/** Quotes a text as one shell argument. */
 function quoted(text: string): string {
   return /^[\w.:/+-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

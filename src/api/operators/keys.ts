@@ -28,7 +28,7 @@ import { operation } from "./operation.ts";
 
 const KEY_MAX_DAYS = 3_650;
 
-/** Access keys at run time, for `cask key` and browsers. */
+/** Routes that manage access keys at run time, for `cask key` and the console. */
 export function keyRoutes(context: OperatorContext): Router {
   const router = Router();
   router.get(expressPath("keys"), (req, res) => list(context, req, res));
@@ -178,7 +178,7 @@ async function create(context: OperatorContext, res: Response, given: Record<str
   else sendJson(res, 201, added);
 }
 
-/** A key is for all buckets only if the request says so. */
+/** An access key is for all buckets only if the request says so. */
 function keyIn(given: Record<string, unknown>): NewKey {
   assertKnown("field", Object.keys(given), ["name", "right", "buckets", "policies", "for", "key_secret", "secret"]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
@@ -188,7 +188,7 @@ function keyIn(given: Record<string, unknown>): NewKey {
   return { name: textIn(given, "name"), ...rightsFrom(grants), ...(policies.length > 0 && { policies }) };
 }
 
-/** In a list, prefixes may contain spaces and commas. */
+/** Returns the grants in the field `buckets`. Prefixes may contain spaces and commas only if that is a JSON array. */
 function placesIn(given: Record<string, unknown>): readonly string[] {
   const { buckets } = given;
   if (Array.isArray(buckets) && buckets.every((place) => typeof place === "string")) return buckets;

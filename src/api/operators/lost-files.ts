@@ -6,7 +6,7 @@ import type { LostLine } from "../../protocol/backup.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
-/** Searches now, and sends the files whose bytes no node has. */
+/** Searches now, and sends the objects whose bytes no node has. */
 export async function answerLost(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   await sendLines(res, linesOf(context, closeSignal(res)));

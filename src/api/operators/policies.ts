@@ -20,7 +20,7 @@ import { operation } from "./operation.ts";
 
 type Given = Record<string, unknown>;
 
-/** Policies, and what they mean for keys: for `cask key` and browsers. */
+/** Routes that manage policies and explain their effect on access keys, for `cask key` and the console. */
 export function policyRoutes(context: OperatorContext): Router {
   const router = Router();
   const { policies } = context;
@@ -66,7 +66,7 @@ export function policyRoutes(context: OperatorContext): Router {
 
 type Form = (fields: URLSearchParams, problem: string) => Html;
 
-/** For forms in which nothing is typed. */
+/** Shows only the error, for forms that have no input to correct. */
 const rejectionPage: Form = (_fields, problem) =>
   html`${problemNotice(problem)}<p><a href="${pathTo("keys")}">Show all access keys</a></p>`;
 
@@ -93,7 +93,10 @@ async function changeKey({ storedKeys, policies }: OperatorContext, name: string
   return `${change}ed ${names.join(", ")} ${change === "attach" ? "to" : "from"} the access key ${name}`;
 }
 
-/** Asks the evaluator as a request would. `place`: a bucket, with the name of a file or the prefix of a list. */
+/**
+ * Asks the policy evaluator as a request would. The parameter `place` is a bucket, with an optional object key or
+ * prefix.
+ */
 async function explain({ access, storedKeys, objects }: OperatorContext, given: Given): Promise<KeyDecision> {
   assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
   const name = textIn(given, "name");

@@ -21,7 +21,10 @@ export async function retireMachine(
   return { ...progress, warning: warnings.join(" ") || undefined };
 }
 
-/** A dead machine is removed in any case, because it may hold up a rebuild or the handover of a vote. */
+/**
+ * Warns if the other machines lack space. A dead machine is removed in any case, because it may hold up a rebuild or
+ * the handover of a vote.
+ */
 function aboutSpace(context: OperatorContext, retired: string, survey: Survey): string[] {
   const { nodes } = findMachine(survey.machines, retired);
   const shortfallBytes = shortfallWithout(nodes, survey, readObjectSizes(context));
@@ -66,7 +69,7 @@ async function nextStep(context: OperatorContext, survey: Survey, name: string, 
     );
   }
   await departures.retire(pending);
-  // Also on a running machine, because no vote can be handed over while a voter is down.
+  // Dead nodes are removed even on a running machine, because no vote can be handed over while a voter is down.
   for (const uuid of down) await forget.forget(uuid, false);
   if (running.length === 0)
     return { machine, state: "done", text: "the machine is retired, and its nodes are removed" };

@@ -88,7 +88,7 @@ async function heartbeat(context: OperatorContext, req: Request, res: Response):
   }
 }
 
-/** `url` and `secret`. Joins that node and all members it knows. */
+/** Joins the node in the field `url`, and all members that it knows. */
 async function join(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const address = parseAddress(given["url"]);
@@ -112,7 +112,10 @@ function parseAddress(given: unknown): NeighborAddress {
   }
 }
 
-/** `uuid`, or its beginning, and `secret`. Removes a member here and, unless a node `forwarded` it, on all others. */
+/**
+ * Removes the member whose id begins with the field `uuid`: here and, unless a node `forwarded` the request, on all
+ * others.
+ */
 async function forget(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const isForwarded = (given: Record<string, unknown>) => String(given["forwarded"]) === "true";
   const given = await operation(context, req, res, isForwarded);
@@ -130,7 +133,7 @@ async function forget(context: OperatorContext, req: Request, res: Response): Pr
   answerForm(req, res, { text: lines.join("\n"), json: { uuid, told, not_told: notTold } });
 }
 
-/** `secret`, and `cancel=true` to cancel. Moves all blobs off this node. Returns the progress. */
+/** Moves all blobs off this node, or stops that with `cancel=true`. Responds with the progress. */
 async function drain(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const cancels = String(given["cancel"] ?? "false") === "true";
@@ -140,7 +143,7 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   answerForm(req, res, { text: context.antiEntropy.drain.status().text, json: context.antiEntropy.drain.status() });
 }
 
-/** `machine`, `secret`, and `force=true` to accept a loss of data. Returns the progress. */
+/** Retires the given `machine`, and responds with the progress. `force=true` accepts a loss of data. */
 async function retire(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const { machine, force } = await operation(context, req, res);
   if (typeof machine !== "string")
@@ -164,7 +167,7 @@ async function switchWorker(context: OperatorContext, req: Request, res: Respons
   answerForm(req, res, { text: `${worker.name} ${action}d`, json: worker.status() });
 }
 
-/** `secret`, and `table` from an earlier response of GET. Without it, makes the next table. */
+/** Applies the placement `table` from an earlier GET response. Without that field, makes the next table. */
 async function changeTable(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   const { coordinator } = context;
@@ -174,8 +177,8 @@ async function changeTable(context: OperatorContext, req: Request, res: Response
 }
 
 /**
- * GET lists files that are not in the directory, POST restores them, DELETE discards some. All support `bucket`. The
- * secret of a GET request is in a header, because addresses appear in logs.
+ * GET lists orphaned blobs, POST restores them, DELETE discards some. All support `bucket`. The secret of a GET request
+ * is in a header, because addresses appear in logs.
  */
 async function found(
   context: OperatorContext,

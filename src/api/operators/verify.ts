@@ -45,7 +45,7 @@ class Pass {
   private readonly context: OperatorContext;
   private readonly options: PassOptions;
   private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
-  /** Not sent yet. At most one page. */
+  /** The findings that are not sent yet, which are at most one page. */
   private readonly findings: Finding[] = [];
 
   constructor(context: OperatorContext, options: PassOptions) {

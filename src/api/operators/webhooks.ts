@@ -25,7 +25,7 @@ const REQUEST = v.variant("action", [
 
 const requestIn = parserOf(REQUEST, (field) => `the field ${field} is missing, unknown or invalid`);
 
-/** What `cask events` needs. */
+/** The routes behind `cask events`. */
 export function webhookRoutes(context: OperatorContext): Router {
   const router = Router();
   router.get(expressPath("webhooks"), (_req, res) => {
@@ -44,7 +44,7 @@ export function webhookRoutes(context: OperatorContext): Router {
   return router;
 }
 
-/** Resolves with what it did. */
+/** Performs the action, and returns its description for the operator. */
 async function carryOut(context: OperatorContext, asked: Parsed<typeof REQUEST>): Promise<string> {
   const { webhooks, log } = context;
   if (asked.action === "test") return test(context, asked.target);

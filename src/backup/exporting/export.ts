@@ -29,7 +29,7 @@ type Outcome = "restored" | "unchanged" | "problems";
 
 interface Item {
   readonly saved: SavedBucket | SavedFile | SavedBlob;
-  /** For an object, `bucket/key`. */
+  /** The name to report and to select by, which is `bucket/key` for an object. */
   readonly name: string;
   readonly path: readonly string[];
   readonly isFolder: boolean;
@@ -112,7 +112,7 @@ function itemOf(saved: Saved, paths: Paths): Item | null {
   return { saved, name, path: paths.of(saved.file.bucket, saved.file.name, isFolder), isFolder };
 }
 
-/** Names what can't be written. Rejects only if the whole target fails. */
+/** Writes one item, or reports why it can't. Rejects only if the whole target fails. */
 async function exportItem(
   { saved, name, path, isFolder }: Item,
   folder: OutputFolder,

@@ -6,12 +6,12 @@ const UNFIT = /^\.{0,2}$|[\0/\p{Surrogate}]/u;
 const UNFIT_ON_WINDOWS = /[<>:"\\|?*\p{Cc}]|[. ]$|~\d|^(con|prn|aux|nul|com\d|lpt\d) *(\.|$)/iu;
 
 export interface FileSystemLimits {
-  /** For the path below the folder. */
+  /** The maximum length of a path, relative to the output folder. */
   readonly pathMaxBytes: number;
   readonly hasWindowsNames: boolean;
 }
 
-/** Gives a place to the first that asks for it, and returns whether that is `owner`. */
+/** Reserves a path for the first owner that asks for it, and returns whether that is `owner`. */
 export type Claim = (place: string, owner: string) => boolean;
 
 /**
@@ -34,7 +34,7 @@ export class Paths {
     return path;
   }
 
-  /** `isFolder`: the key ends with a slash, and needs no file. */
+  /** Returns the path segments for an object. With `isFolder`, the key ends with a slash and needs no file. */
   of(bucket: string, key: string, isFolder = false): string[] {
     const path = this.foldersOf(bucket, key);
     const name = key.slice(key.lastIndexOf("/") + 1);
@@ -44,7 +44,8 @@ export class Paths {
   }
 
   private nameIn(parents: readonly string[], name: string, kind: "file" | "folder"): string {
-    // As macOS and Windows compare names. It applies everywhere, so that the folder can be copied there.
+    // Fold case and Unicode forms as macOS and Windows do. This applies everywhere, so that an export can be copied
+    // there.
     const folded = name.normalize("NFD").toLowerCase().toUpperCase().toLowerCase().normalize("NFD");
     const isUnfit =
       UNFIT.test(name) ||
@@ -57,7 +58,7 @@ export class Paths {
   }
 }
 
-/** Keeps the beginning and the extension for people. */
+/** Returns a safe, unique file name. It keeps the beginning and the extension, so that people recognize it. */
 function escaped(name: string, identity: string): string {
   const [extension = ""] = /\.\w{1,10}$/.exec(name) ?? [];
   const stem = [...name.slice(0, name.length - extension.length)].slice(0, 40).join("");

@@ -16,9 +16,9 @@ export interface Source {
 }
 
 interface Part {
-  /** Of what the target stores. */
+  /** The hash of the stored bytes, which are ciphertext for an encrypted object. */
   readonly sha1: string;
-  /** Unknown for a blob. */
+  /** The size of the plaintext. Snapshots record none for a standalone blob. */
   readonly plainBytes?: number;
 }
 
@@ -54,7 +54,7 @@ export class SavedContent {
     }
   }
 
-  /** Reads the target only if the object is encrypted. */
+  /** Whether a file on disk has exactly this content. Reads the target only if the object is encrypted. */
   async isIn(file: string, sizeBytes: number): Promise<boolean> {
     if (this.parts.reduce((sum, { plainBytes = sizeBytes }) => sum + plainBytes, 0) !== sizeBytes) return false;
     let start = 0;

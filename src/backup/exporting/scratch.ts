@@ -23,7 +23,7 @@ export class Scratch {
     };
   }
 
-  /** Replaces the lines. */
+  /** Loads a snapshot, without its noncurrent versions, in place of any that was loaded before. */
   async load(lines: AsyncIterable<Saved>): Promise<void> {
     this.database.exec("DELETE FROM lines");
     const add = this.database.prepare("INSERT INTO lines VALUES (?)");

@@ -7,7 +7,7 @@ export function isReencrypted(saved: SavedFile, { id, details }: ListedFile): bo
   return saved.id === id && details.rewrite !== undefined;
 }
 
-/** After a multipart upload, only the ETag is made from the bytes. */
+/** A multipart object has no SHA-1, so its ETag is compared instead. */
 export function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFile): boolean {
   const { sha1, etag } = saved.file;
   return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);

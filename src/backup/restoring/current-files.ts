@@ -5,7 +5,7 @@ import type { SavedFile, SavedOld } from "../snapshot.ts";
 
 export type ListedFile = Extract<BackupLine, { readonly file: unknown }>["file"];
 
-/** Returns what a snapshot keeps about a file. */
+/** Returns what a snapshot keeps about an object. */
 export function savedFormOf({ bucket, name, expiresMs, details }: ListedFile): SavedFile["file"] {
   const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption } = details;
   return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption };
@@ -25,7 +25,10 @@ interface Place {
   readonly name: string;
 }
 
-/** Finds files in a list of the cluster, which has the same order as a snapshot. So neither is in memory. */
+/**
+ * Finds objects in a sorted listing by moving forward only. Snapshots have the same order, so a comparison needs
+ * neither of them in memory.
+ */
 export class CurrentFiles<File extends Place = ListedFile> {
   private readonly lines: AsyncIterator<object>;
   private next: File | null | undefined;
@@ -34,7 +37,7 @@ export class CurrentFiles<File extends Place = ListedFile> {
     this.lines = lines[Symbol.asyncIterator]();
   }
 
-  /** Must be called in the order of the names. Returns null if there is no such file. */
+  /** Returns null if there is no such object. Calls must come in the order of buckets and object keys. */
   async find(place: Place): Promise<File | null> {
     for (;;) {
       const file = await this.current();
@@ -44,7 +47,7 @@ export class CurrentFiles<File extends Place = ListedFile> {
     }
   }
 
-  /** Returns the first file that was not passed yet, or null. */
+  /** Returns the first object that was not passed yet, or null. */
   private async current(): Promise<File | null> {
     while (this.next === undefined) {
       const { done, value } = await this.lines.next();
@@ -55,7 +58,7 @@ export class CurrentFiles<File extends Place = ListedFile> {
   }
 }
 
-/** As the database orders texts: by their bytes. */
+/** Compares by UTF-8 bytes, as the metadata database does. */
 function compare(a: Place, b: Place): number {
   if (a.bucket !== b.bucket) return Buffer.compare(Buffer.from(a.bucket), Buffer.from(b.bucket));
   return a.name === b.name ? 0 : Buffer.compare(Buffer.from(a.name), Buffer.from(b.name));

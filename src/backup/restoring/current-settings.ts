@@ -16,7 +16,7 @@ interface Bucket {
   readonly hasSettings: boolean;
   bytes: number;
   hasVersions?: true;
-  /** Of the files without an expiry of their own. */
+  /** The oldest of the objects that have no expiry of their own. */
   oldest: { readonly name: string; readonly modifiedMs: number } | null;
 }
 
@@ -49,7 +49,7 @@ export class CurrentSettings {
     if ("settings" in line) {
       const settings = { ...DEFAULTS, ...line.settings };
       this.isFromMinio ||= line.isFromMinio === true;
-      // Older nodes do not say it.
+      // Older nodes do not send `hasSettings`.
       this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings ?? true, bytes: 0, oldest: null });
     }
     if ("old" in line) this.of(line.old.bucket).hasVersions = true;
@@ -63,7 +63,7 @@ export class CurrentSettings {
   }
 
   /**
-   * Returns the settings that the bucket must get, or null. They never delete files of the cluster at once. Throws
+   * Returns the settings that the bucket must get, or null. They never delete objects of the cluster at once. Throws
    * BAD_REQUEST if the two bucket policies can't be combined.
    */
   choose(saved: SavedBucket, choice: Choice): BucketSettings | null {
@@ -125,12 +125,12 @@ export class CurrentSettings {
     return next;
   }
 
-  /** Infinite for a file that stays. */
+  /** Returns when an object expires by its own expiry or the bucket's `ttl`, or infinity if it never does. */
   expiryOf({ bucket, expiresMs, modifiedMs }: Pick<SavedFile["file"], "bucket" | "expiresMs" | "modifiedMs">): number {
     return expiresMs ?? modifiedMs + 1_000 * (this.of(bucket).settings.ttlSeconds ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Like `expiryOf`, with the lifecycle rules. Those hide no file: a worker deletes it soon after this time. */
+  /** Like `expiryOf`, but includes lifecycle rules. Under those, an object stays visible until a worker deletes it. */
   endOf(saved: SavedFile): number {
     const { file } = saved;
     const { etag: _etag, checksums: _checksums, ...kept } = file;
@@ -147,7 +147,10 @@ export class CurrentSettings {
   }
 }
 
-/** Versioning and object lock can't be switched off. Object lock needs the first, which excludes `maxBytes`. */
+/**
+ * Returns the saved settings, adjusted because versioning and object lock can't be switched off. Object lock requires
+ * versioning, and versioning excludes `maxBytes`.
+ */
 function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: BucketSettings) {
   const next = { ...saved };
   if (versioning) Object.assign(next, { versioning: saved.versioning ?? versioning, maxBytes: null });
@@ -155,7 +158,10 @@ function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: Bucket
   return next;
 }
 
-/** After the loss of a cluster, CASK_BUCKETS or a script creates the bucket before a restore can. */
+/**
+ * Whether a bucket has only the settings that it may get at its creation. After the loss of a cluster, CASK_BUCKETS or
+ * a script creates the bucket before a restore can.
+ */
 function isBare(now: BucketSettings): boolean {
   const { createdMs, quotaBytes, keep } = now;
   const bare = { ...DEFAULTS, createdMs, quotaBytes, keep, ...accessSettingsOf(now) };

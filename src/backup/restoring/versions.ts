@@ -9,14 +9,14 @@ import type { ListedFile } from "./current-files.ts";
 
 export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
 
-/** The lines of a name in a bucket with versioning, the latest first. */
+/** The snapshot's lines for one object key in a versioned bucket, the latest first. */
 export interface SavedName {
   readonly bucket: string;
   readonly name: string;
   readonly lines: (Required<SavedFile> | SavedOld)[];
 }
 
-/** Joins the lines of each name that has versions. */
+/** Groups the lines of each versioned object, and passes all other lines through. */
 export async function* byName(snapshot: AsyncIterable<Saved>): AsyncGenerator<Exclude<Saved, SavedOld> | SavedName> {
   let open: SavedName | undefined;
   for await (const saved of snapshot) {
@@ -34,14 +34,14 @@ export async function* byName(snapshot: AsyncIterable<Saved>): AsyncGenerator<Ex
   if (open) yield open;
 }
 
-/** What the cluster has of a name, the latest first. */
+/** The cluster's versions of one object key, the latest first. */
 export interface ListedName {
   readonly bucket: string;
   readonly name: string;
   readonly versions: ListedFile[];
 }
 
-/** Returns the list of the cluster with one line for each name, for `CurrentFiles`. */
+/** Groups the cluster's listing into one line for each object key, for `CurrentFiles`. */
 export async function* listedNames(lines: AsyncIterable<BackupLine>): AsyncGenerator<{ file: ListedName }> {
   let file: ListedName | undefined;
   for await (const line of lines) {
@@ -56,7 +56,7 @@ export async function* listedNames(lines: AsyncIterable<BackupLine>): AsyncGener
   if (file) yield { file };
 }
 
-/** The versions that a name has in the cluster before the restore. */
+/** The versions that an object has in the cluster before the restore. */
 export class PresentVersions {
   private readonly ids: ReadonlyMap<string, string>;
   private readonly latest: ListedFile | undefined;
@@ -77,12 +77,12 @@ export class PresentVersions {
     return this.latest !== undefined && this.latest.id === this.idOf(saved);
   }
 
-  /** A name has only one version with the id `null`. */
+  /** Whether the cluster's null version excludes the saved one. An object can have only one. */
   supersede({ version }: Pick<SavedOld, "version">): boolean {
     return this.hasNull && !version.isVersioned;
   }
 
-  /** Whether the version would become the latest one of the name. */
+  /** Whether the saved version would become the object's latest one. */
   areBelow({ id, version }: Pick<SavedOld, "id" | "version">): boolean {
     const { latest } = this;
     if (!latest) return true;
@@ -100,16 +100,19 @@ export interface VersionsRestore {
   readonly isExpired: (file: SavedFile) => boolean;
   /** Whether the bytes of a version are lost. */
   readonly isLost: (id: string) => boolean;
-  /** Called with the setting without which something is left out. */
+  /** Called with the missing bucket setting if versions or locks must be left out. */
   readonly onUnfit: (setting: string) => void;
-  /** Decides as in a bucket without versioning whether the name must show the file, and adds it as a new version. */
+  /**
+   * Decides as in an unversioned bucket whether the saved object must become current, and if so adds it as a new
+   * version.
+   */
   readonly restoreCurrent: (saved: SavedFile, isPlaced?: boolean) => Promise<Outcome>;
   readonly send: (line: RestoreLine, hashes: readonly string[], id: string) => Promise<Outcome>;
-  /** Does nothing in a dry run. */
+  /** Sends a line again without counting it. Does nothing in a dry run. */
   readonly sendAgain: (line: RestoreLine) => Promise<unknown>;
 }
 
-/** Restores the latest version first, so that the name never shows an old or deleted file meanwhile. */
+/** Restores the latest version first, so that readers never get an overwritten or deleted one meanwhile. */
 export async function restoreVersions({ lines }: SavedName, restoring: VersionsRestore): Promise<Outcome[]> {
   const { present, settings, mayHide, isExpired, onUnfit, restoreCurrent, send } = restoring;
   const [latest] = lines as [SavedName["lines"][number]];
@@ -123,7 +126,10 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
   const outcomes: Outcome[] = [];
   let isCovered = false;
   let isRepaired = false;
-  /** A lifecycle rule ends a marker that is alone. So each older file brings the latest marker along. */
+  /**
+   * The latest delete marker, which is sent along with each older version. A lifecycle rule removes a marker that has
+   * no versions below it, and the next restored version would then bring the deleted object back.
+   */
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);

@@ -9,11 +9,11 @@ const CONCURRENCY = 8;
 export interface Entry extends Partial<Header> {
   readonly name: string;
   readonly number: number;
-  /** Empty for snapshots of version 0.2, and for the later ones of their cluster. */
+  /** The cluster's id. It is empty for snapshots of version 0.2, and for the later ones of their cluster. */
   readonly cluster: string;
-  /** Whether it has neither files nor blobs. */
+  /** Whether the snapshot has neither objects nor blobs. */
   readonly isEmpty: boolean;
-  /** CORRUPT, BAD_ROOT or STORAGE_FAILED. Then only the name is known. */
+  /** Why the snapshot can't be read: CORRUPT, BAD_ROOT or STORAGE_FAILED. Only its name is known then. */
   readonly error?: CaskError;
 }
 
@@ -54,7 +54,7 @@ export function sinceAccepted(last: Entry, entries: readonly Entry[]): Entry[] {
   );
 }
 
-/** Returns null if a removal has deleted it. */
+/** Returns null if a removal has deleted the snapshot since it was listed. */
 async function entryOf(target: Target, name: string): Promise<Entry | null> {
   const unknown = { number: 0, cluster: "" };
   try {

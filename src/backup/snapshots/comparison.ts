@@ -6,10 +6,10 @@ import { KeyTable } from "../../storage/key-table.ts";
 import { CurrentFiles } from "../restoring/current-files.ts";
 import { type Saved, sizeOf } from "../snapshot.ts";
 
-/** Below these, a bucket counts only as a part of all files: small buckets come and go. */
+/** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
 
-/** No bucket has this name. */
+/** Standalone blobs are counted under this name, which no bucket can have. */
 const BLOBS = "";
 
 interface Amount {
@@ -21,7 +21,7 @@ interface Amount {
 export class Totals {
   files = 0;
   bytes = 0;
-  /** Old versions and delete markers. */
+  /** The number of noncurrent versions and delete markers. */
   old = 0;
   hasVersions = false;
   readonly encryptionKeys = new Set<string>();
@@ -49,17 +49,17 @@ export interface NewSnapshot {
 }
 
 export interface Comparison {
-  /** More than half of the files or bytes are missing, of all or of one large bucket. */
+  /** More than half of the objects or bytes are missing, in total or in one large bucket. */
   readonly hasShrunk: boolean;
-  /** The same for more than a tenth. */
+  /** More than a tenth of the objects or bytes are missing, in total or in one large bucket. */
   readonly isIncomplete: boolean;
-  /** More than half are missing or have other contents. */
+  /** More than half of the objects or bytes are missing or have other contents. */
   readonly isUnlike: boolean;
-  /** Both have a version with the same id. Ids are random, and a restore keeps them only with versioning. */
+  /** Both snapshots have a version with the same id. Ids are random, and a restore keeps them only with versioning. */
   readonly isSameCluster: boolean;
 }
 
-/** Compares by names, so that new files hide no loss. Files that have expired or were evicted do not count. */
+/** Compares by object key, so that new objects hide no loss. Objects that have expired or were evicted do not count. */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new CurrentFiles(versionsIn(now.lines));
   const settings = new Map<string, BucketSettings>();
@@ -105,7 +105,7 @@ class Losses {
   private readonly all = noLoss();
   private readonly buckets = new Map<string, ReturnType<typeof noLoss>>();
 
-  /** `nowBytes`: null if the file is missing. */
+  /** Counts one object of the earlier snapshot. `nowBytes` is null if it is missing now. */
   add(bucket: string, beforeBytes: number, nowBytes: number | null): void {
     const ofBucket = this.buckets.get(bucket) ?? noLoss();
     this.buckets.set(bucket, ofBucket);

@@ -3,28 +3,28 @@ import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
-/**
- * The hashes of the parts of files, as the last snapshot has them. A node would have to read the
- * parts to find them out.
- */
+/** The part hashes of multipart objects, from the last snapshot. Reusing them saves a read on a node for each part. */
 export class FormerParts {
   private readonly target: Target;
   private readonly last: string | undefined;
   private known: Promise<ReadonlyMap<string, readonly string[]>> | undefined;
 
-  /** `last`: the last snapshot of this cluster. */
+  /** `last` names the last snapshot of this cluster. */
   constructor(target: Target, last: string | undefined) {
     this.target = target;
     this.last = last;
   }
 
-  /** Returns null if the last snapshot does not have this version of the file. Re-encryption changes the stored ETag. */
+  /**
+   * Returns null if the last snapshot lacks this version. The ETag must match too, because re-encryption changes the
+   * parts.
+   */
   async hashesOf({ id, details }: Pick<ObjectVersion, "id" | "details">): Promise<readonly string[] | null> {
     this.known ??= this.load();
     return (await this.known).get(`${id} ${details.etag}`) ?? null;
   }
 
-  /** Only files that were uploaded in parts, which are few and large. */
+  /** Loads only multipart objects, which are large and therefore few enough to keep in memory. */
   private async load(): Promise<ReadonlyMap<string, readonly string[]>> {
     const known = new Map<string, readonly string[]>();
     const { last } = this;

@@ -13,7 +13,7 @@ export async function listBackup(target: Target, onNote?: (text: string) => void
   return entries;
 }
 
-/** Version 0.2 wrote no totals. */
+/** Counts the lines of a snapshot of version 0.2, whose header has no totals. */
 async function counted(target: Target, entry: Entry): Promise<Entry> {
   const totals = new Totals();
   try {

@@ -7,7 +7,7 @@ import { compare, type NewSnapshot } from "./comparison.ts";
 
 export interface NextSnapshot extends NewSnapshot {
   readonly volumes: readonly string[];
-  /** A person agrees that files are missing. */
+  /** The operator accepts that objects are missing. */
   readonly isAccepted: boolean;
   readonly isPartial?: boolean;
 }
@@ -57,11 +57,11 @@ async function compareWithOwn(target: Target, own: readonly Entry[], next: NewSn
   return complete && (complete.hasShrunk || !last.hasShrunk) ? complete : last;
 }
 
-/** Skips damaged snapshots. Returns null if there is no other. */
+/** Compares with the newest of the snapshots that is intact. Returns null if none is. */
 async function compareWithLast(target: Target, entries: readonly Entry[], next: NewSnapshot) {
   for (const previous of entries.toReversed()) {
     try {
-      for await (const _line of readSnapshot(target, previous.name)); // those of a damaged one may have any form
+      for await (const _line of readSnapshot(target, previous.name)); // verifies the checksum before any line is used
       return { previous, ...(await compare(readSnapshot(target, previous.name), next)) };
     } catch (error) {
       if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;

@@ -1,7 +1,7 @@
 import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { piecesOf } from "../../replica/opened.ts";
 
-/** More transfers than this never share a rate. */
+/** The most transfers that ever share one rate limit. */
 const TRANSFERS_MAX_COUNT = 128;
 
 export type Rate = Pick<RateLimit, "take"> & Partial<Pick<RateLimit, "bytesPerSecond">>;

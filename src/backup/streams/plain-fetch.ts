@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 import { Agent } from "undici";
 
-/** `NodeRequests` limits the time until a response. */
+/** The agent needs no header timeout, because `NodeRequests` has its own. */
 const AGENT = new Agent({ headersTimeout: 0 });
 
 /**

@@ -1,4 +1,4 @@
-/** So many connections in a row may break without a byte. */
+/** A download fails after this many consecutive connections broke without progress. */
 const ATTEMPTS = 5;
 
 /**

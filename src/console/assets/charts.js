@@ -24,7 +24,7 @@ export function drawCharts() {
   }
 }
 
-/** While the pointer is elsewhere. @param {uPlot} plot */
+/** Shows the newest values in the legend while the pointer is outside the chart. @param {uPlot} plot */
 function showNewest(plot) {
   if (plot.cursor.idx == null) plot.setLegend({ idx: plot.data[0].length - 1 });
 }

@@ -2,7 +2,7 @@ import { drawCharts } from "./charts.js";
 import { localTime } from "./times.js";
 import { update } from "./update.js";
 
-/** After the node refused, or has restarted. */
+/** The delay before reconnecting, after the node refused the stream or restarted. */
 const RETRY_MS = 5_000;
 
 const connection = /** @type {HTMLElement} */ (document.getElementById("connection"));

@@ -6,7 +6,7 @@ import { formatFiles, namesOf } from "./words.js";
 
 /** @import { Entry } from "./list.js" */
 
-/** The files that were deleted since Undo appeared. @type {Entry[]} */
+/** The objects that were deleted since Undo appeared. @type {Entry[]} */
 let deleted = [];
 const undo = button("Undo", () => restore(deleted));
 
@@ -26,7 +26,7 @@ function inTurn(work) {
   last = last.then(work).finally(() => activeCount--);
 }
 
-/** Deletes files, and all files below folders. @param {Entry[]} entries */
+/** Deletes objects, and all objects below folders. @param {Entry[]} entries */
 export function remove(entries) {
   inTurn(async () => {
     if (!undo.isConnected) deleted = [];
@@ -76,11 +76,11 @@ export function restore(files) {
   });
 }
 
-/** Changes many files, and shows how far it is. */
+/** Changes many objects, and shows how far it is. */
 class Task {
   /** @type {Entry[]} */
   done = [];
-  /** Why the last file was left out. */
+  /** Why the last object was left out. */
   skipped = "";
   stopping = new AbortController();
   progress = Object.assign(document.createElement("span"), { ariaLive: "off" });

@@ -6,7 +6,8 @@ import { localTime } from "./times.js";
 const PREVIEW_BYTES = 65_536;
 
 /**
- * Returns an element that shows a file, or null. None of these elements runs scripts, also not those of an SVG image.
+ * Returns an element that shows an object, or null. None of these elements runs scripts, also not those of an SVG
+ * image.
  *
  * @param {{ url: string, type: string, name: string }} file
  */
@@ -28,7 +29,7 @@ export function contentOf({ url, type, name }) {
 }
 
 /**
- * Shows an image, a video, a sound or text. Returns false for other files, which the browser opens itself.
+ * Shows an image, a video, a sound or text. Returns false for other objects, which the browser opens itself.
  *
  * @param {HTMLAnchorElement} link
  */
@@ -67,7 +68,7 @@ const CONTENT = `<form method="dialog" class="line"><h2></h2><button>Close</butt
 <div class="line"><label>Link <input readonly></label><button class="primary">Copy</button></div>
 <p role="status"></p>`;
 
-/** Shows a link with which people can read a file without an access key. @param {import("./list.js").Entry} file */
+/** Shows a link with which people can read an object without an access key. @param {import("./list.js").Entry} file */
 export function share({ bucket, name }) {
   const dialog = Object.assign(document.createElement("dialog"), { className: "share", innerHTML: CONTENT });
   const [title, time, link, copy, status] =
@@ -114,7 +115,11 @@ const NEW_FOLDER = `<form method="dialog" class="line"><h2>New folder</h2><butto
 <form class="line"><label>Name <input required autofocus autocomplete="off"></label><button class="primary">Create</button></form>
 <p role="alert" class="bad"></p>`;
 
-/** As for clients of S3, a folder is an empty file whose name ends with a slash. @param {import("./list.js").Entry} parent */
+/**
+ * As for S3 clients, a folder is an empty object whose key ends with a slash.
+ *
+ * @param {import("./list.js").Entry} parent
+ */
 export function newFolder({ bucket, name: parent }) {
   const dialog = Object.assign(document.createElement("dialog"), {
     className: "share",

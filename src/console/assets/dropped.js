@@ -25,7 +25,7 @@ async function addFilesIn(entry, chosen) {
 
 /** @param {DataTransfer} dropped */
 export async function filesDropped({ items }) {
-  // all of them now, because the browser soon forgets them
+  // Read all items before the first await, because the browser invalidates them after the event.
   const parts = [...items].map((item) => ({ entry: item.webkitGetAsEntry(), file: item.getAsFile() }));
   /** @type {Chosen[]} */
   const chosen = [];

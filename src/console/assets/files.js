@@ -57,7 +57,7 @@ function press(button) {
 document.getElementById("files")?.addEventListener("click", (event) => {
   const { target } = event;
   if (target instanceof HTMLButtonElement && /delete|restore/.test(target.name)) leaveList();
-  // the second click of a double click may hit the next file
+  // the second click of a double click may hit the next object
   if (target instanceof HTMLButtonElement && event.detail < 2) press(target);
   const isPlain = !event.ctrlKey && !event.metaKey && !event.shiftKey;
   if (target instanceof HTMLAnchorElement && isPlain && preview(target)) event.preventDefault();

@@ -7,7 +7,7 @@ import { change } from "./update.js";
 const list = document.getElementById("files");
 export const message = document.getElementById("message");
 
-/** What the page lists. Both are empty for a search in all buckets. */
+/** The bucket and folder that the page lists. Both are empty for a search in all buckets. */
 export const bucket = list?.dataset["bucket"] ?? "";
 export const folder = decodeURIComponent(list?.dataset["folder"] ?? "");
 
@@ -61,7 +61,7 @@ export async function refresh() {
     .catch(() => "");
   const newer = new DOMParser().parseFromString(text, "text/html").getElementById("files");
   if (!list || !newer) return;
-  // A row may show another file afterwards.
+  // A row may show another object afterwards.
   const names = new Set(selected().map(({ name }) => name));
   showLocalTimes(newer);
   change(list, newer);

@@ -1,16 +1,16 @@
 import { Bucket, CaskError } from "../../client/cask.ts";
 import { errorIn, NodeRequests } from "../../client/node-requests.ts";
 
-/** Browsers open six connections to a host. The others are for the list and for previews. */
+/** Browsers open six connections to a host. This limit leaves two for the listing and for previews. */
 export const REQUESTS_CONCURRENCY = 4;
 
 /** A request fails if neither side sends anything for this time. */
 const SILENCE_MAX_MS = 120_000;
 
-/** The node copies a file to restore it, and sends nothing meanwhile. */
+/** The node copies an object to restore it, and sends nothing meanwhile. */
 export const RESTORE_MAX_MS = 3_600_000;
 
-/** Pauses before a request is repeated: if only its connection broke, and if the node asks for it. */
+/** The delays before retrying a request whose connection broke. */
 const BROKEN_RETRY_MS = [250, 500, 1_000];
 const BUSY_RETRY_MS = [1_000, 2_000, 4_000, 8_000, 15_000];
 const BUSY_STATUSES = [408, 429, 502, 503, 504];
@@ -49,7 +49,7 @@ export async function problemOf(answer) {
   return new Refusal(answer.status, await answer.text()).message;
 }
 
-/** 0 if the node did not answer. @param {unknown} error */
+/** Returns the HTTP status of an error, or 0 if the node did not answer. @param {unknown} error */
 export function statusOf(error) {
   return error instanceof Refusal ? error.status : 0;
 }

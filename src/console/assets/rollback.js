@@ -19,10 +19,18 @@ const field = /** @type {HTMLInputElement} */ (document.querySelector("[name=as_
 const files = new Bucket(new PageRequests(), bucket);
 let isRunning = false;
 
-/** When each rollback of this page began that is unfinished or has spared files, by its time. @type {Map<string, Date>} */
+/**
+ * Maps the target time of each rollback that is unfinished, or has spared objects, to the start of its first attempt.
+ *
+ * @type {Map<string, Date>}
+ */
 const begun = new Map();
 
-/** Counts the changes, and asks. Only these are undone, and no later ones. @param {string} time */
+/**
+ * Plans a rollback and asks for confirmation. Only the listed changes are undone, and no later ones.
+ *
+ * @param {string} time
+ */
 async function ask(time) {
   message?.focus();
   say("Counting…");
@@ -59,7 +67,7 @@ async function ask(time) {
   );
 }
 
-/** Empty folders don't count. @param {string} time */
+/** Whether the folder had no objects at that time, apart from empty folders. @param {string} time */
 async function wasEmpty(time) {
   for await (const { name } of files.list({ prefix, at: new Date(time) })) if (!name.endsWith("/")) return false;
   return true;

@@ -7,7 +7,7 @@ import { PageRequests, pathOf, REQUESTS_CONCURRENCY, sendPatiently, statusOf } f
 /** Above this size, a file reports its progress, and the page asks first whether its name is in use. */
 export const SMALL_MAX_BYTES = 262_144;
 
-/** Larger files go in parts: replicas are stored meanwhile, and a lost connection loses little. */
+/** Larger files use multipart uploads: replicas are stored meanwhile, and a lost connection loses little. */
 const WHOLE_MAX_BYTES = 64 * 2 ** 20;
 
 const maxBytes = Number(document.getElementById("upload")?.dataset["max"]);
@@ -46,7 +46,7 @@ export async function abandon(chosen) {
 /** One attempt to store a file. */
 export class Transfer {
   sentBytes = 0;
-  /** Of those, the bytes that have their replicas. */
+  /** How many of the sent bytes are replicated. */
   storedBytes = 0;
   /** Why nothing is sent at the moment, or "". */
   waitingBecause = "";
@@ -67,7 +67,7 @@ export class Transfer {
     this.condition = chosen.isReplacing ? {} : { "if-none-match": "*" };
   }
 
-  /** Resolves with false if another file has the name. */
+  /** Resolves with false if another object has the key. */
   async run() {
     const { file, isReplacing, isRepeated, parts } = this.chosen;
     const isWhole = file.size <= Math.min(maxBytes, WHOLE_MAX_BYTES);

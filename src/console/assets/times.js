@@ -1,9 +1,9 @@
-/** As a field of the type datetime-local needs it. @param {Date} date */
+/** Formats a date for an input of the type datetime-local. @param {Date} date */
 export function localValue(date) {
   return new Date(date.getTime() - 60_000 * date.getTimezoneOffset()).toISOString().slice(0, 19);
 }
 
-/** "UTC", "UTC-8", "UTC+5:30". @param {Date} date */
+/** Returns the browser's time zone at a date, such as "UTC", "UTC-8" or "UTC+5:30". @param {Date} date */
 export function zoneAt(date) {
   const offset = date.getTimezoneOffset();
   const hours = Math.floor(Math.abs(offset) / 60);

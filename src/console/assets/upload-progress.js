@@ -4,7 +4,7 @@ import { formatFiles } from "./words.js";
 
 /** @import { Transfer } from "./store-file.js" */
 
-/** The speed is that of this time. */
+/** The throughput is averaged over this period. */
 const RECENT_MS = 10_000;
 
 /** Shows how far uploads are, how fast, and what large files are waiting for. */

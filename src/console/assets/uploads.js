@@ -24,14 +24,14 @@ const start = () => ({
   bytes: 0,
   endedBytes: 0,
   failuresInARow: 0,
-  /** The last one is next. */
+  /** The queued files, in reverse order. */
   waiting: /** @type {Chosen[]} */ ([]),
   running: /** @type {Set<Transfer>} */ (new Set()),
   stored: /** @type {Chosen[]} */ ([]),
-  /** The name is in use, and nobody was asked yet. */
+  /** The files whose object key is taken. The user has not been asked about overwriting yet. */
   existing: /** @type {Chosen[]} */ ([]),
   failed: /** @type {{ chosen: Chosen, problem: string }[]} */ ([]),
-  /** Its reason is the problem of all files that are left. */
+  /** Stops the uploads. Its abort reason is reported for each remaining file. */
   stopping: new AbortController(),
   progress: new UploadProgress(),
   timer: 0,

@@ -5,7 +5,7 @@ export function formatFiles(count) {
   return formatCount(count, "object");
 }
 
-/** The name of one file, or the number of several. @param {{ name: string }[]} files */
+/** Returns the key of a single object, or the number of several. @param {{ name: string }[]} files */
 export function namesOf(files) {
   return files.length === 1 && files[0] ? files[0].name : formatFiles(files.length);
 }

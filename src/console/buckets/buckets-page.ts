@@ -9,7 +9,7 @@ import { heading, query } from "./files-page.ts";
 interface ListedBucket extends BucketTotals {
   /** Null if the viewer may not see the settings. */
   readonly summary: BucketSummary | null;
-  /** The viewer may list only these, and sees no totals. */
+  /** The viewer may list only these prefixes, and sees no totals. */
   readonly prefixes?: readonly string[];
 }
 

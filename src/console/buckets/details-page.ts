@@ -44,15 +44,15 @@ export interface DetailsPage {
   readonly publicRead: (acl: Acl | undefined) => Reach;
   readonly hasObjectLock: boolean;
   readonly offers: (form: FileAction) => boolean;
-  /** Buckets in which the request may add files. */
+  /** Buckets in which the request may add objects. */
   readonly targets: readonly string[];
-  /** Of the first parts; a text says why they are unknown. Null if the request may not see nodes. */
+  /** The replicas of each of the first parts, or why they are unknown. Null if the viewer may not inspect nodes. */
   readonly replicas: ReadonlyArray<FoundReplicas | string> | null;
   readonly done?: FileAction | undefined;
   readonly refused?: Rejection;
 }
 
-/** For a name that shows no file any more. */
+/** The details page of an object that has no current version. */
 export function deletedPage(
   place: Pick<ObjectVersion, "bucket" | "name">,
   { history, offers, refused }: Pick<DetailsPage, "history" | "offers"> & Partial<Pick<DetailsPage, "refused">>,

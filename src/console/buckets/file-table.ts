@@ -8,16 +8,18 @@ import { pathTo } from "../../protocol/routes.ts";
 import { objectBadge } from "../access-table.ts";
 import { time } from "../time.ts";
 
-/** Browsers lay out only the groups that are visible. style.css has their height. */
+/**
+ * The number of rows in each `tbody`. Browsers lay out only the groups that are visible. style.css has their height.
+ */
 const GROUP_ROWS = 50;
 
-/** With a dash: descending. */
+/** The sort orders. A leading dash means descending. */
 export const ORDERS = ["name", "-name", "size", "-size", "time", "-time"] as const;
 export type Order = (typeof ORDERS)[number];
 
 export interface Entry {
   readonly name: string;
-  /** Null for a folder. */
+  /** The object's attributes, or null for a folder. */
   readonly file: (Pick<ObjectVersion, "sizeBytes"> & Pick<ObjectDetails, "modifiedMs" | "type" | "acl">) | null;
 }
 
@@ -29,12 +31,12 @@ export interface FileTable {
   readonly bucket: string;
   readonly entries: readonly Entry[];
   readonly mayWrite: boolean;
-  /** Whether the request may see the details of files, and deleted ones. */
+  /** Whether the viewer may see object details and deleted objects. */
   readonly mayInspect?: boolean;
   readonly publicRead?: ((entry: Entry) => Reach) | undefined;
-  /** Names are shown without it. */
+  /** The prefix that is left out of the displayed keys. */
   readonly folder?: string;
-  /** True for files that were deleted and can be restored. */
+  /** True for objects that were deleted and can be restored. */
   readonly isDeleted?: boolean;
   readonly canSelect?: boolean;
   readonly sorting?: { readonly order: Order; readonly linkTo: (order: Order) => string };
@@ -53,7 +55,7 @@ export async function fileTable(table: FileTable): Promise<Html> {
 ${groups}</table>`;
 }
 
-/** `first`: the order that people most likely want. */
+/** Renders a column header. `first` is the sort order that the first click selects. */
 function column(title: string, first: Order, { sorting }: FileTable): Html {
   if (!sorting) return html`<th scope="col">${title}</th>`;
   const { order, linkTo } = sorting;

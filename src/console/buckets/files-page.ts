@@ -13,22 +13,22 @@ export interface FilesPage extends Pick<FileTable, "bucket" | "entries" | "mayWr
   readonly next: string | null;
   readonly isDeleted: boolean;
   readonly maxUploadBytes: number;
-  /** Null for a key that is for a part of the bucket. */
+  /** The bucket's properties, or null if the viewer may not see its settings. */
   readonly summary: BucketSummary | null;
   readonly mayAdd: boolean;
-  /** Whether the request may see deleted files. */
+  /** Whether the request may see deleted objects. */
   readonly mayInspect: boolean;
 }
 
 export interface Search {
   readonly text: string;
-  /** False: names begin with the text. */
+  /** Whether the text may occur anywhere in an object key. Otherwise it is a prefix. */
   readonly isAnywhere: boolean;
-  /** By default, all buckets. */
+  /** The folder to search. By default, all buckets are searched. */
   readonly within?: { readonly bucket: string; readonly folder: string };
 }
 
-/** For scripts, which also move the focus here. */
+/** The element in which scripts show their messages, and to which they move the focus. */
 export const MESSAGE = html`<div id="message" role="status" tabindex="-1"></div>`;
 
 export async function searchPage(
@@ -134,7 +134,7 @@ function toolbar({ entries, next, isDeleted, mayWrite }: FilesPage): Html {
 ${!isDeleted && button("archive", "Download")}${mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"))}</div>`;
 }
 
-/** With a search for names, or for the key of a blob. */
+/** Renders a page heading with a search form for object keys and blob hashes. */
 export function heading(title: Html, { text, isAnywhere, within }: Search): Html {
   const label = within ? "Search in this folder" : "Object key or blob hash";
   return html`

@@ -20,7 +20,7 @@ export function versioningIn(fields: URLSearchParams): Partial<BucketSettings> {
   throw new CaskError("BAD_REQUEST", "versioning: expected Enabled or Suspended");
 }
 
-/** A form changes one rule, so the others keep all that a client of S3 has set. */
+/** A form changes one rule, so the others keep all that an S3 client has set. */
 export function lifecycleIn(fields: URLSearchParams, { lifecycle }: BucketSettings): Partial<BucketSettings> {
   const former = lifecycle?.rules ?? [];
   const action = ["enable", "disable", "remove"].find((each) => fields.has(each));
@@ -33,7 +33,7 @@ export function lifecycleIn(fields: URLSearchParams, { lifecycle }: BucketSettin
   return { lifecycle: rules.length > 0 ? { ...lifecycle, rules } : undefined };
 }
 
-/** Encoded, because forms change line ends. */
+/** Returns a rule's id as a form value. It is encoded because forms change line endings. */
 export function fieldOfRule({ id }: LifecycleRule): string {
   return encodeURIComponent(id.toWellFormed());
 }

@@ -18,7 +18,7 @@ export const VERSION_ACTIONS = ["hold", "release", "retention", "delete-version"
 export type VersionAction = (typeof VERSION_ACTIONS)[number];
 
 export interface FileHistory {
-  /** The latest first. */
+  /** The object's versions, the latest first. */
   readonly versions: readonly ListedVersion[];
   readonly hasMore: boolean;
 }
@@ -33,7 +33,7 @@ export function lockText({ retention, legalHold }: Lock): Html | null {
   return html`${retention.mode.toLowerCase()} until ${time(retention.untilMs)}${legalHold && ", legal hold"}`;
 }
 
-/** `currentId`: the version that the name shows. */
+/** Renders the table of an object's versions. `currentId` identifies the current one. */
 export function historySection(
   place: Place,
   { versions, hasMore }: FileHistory,

@@ -34,7 +34,7 @@ function ruleItem(page: SettingsPage, rule: EventRule, number: number): Html {
   return html`<div><p><b>${target}</b> ${!page.webhooks.includes(target) && html`<span class="tag bad">not in CASK_WEBHOOKS</span>`} gets ${events.join(", ")} for <code>${prefix}*${suffix}</code></p>${settingsForm(page, "notifications", remove)}</div>`;
 }
 
-/** Rules need not have an id. */
+/** Identifies a rule in a form by its hash, because rules need not have an id. */
 function fieldOf(rule: EventRule): string {
   return hash("sha1", textOfRule(rule));
 }

@@ -8,14 +8,14 @@ import { detailsPath, download } from "./history-page.ts";
 
 /** Changes that followed each other without a pause. */
 export interface Moment {
-  /** Of the first one. */
+  /** The time of the first change. */
   readonly atMs: number;
   readonly names: Set<string>;
 }
 
 export interface PastEntry {
   readonly name: string;
-  /** Missing for a folder. */
+  /** The object's version. A folder has none. */
   readonly file?: EarlierObject;
   readonly change?: ChangedObject["change"] | "changed";
 }
@@ -28,9 +28,9 @@ export interface PastPage {
   readonly isPresent: boolean;
   readonly keptSinceMs: number;
   readonly entries: readonly PastEntry[];
-  /** The next page begins after this name. */
+  /** The next page begins after this object key. */
   readonly after: string | undefined;
-  /** The latest first. */
+  /** The recent bursts of changes, the latest first. */
   readonly moments: readonly Moment[];
   /** Why marks or moments are missing. */
   readonly problem: string | undefined;

@@ -11,15 +11,15 @@ import { ALGORITHM, KMS } from "../../serving/rules/encryption.ts";
 import { tagsOf } from "../../serving/rules/tags.ts";
 import { indented, tagFields } from "../controls.ts";
 
-/** Each has a form of its own, so that saving one leaves the others as they are. */
+/** Each topic has a form of its own, so that saving one leaves the others as they are. */
 export type Topic = "access" | "block" | "ownership" | "tags" | "expiry" | "quota" | "cache" | "cors";
 
-/** The first is offered for an empty field. */
+/** Maps unit names to their sizes. The first unit is preselected for an empty field. */
 export type Units = ReadonlyMap<string, number>;
 export const TIME_UNITS: Units = new Map(Object.entries({ days: 86_400, hours: 3_600, minutes: 60, seconds: 1 }));
 export const BYTE_UNITS: Units = new Map(Object.entries({ GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, bytes: 1 }));
 
-/** Each rule has these fields once, in the order of the rules. Its methods are in `methods<index>`. */
+/** Each CORS rule has these fields once, in the order of the rules. Its methods are in `methods<index>`. */
 const RULE_FIELDS = ["id", "origins", "headers", "exposed", "max_age"];
 
 /** Returns what the forms show for these settings. */
@@ -52,7 +52,7 @@ export function fieldsOf(settings: BucketSettings): URLSearchParams {
   return fields;
 }
 
-/** In the largest unit that shows it exactly. */
+/** Returns the form fields for an amount, in the largest unit that shows it exactly. */
 function amountFields(name: string, value: number | null, units: Units): Record<string, string> {
   if (value === null) return {};
   const [unit = "", size = 1] = [...units].find(([, each]) => value % each === 0) ?? [];
@@ -112,7 +112,7 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   if (publicPrefixes.length === 0 || publicPrefixes.some((prefix) => /[*?]/.test(prefix))) {
     throw invalid("enter the public prefixes, without * and ?");
   }
-  // Clients of S3 see the same setting as a policy.
+  // S3 clients see the same setting as a policy.
   const Resource = publicPrefixes.map(
     (prefix) => `arn:aws:s3:::${bucket}/${prefix.replaceAll(/\$(?=\{)/g, "$${$$}")}*`,
   );
@@ -122,7 +122,10 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   return { acl: "private", publicPrefixes, policy };
 }
 
-/** Returns the texts of each rule that has a site, or else a method. Reads one more than a bucket may have. */
+/**
+ * Returns the fields of each CORS rule with an origin or a method. Reads one rule beyond the limit, so that an excess
+ * is noticed.
+ */
 export function ruleFields(fields: URLSearchParams) {
   const columns = RULE_FIELDS.map((name) => fields.getAll(name));
   return fields
@@ -145,7 +148,7 @@ function rulesIn(fields: URLSearchParams): CorsRule[] {
   const words = (text: string) => text.split(/[\s,]+/).filter((word) => word !== "");
   const rules = ruleFields(fields).map(({ id, origins, methods, headers, exposed, maxAge }) => {
     if (!/^\d{0,9}$/.test(maxAge)) throw invalid(`${maxAge} is not a number of seconds`);
-    // Browsers send nothing else, so such a rule would never apply.
+    // An Origin header has only a scheme, host and port, so a rule with anything else would never apply.
     const site = words(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
     if (site !== undefined)
       throw invalid(`${site} is not an origin: write it like https://example.com, without a path`);

@@ -17,7 +17,7 @@ export interface SettingsPage extends BucketTotals {
   readonly anonymous: BucketAccess;
   /** What gives anonymous clients access, apart from the bucket's settings. */
   readonly openedBy: "no keys" | "anonymous key" | null;
-  /** CASK_S3_API_ORIGINS */
+  /** The server's default CORS origins (CASK_S3_API_ORIGINS). */
   readonly s3Origins: readonly string[];
   readonly webhooks: readonly string[];
   readonly hasMasterKey: boolean;
@@ -33,9 +33,9 @@ export interface SettingsSection {
   readonly title: string;
   /** What the viewer needs to see the section. */
   readonly shownBy: Action;
-  /** What happens at the limit. */
+  /** A badge that warns of the setting's effect, such as "deletes objects". */
   readonly effect?: Html;
-  /** What holds now. */
+  /** Describes the current value of the setting. */
   readonly state: (page: SettingsPage) => Html | string;
   /** Tables and lists that follow the state. */
   readonly details?: (page: SettingsPage) => Html | false;
@@ -57,12 +57,12 @@ export function mayChange({ may }: Pick<SettingsPage, "may">, topic: SettingsTop
   return SETTINGS_ACTIONS[topic].every(may);
 }
 
-/** Returns nothing for a viewer who may not send it. */
+/** Wraps controls in a topic's form. Returns false for a viewer who may not submit it. */
 export function settingsForm(page: SettingsPage, topic: SettingsTopic, content: Html): Html | false {
   return mayChange(page, topic) && html`<form method="post" action="?settings=${topic}#${topic}">${content}</form>`;
 }
 
-/** `stored`: what the forms show unless they were rejected. */
+/** Renders a section. Its form shows the `stored` values, or the user's input if that was just rejected. */
 export function settingsSection(section: SettingsSection, page: SettingsPage, stored: URLSearchParams): Html {
   const { topic, title, effect, state, details, editor } = section;
   const refused = page.refused?.topic === topic ? page.refused : undefined;

@@ -14,7 +14,7 @@ import { Viewers } from "./viewers.ts";
 
 const UPDATE_EVERY_MS = 2_000;
 
-/** Each section has the id under which it is here. */
+/** The dashboard's sections, by the id of their HTML element. */
 const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
   health: healthSection,
   nodes: ofCluster("nodes", nodesSection),
@@ -24,7 +24,7 @@ const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
   operations: ({ status }) => operations(status),
 };
 
-/** The element stays, so that a live update can fill it when another node joins. */
+/** Hides a section on a single node. The element stays, so that a live update can fill it when another node joins. */
 function ofCluster(id: string, section: (snapshot: Snapshot) => Html) {
   return (snapshot: Snapshot) =>
     isOnlyNode(snapshot.status) ? html`<section id="${id}" hidden></section>` : section(snapshot);

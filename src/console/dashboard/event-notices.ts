@@ -2,7 +2,7 @@ import { formatCount, formatSeconds } from "../../core/format.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import type { Status } from "../../serving/status/status.ts";
 
-/** A backlog of this age is mentioned also without an error, and then counts as a problem. */
+/** A backlog of this age gets a warning, even if the webhook has reported no error. */
 const LATE_SECONDS = 60;
 const STUCK_SECONDS = 900;
 

@@ -17,7 +17,7 @@ const SILENT = "This node does not report its state. It is very busy, or has an 
 const HEADLINES = { good: "Healthy", warn: "Needs attention", bad: "Action needed" } as const;
 
 interface ShownNotice extends Notice {
-  /** The nodes that report it about themselves. */
+  /** The nodes that report this notice about themselves. */
   readonly from: readonly ShownNode[];
 }
 
@@ -104,7 +104,7 @@ function allNotices(snapshot: Snapshot): ShownNotice[] {
   return all.length === 0 ? [{ ...allIsWell(status, recoveryOfAll(snapshot)), from: [] }] : bySeverity(all);
 }
 
-/** Combines what several nodes report, with other numbers. */
+/** Combines notices of several nodes that differ only in their numbers. */
 function grouped(notices: readonly ShownNotice[]): ShownNotice[] {
   const groups = Map.groupBy(notices, ({ level, text }) => level + text.replaceAll(/\d+/g, ""));
   return [...groups.values()].map((group) => ({

@@ -85,7 +85,7 @@ ${cell("Requests per minute", formatNumber(countIn(recent)))}
 ${cell("Median time", median === null ? "–" : formatMs(median))}`;
 }
 
-/** `share`: from 0 to 1. The text beside it says the same. */
+/** Draws a bar for a `share` from 0 to 1. Screen readers skip it, because the text beside it says the same. */
 export function bar(share: number): Html {
   const width = Math.round(100 * Math.min(1, Math.max(0, share)));
   return html`<svg class="bar${share > 0.9 ? " full" : ""}" viewBox="0 0 100 8" preserveAspectRatio="none" aria-hidden="true"><rect width="100" height="8"/><rect class="part" width="${width}" height="8"/></svg>`;

@@ -8,7 +8,7 @@ import { aboutAuditLog, aboutEvents } from "./event-notices.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 
-/** What every node can see. */
+/** Returns the notices about the cluster, which every node can derive. */
 export function clusterNotices(status: Status): Notice[] {
   return [
     ...aboutWriters(status),
@@ -20,17 +20,17 @@ export function clusterNotices(status: Status): Notice[] {
   ];
 }
 
-/** Until then, this node may know only some files, buckets and backups. */
+/** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */
 export function isFetchingNames({ names, members }: Status): boolean {
   return !names.complete && members.length > 0;
 }
 
-/** False for random UUIDs. */
+/** Whether a node's id was chosen by a person, rather than being a random UUID. */
 export function hasName(uuid: string): boolean {
   return !/^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(uuid);
 }
 
-/** What only the node itself knows. */
+/** Returns the notices that only this node can report about itself. */
 export function ownNotices(status: Status): Notice[] {
   return [
     ...aboutNode(status),
@@ -49,7 +49,7 @@ export function bySeverity<T extends Notice>(notices: readonly T[]): T[] {
   return notices.toSorted((a, b) => order.indexOf(a.level) - order.indexOf(b.level));
 }
 
-/** For a cluster without any other notice. */
+/** Returns the notice for a cluster without any other notice. */
 export function allIsWell({ repair }: Status, recovering: readonly string[] = []): Notice {
   const known = repair.reconcile.missingCopies !== null;
   if (known && recovering.length > 0) {

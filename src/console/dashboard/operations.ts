@@ -28,7 +28,7 @@ const WORK: Readonly<Record<string, string>> = {
 
 type WorkerStatus = Status["workers"][number];
 
-/** The node asks for the secret when a button is pressed first. */
+/** Renders the maintenance section. The node asks for the secret the first time that a button is pressed. */
 export function operations(status: Status): Html {
   const { workers, repair, members } = status;
   const gone = members.filter(({ state }) => state === "dead" || state === "left");

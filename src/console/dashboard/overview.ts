@@ -31,7 +31,7 @@ export interface Snapshot {
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
   readonly ended?: EndedTotals;
-  /** Missing until this node has all metadata. */
+  /** The cluster's capacity. It is missing until this node has all metadata. */
   readonly space?: ClusterSpace | undefined;
 }
 
@@ -47,7 +47,7 @@ export async function takeConclusiveSnapshot(context: StatusContext): Promise<Sn
   }
 }
 
-/** Asks all live nodes. */
+/** Collects the dashboard's data from all live nodes. */
 export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
   const status = statusJson(context);
   const survey = await takeSurvey(context);
@@ -108,12 +108,14 @@ function shown({ uuid, base_url, zone }: Pick<Status["node"], "uuid" | "base_url
   return { uuid, name: nameOf(uuid), baseUrl: base_url, zone };
 }
 
-/** CASK_UUID if it was chosen by a person. Otherwise from its beginning, which `cask status` shows, too. */
+/**
+ * Returns a node's display name: CASK_UUID if a person chose it, or else the beginning that `cask status` shows too.
+ */
 export function nameOf(uuid: string): string {
   return hasName(uuid) ? uuid : `node-${uuid.slice(0, 8)}`;
 }
 
-/** Replication, repair and draining don't apply to such a node. */
+/** Whether the node runs alone with one replica, so that replication, repair and draining don't apply. */
 export function isOnlyNode({ members, replication }: Status): boolean {
   return members.length === 0 && replication.wanted === 1;
 }

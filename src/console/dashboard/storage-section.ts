@@ -9,7 +9,7 @@ const BUCKETS_MAX_COUNT = 6;
 
 interface Share {
   readonly name: Html | string;
-  /** Null: unknown. */
+  /** The size of the share, or null if it is unknown. */
   readonly amount: number | null;
   readonly text: string;
 }

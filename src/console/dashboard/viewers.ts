@@ -14,7 +14,7 @@ export class Viewers {
     return this.responses.size;
   }
 
-  /** Throws OVERLOADED. */
+  /** Starts an event stream. Throws OVERLOADED if there are too many viewers. */
   add(res: ServerResponse): void {
     if (this.count >= VIEWERS_MAX_COUNT) {
       throw new CaskError("OVERLOADED", `${VIEWERS_MAX_COUNT} dashboards are open on this node; use another node`);

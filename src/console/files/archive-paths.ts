@@ -1,4 +1,7 @@
-/** Names are not paths. No entry may leave the folder into which the archive is unpacked. */
+/**
+ * Turns an object key into a safe path. A key may contain `..`, backslashes or a drive letter, with which an entry
+ * could escape from the folder into which the archive is unpacked.
+ */
 export function safePath(name: string): string {
   const parts = name
     .replaceAll("\\", "_")

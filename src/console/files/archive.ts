@@ -19,10 +19,10 @@ import { type List, stepsOf } from "./long-lists.ts";
 const FILES_MAX_COUNT = 65_000;
 const SELECTION_MAX_BYTES = 2 * 2 ** 20;
 
-/** Each archive keeps the names of its files in memory until its end. */
+/** Limits concurrent downloads, because each archive keeps all its object keys in memory until it ends. */
 const ARCHIVES = new Semaphore("downloads of archives", 8, 0);
 
-/** Files and folders of a bucket. Their names, and those in the archive, follow `prefix`. */
+/** The selected objects and folders. Their names are relative to `prefix`, here and in the archive. */
 interface Selection {
   readonly bucket: string;
   readonly prefix: string;
@@ -55,7 +55,10 @@ export async function answerArchive(exchange: FileExchange, bucket: string, quer
   });
 }
 
-/** JSON in a form, because browsers save only the response to a form without holding it in memory. */
+/**
+ * The selection comes as JSON in a form, because browsers save only the response to a form without holding it in
+ * memory.
+ */
 async function selectionIn({ context, req }: FileExchange): Promise<Pick<Selection, "files" | "folders">> {
   const form = new URLSearchParams((await readBytes(req, SELECTION_MAX_BYTES, context)).toString("utf8"));
   assertKnown("field", form.keys(), ["selection"]);
@@ -107,7 +110,7 @@ async function namesIn(
   return names;
 }
 
-/** Rejects if a file can't be read: an archive that ends is complete. */
+/** Yields the ZIP entries. Rejects if an object can't be read, so that an archive which ends normally is complete. */
 async function* entriesOf(
   { context: { objects, accessTimes }, req }: FileExchange,
   { bucket, prefix }: Selection,
@@ -116,13 +119,13 @@ async function* entriesOf(
 ) {
   const paths = new ArchivePaths([...names.keys()].map((name) => name.slice(prefix.length)));
   for (const [name, id] of names) {
-    await turn(); // files in the cache need no other wait
+    await turn(); // objects in the cache need no other wait
     const current = await objects.find(bucket, name).catch(ignoring("NOT_FOUND"));
     // An object that was deleted since it was listed may have been renamed, so it must not be left out.
     const version = current ?? (await objects.history.findKept({ bucket, name, id }));
     const lastModified = new Date(version.details.modifiedMs);
     const wanted = name.slice(prefix.length);
-    // Clients of S3 store an empty folder that way.
+    // S3 clients store an empty folder that way.
     if (name.endsWith("/") && version.sizeBytes === 0) {
       if (wanted !== "") yield { name: safePath(wanted.slice(0, -1)), lastModified };
       continue;

@@ -27,7 +27,7 @@ const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: FileExchange): Promise<void> {
-  context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of a file
+  context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of an object
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
@@ -44,7 +44,9 @@ export async function createBucket({ context, req, res }: FileExchange): Promise
   redirect(res, pathTo("bucket", bucket));
 }
 
-/** `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only a key for this bucket. */
+/**
+ * `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only an access key for this bucket.
+ */
 export async function makeBucket({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {
   context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   assertKnown("parameter", query.keys(), ["create"]);

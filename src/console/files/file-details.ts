@@ -28,12 +28,12 @@ import { confirmationPage, correctable, tagFields } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
 import { changeVersion } from "./version-forms.ts";
 
-/** Each part needs a request to all nodes. */
+/** Limits the parts whose replicas are shown, because each needs a request to all nodes. */
 const PARTS_MAX_COUNT = 5;
 
 const VERSIONS_MAX_COUNT = 100;
 
-/** What each form needs for the file of the page. */
+/** What each form needs for the object of the page. */
 const NEEDED: Readonly<Record<(typeof FILE_ACTIONS)[number], Action>> = {
   copy: "s3:GetObject",
   move: "s3:DeleteObject",
@@ -49,7 +49,7 @@ const NEEDED: Readonly<Record<(typeof FILE_ACTIONS)[number], Action>> = {
 
 type Place = Pick<ObjectVersion, "bucket" | "name">;
 
-/** `/files/<bucket>/?details=<name>`: GET shows the file, and POST carries out a form of that page. */
+/** `/files/<bucket>/?details=<name>`: GET shows the object, and POST carries out a form of that page. */
 export async function answerDetails(exchange: FileExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   const place = { bucket, name: query.get("details") ?? "" };
@@ -185,7 +185,7 @@ async function setTags({ context: { objects } }: FileExchange, { bucket, name }:
   });
 }
 
-/** A move is a copy, and then a deletion if the file still has the copied content. */
+/** A move is a copy, and then a deletion if the object still has the copied content. */
 async function copy({ context, req, res }: FileExchange, from: Place, to: Place, isMove: boolean): Promise<void> {
   const { access, objects } = context;
   const caller = access.callerOf(req);

@@ -20,10 +20,10 @@ import { blobPage, filesPage, type Search, searchPage } from "../buckets/files-p
 import { addressOf, redirect, s3AddressOf, sendPage } from "../routes.ts";
 import { type List, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } from "./long-lists.ts";
 
-/** Files of each bucket that a search in all buckets shows. */
+/** The most objects that a search shows from each bucket. */
 const FOUND_MAX_COUNT = 100;
 
-/** `names`: the buckets that the request may read. */
+/** Shows the bucket list or search results. `names` are the buckets that the viewer may read. */
 export async function showBuckets(
   exchange: FileExchange,
   names: readonly string[],
@@ -42,7 +42,7 @@ export async function showBuckets(
   const caller = access.callerOf(req);
   const totals = new Map(objects.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
-  // the bucket of a key may have no files yet
+  // the bucket of a key may have no objects yet
   const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
   // Administrators must find a bucket whose policy denies them everything.
   const shownNames = caller.key && administersAll(caller.key) ? objects.buckets.list() : names;
@@ -81,7 +81,7 @@ export async function showFiles(
 ): Promise<void> {
   const prefix = query.get("prefix") ?? "";
   const name = query.get("after");
-  // Files may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
+  // Objects may be named like a hash. Blobs are not shown here: the credentials may be for this bucket only.
   if (keyIn(prefix) && (await list({ from: "", limit: 1 })).last === "") {
     return redirect(res, `${pathTo("buckets")}?prefix=${prefix}`);
   }
@@ -120,7 +120,7 @@ export async function showSearch(exchange: FileExchange, bucket: string, query: 
   redirect(exchange.res, `${pathTo("bucket", bucket)}?${new URLSearchParams({ prefix })}`);
 }
 
-/** Shows the first files of each bucket that match, or the blob with this key. */
+/** Shows the first objects of each bucket that match, or the blob with this hash. */
 async function search({ context, req, res }: FileExchange, asked: Search, buckets: readonly string[]): Promise<void> {
   const { access, objects } = context;
   const caller = access.callerOf(req);
@@ -173,7 +173,7 @@ function summaryOf(
   };
 }
 
-/** What a table of files shows and offers. */
+/** What a table of objects shows and offers. */
 function rightsIn({ access }: FilesContext, caller: Caller, bucket: string, folder: string) {
   const anonymous = new EffectiveAccess(access, bucket);
   return {

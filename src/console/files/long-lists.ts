@@ -5,16 +5,19 @@ import type { Listing } from "../../metadata/store/lists.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { type Entry, entryOf, type Order } from "../buckets/file-table.ts";
 
-/** Entries that are read at once. Other requests go on after that. */
+/** The number of entries to read before yielding to other requests. */
 const STEP_COUNT = 500;
 
-/** Names have no index for other orders or for their parts, so each such page reads the whole folder. */
+/**
+ * Limits the entries that one page scans. No index serves other sort orders or substring searches, so these read the
+ * whole folder.
+ */
 export const SCANNED_MAX_COUNT = 200_000;
 
 /** Reads a part of one list. */
 export type List = (part: Pick<ListQuery, "from" | "limit">) => Promise<Listing>;
 
-/** A position in a list. `rank`: see `rankOf`. */
+/** A position in a sorted listing. `rankOf` defines the rank. */
 export interface Position {
   readonly name: string;
   readonly rank: number;
@@ -22,7 +25,7 @@ export interface Position {
 
 export interface EntriesPage {
   readonly entries: readonly Entry[];
-  /** The next page begins after it. Null at the end of the list. */
+  /** The position after which the next page begins, or null at the end of the listing. */
   readonly last: Position | null;
 }
 
@@ -76,7 +79,7 @@ export async function sortedPage(
   throw new CaskError("TOO_LARGE", `more than ${count} entries can't be sorted: search for a prefix first`);
 }
 
-/** Lower ones come first. Names decide among equal ones. */
+/** Returns an entry's sort value. Lower ranks come first, and object keys break ties. */
 function rankOf({ file }: Entry, order: Order): number {
   if (!file) return Number.MIN_SAFE_INTEGER;
   const value = order.endsWith("size") ? file.sizeBytes : order.endsWith("time") ? file.modifiedMs : 0;

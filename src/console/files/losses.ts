@@ -3,7 +3,7 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import type { FilesContext } from "../../serving/context.ts";
 import { SCANNED_MAX_COUNT, stepsOf } from "./long-lists.ts";
 
-/** Returns the files that new settings would delete at once, or null if there certainly are none. */
+/** Returns the objects that new settings would delete at once, or null if there certainly are none. */
 export async function lossBy(
   { objects, clock }: FilesContext,
   bucket: string,
@@ -60,12 +60,12 @@ export async function lossByRule(
   return loss.files === 0 && loss.isComplete && !hasOld ? null : loss;
 }
 
-/** The files that a setting would delete at once. */
+/** The objects that a setting would delete at once. */
 export interface Loss {
   readonly files: number;
   readonly bytes: number;
-  /** False if the bucket has too many files to look at all. */
+  /** False if the bucket has too many objects to look at all. */
   readonly isComplete: boolean;
-  /** A rule may also delete old versions, which are not counted. */
+  /** A rule may also delete noncurrent versions, which are not counted. */
   readonly hasOld?: boolean;
 }

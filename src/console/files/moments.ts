@@ -5,13 +5,13 @@ import type { ListQuery } from "../../objects/lookup.ts";
 import type { History } from "../../objects/versions/history.ts";
 import type { Moment } from "../buckets/past-page.ts";
 
-/** Versions have no index by time, so the page reads all of a folder. */
+/** Limits the versions that the page scans. They have no index by time, so it must read all in the folder. */
 export const VERSIONS_MAX_COUNT = 20_000;
 const STEP_COUNT = 500;
 const MOMENTS_MAX_COUNT = 20;
 const PAUSE_MS = 1_000;
 
-/** Returns when files below a folder have changed, the latest first. Null if it has too many versions. */
+/** Returns when objects below a folder have changed, the latest first. Null if it has too many versions. */
 export async function momentsIn(history: Pick<History, "list">, visible: ListFilter, bucket: string, prefix: string) {
   const changes: [atMs: number, name: string][] = [];
   let below: Version | undefined;

@@ -11,7 +11,7 @@ import { accessTable } from "../access-table.ts";
 
 const BUCKETS_MAX_COUNT = 2_000;
 
-/** Shows what an access key may do, which need not be stored yet. Null: one that the server refuses. */
+/** Shows what an access key may do, which need not be stored yet. `key` is null if the server does not accept it. */
 export async function keyAccess({ access, objects }: BaseContext, key: AccessKey | null): Promise<Html> {
   if (!key) return html`<p>None: the server does not accept this access key.</p>`;
   const existing = await objects.bucketRequests.list().catch(ignoring("DONT_KNOW"));

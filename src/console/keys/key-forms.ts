@@ -33,7 +33,7 @@ ${select("Permissions in these buckets", "right", fields, PERMISSIONS)}
   );
 }
 
-/** `fields` has the `parent`. */
+/** Renders the form for a new service account. `fields` must name its `parent`. */
 export function accountForm(fields: URLSearchParams, problem?: string): Html {
   return creationForm(
     fields,

@@ -11,7 +11,7 @@ import { time } from "../time.ts";
 
 export type ShownKey = KeyList["keys"][number];
 
-/** `creation`: the form for a new access key, or the setting that it needs. */
+/** Lists the access keys. `creation` is the form for a new one, or the name of the setting that is missing for that. */
 export function keysPage({ keys, needs_old_secret: needsOld }: KeyList, creation: Html | string): Html {
   return html`
 ${needsOld !== null && html`<p class="notice" data-level="${needsOld ? "warn" : "good"}">${oldSecretAdvice(needsOld)}</p>`}

@@ -5,7 +5,7 @@ import type { KeyDecision } from "../../protocol/keys.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { INVALID, indented, input, policyEditor, problemNotice, select } from "../controls.ts";
 
-/** The lower part of the page of access keys. `policies`: their texts by name. */
+/** Renders the lower part of the access keys page. `policies` maps names to policy documents. */
 export function policySections(policies: ReadonlyMap<string, string>): Html {
   const remove = (name: string) =>
     html`<details><summary>Delete…</summary><form action="${pathTo("remove-policy")}" method="post"><p>This can't be undone.</p><button class="danger" name="name" value="${name}">Delete the policy ${name}</button></form></details>`;
