@@ -76,6 +76,7 @@ function guarded(answer: Answer<PeerContext>): Answer {
 export function createRequestHandler(contexts: MainPortContexts): RequestListener {
   const app = createApp(contexts);
   const { files: context, pages, browsers } = contexts;
+  /** `doubt` is the error if the bucket's access settings could not be brought up to date. The request then fails. */
   const handle: (req: IncomingMessage, res: ServerResponse, doubt?: unknown) => void = (req, res, doubt) => {
     const url = req.url as string;
     const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
@@ -105,14 +106,14 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
     const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
     const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");
     const preparing = bucket && req.method !== "OPTIONS" && context.access.prepare(decoded(bucket), isDownload);
-    if (preparing)
-      (isUpload ? countUpload(context, preparing, () => null) : preparing)
-        .then(
-          () => req.destroyed || handle(req, res),
-          (doubt: unknown) => req.destroyed || handle(req, res, doubt),
-        )
-        .catch((error: unknown) => sendRefusal(context, res, error));
-    else handle(req, res);
+    if (!preparing) return handle(req, res);
+    const prepared = isUpload ? countUpload(context, preparing, () => null) : preparing;
+    const handleIfConnected = (doubt?: unknown) => {
+      if (!req.destroyed) handle(req, res, doubt);
+    };
+    prepared
+      .then(() => handleIfConnected(), handleIfConnected)
+      .catch((error: unknown) => sendRefusal(context, res, error));
   };
 }
 

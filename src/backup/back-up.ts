@@ -32,6 +32,7 @@ const FILES_CONCURRENCY = 32;
 const BLOBS_CONCURRENCY = 8;
 /** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
+/** Limits the large transfers of all objects together, because each can buffer three multipart parts. */
 const LARGE_CONCURRENCY = 8;
 const LOCK_RETRY_MS = 2_000;
 
@@ -113,6 +114,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
     const header = await nextHeader(target, catalog, next);
+    // If the lock was lost, a removal may have deleted contents. Failing before the last line stores no snapshot.
     async function* whileLocked() {
       yield* lines;
       await lock.confirm();
@@ -180,12 +182,16 @@ class Backup {
       const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
       return saved && hasVersion ? { ...saved, version: savedVersionOf(line.file) } : saved;
     };
-    const weightOf = (line: BackupLine) =>
-      weightOfSize("file" in line ? line.file.sizeBytes : "old" in line ? Math.max(0, line.old.sizeBytes) : 0);
+    const weightOf = (line: BackupLine) => {
+      if ("file" in line) return weightOfSize(line.file.sizeBytes);
+      return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
+    };
     for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
       this.options.signal?.throwIfAborted();
-      if (saved) this.totals.add(saved);
-      if (saved) yield saved;
+      if (saved) {
+        this.totals.add(saved);
+        yield saved;
+      }
       this.options.onProgress?.(this.contents.sentBytes);
     }
     for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {

@@ -104,6 +104,7 @@ export async function* readContent(target: Target, sha1: string): AsyncGenerator
     yield* verified(chunks, sha1, "KEY_MISMATCH");
   } catch (error) {
     if (!hasCode(error, "STORAGE_FAILED")) throw error;
+    // If the target still lists a snapshot, it works, and the failure concerns only this content.
     for await (const _path of target.list(SNAPSHOTS)) throw new UnreadableContent(sha1, error);
     throw error;
   }

@@ -99,11 +99,7 @@ export function removeOld(
     const catalog = await readCatalog(target);
     const old = await oldSnapshots(target, catalog, rules, options);
     const kept = catalog.filter(({ name }) => !old.includes(name));
-    const named = new KeyTable();
-    for (const { name } of kept) {
-      for await (const saved of readSnapshot(target, name))
-        for (const sha1 of hashesIn(saved)) named.insert(keyOfHex(sha1));
-    }
+    const referenced = await contentsReferencedBy(target, kept);
     await lock.confirm();
     const removed = { kept: kept.length, snapshots: 0, contents: 0 };
     const remove = async (path: string) => {
@@ -111,13 +107,14 @@ export function removeOld(
       lock.check();
       await target.delete(path);
     };
+    // Snapshots go first, so that an interrupted removal leaves none whose contents are missing.
     for (const name of old) {
       await remove(snapshotPath(name));
       removed.snapshots++;
     }
     for await (const path of target.list(CONTENTS)) {
       const key = contentAt(path);
-      if (key === null || named.has(key)) continue;
+      if (key === null || referenced.has(key)) continue;
       await remove(path);
       removed.contents++;
     }
@@ -125,32 +122,34 @@ export function removeOld(
   });
 }
 
+/** Rejects if any snapshot can't be read, because its contents would otherwise look unused and be deleted. */
+async function contentsReferencedBy(target: Target, snapshots: readonly Entry[]): Promise<KeyTable> {
+  const referenced = new KeyTable();
+  for (const { name } of snapshots) {
+    for await (const saved of readSnapshot(target, name)) {
+      for (const sha1 of hashesIn(saved)) referenced.insert(keyOfHex(sha1));
+    }
+  }
+  return referenced;
+}
+
+/** Returns the snapshots that may be removed: no rule keeps them, and no recovery from a loss needs them. */
 async function oldSnapshots(
   target: Target,
   catalog: readonly Entry[],
   rules: readonly KeepRule[],
   { after, onNote }: RemovalOptions,
 ): Promise<string[]> {
-  const at = catalog.findLastIndex(({ name }) => name === (after ?? name));
+  const at = after === undefined ? catalog.length - 1 : catalog.findLastIndex(({ name }) => name === after);
   const last = catalog[at];
   if (!last) return [];
   if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many objects of ${last.previous}`);
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
   const own = made.filter(({ cluster }) => cluster === last.cluster);
-  const losses = own.slice(own.findLastIndex(({ accepted }) => accepted) + 1).filter(({ shrunk }) => shrunk);
-  const held = new Set([last, ...losses].flatMap(({ name, previous }) => [name, previous]));
-  for (const loss of losses) {
-    // A partial snapshot between a loss and its predecessor has the newest of the lost objects.
-    held.add(own.findLast(({ number, shrunk }) => !shrunk && number < loss.number)?.name);
-  }
-  // One with a later time had a wrong clock, or the last one has. It stays, but stands for no period.
-  const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
-  const eligible = own.filter(({ name, shrunk }) => !shrunk && ageMs(name) >= 0);
-  const kept = keptByRules(eligible, rules);
-  const old = own
-    .map(({ name }) => name)
-    .filter((name) => !kept.has(name) && !held.has(name) && ageMs(name) >= YOUNG_MS);
+  const losses = unacceptedLosses(own);
+  const needed = neededForRecovery(own, last, losses);
+  const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
   if (last.isEmpty && old.length > 0) throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
   if (losses.length > 0) {
     onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
@@ -166,6 +165,38 @@ async function oldSnapshots(
     onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
   }
   return old.filter((name) => !larger.includes(name));
+}
+
+/** Returns the snapshots that have shrunk since the operator last accepted a loss. */
+function unacceptedLosses(snapshots: readonly Entry[]): Entry[] {
+  const acceptedAt = snapshots.findLastIndex(({ accepted }) => accepted);
+  return snapshots.slice(acceptedAt + 1).filter(({ shrunk }) => shrunk);
+}
+
+/** Returns the names that stay whatever the rules say: the last snapshot, each loss, and their predecessors. */
+function neededForRecovery(snapshots: readonly Entry[], last: Entry, losses: readonly Entry[]): Set<string> {
+  const needed = new Set<string>();
+  for (const { name, previous } of [last, ...losses]) {
+    needed.add(name);
+    if (previous !== undefined) needed.add(previous);
+  }
+  for (const loss of losses) {
+    // A partial snapshot between a loss and its predecessor has the newest of the lost objects.
+    const beforeLoss = snapshots.findLast(({ number, shrunk }) => !shrunk && number < loss.number);
+    if (beforeLoss) needed.add(beforeLoss.name);
+  }
+  return needed;
+}
+
+/**
+ * Returns the names that no rule keeps, and that are old enough to go. A snapshot that is dated after `last` means
+ * clock skew in one of the two. It stays, but does not represent a period.
+ */
+function expiredByRules(snapshots: readonly Entry[], last: Entry, rules: readonly KeepRule[]): string[] {
+  const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
+  const eligible = snapshots.filter(({ name, shrunk }) => !shrunk && ageMs(name) >= 0);
+  const kept = keptByRules(eligible, rules);
+  return snapshots.map(({ name }) => name).filter((name) => !kept.has(name) && ageMs(name) >= YOUNG_MS);
 }
 
 /** A partial snapshot may stay beside the complete ones, but never takes the place of one. */

@@ -194,8 +194,11 @@ export class Restore {
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
     let enclosing: SavedBucket | undefined;
     for await (const saved of byName(snapshot)) {
-      if ("settings" in saved && prefix.startsWith(placeOf(saved)) && prefix !== placeOf(saved)) enclosing = saved;
-      if (exact ? placeOf(saved) !== place : !placeOf(saved).startsWith(prefix)) continue;
+      const path = placeOf(saved);
+      // The restore of a prefix needs its bucket's restrictions, but only once an object is found under it.
+      if ("settings" in saved && prefix.startsWith(path) && prefix !== path) enclosing = saved;
+      const isSelected = exact ? path === place : path.startsWith(prefix);
+      if (!isSelected) continue;
       if (enclosing) await this.restoreSettings(enclosing, true);
       enclosing = undefined;
       if ("settings" in saved)
@@ -269,14 +272,14 @@ export class Restore {
       return null;
     }
     // The creation time stands for the secret in this comparison, because a restore preserves both.
-    const compared = (key: SavedKey["accessKey"]) => [
-      key.right,
-      key.buckets,
-      key.createdMs,
-      key.policies,
-      key.isDisabled,
-      key.account?.policy,
-    ];
+    const compared = (key: SavedKey["accessKey"]) => ({
+      right: key.right,
+      buckets: key.buckets,
+      createdMs: key.createdMs,
+      policies: key.policies,
+      isDisabled: key.isDisabled,
+      accountPolicy: key.account?.policy,
+    });
     if (current && isDeepStrictEqual(compared(current), compared(saved.accessKey))) return null;
     const policy = saved.accessKey.policies?.find((each) => this.unrestoredPolicies.has(each));
     if (policy !== undefined && !current) {
@@ -331,19 +334,18 @@ export class Restore {
   private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
     const isLost = current !== null && this.meetsLost(current.id);
-    if (isLost && !replace && isReencrypted(saved, current)) {
-      const line = { lost: current.id, saved: restoredFormOf(saved) };
-      return this.attempt(placeOf(saved), () => this.send(line, hashesIn(saved)));
+    if (isLost && !replace) {
+      const repair = repairLineFor(saved, current);
+      if (repair) return this.attempt(placeOf(saved), () => this.send(repair, hashesIn(saved)));
     }
-    if (isLost && !replace && hasSameBytes(saved, current)) {
-      // Tags, the ACL and the lock may have changed since the backup.
-      const file = restoredFormOf({ ...saved, file: savedFormOf(current), version: savedVersionOf(current) });
-      return this.attempt(placeOf(saved), () => this.send({ file, expected: etagOf(current) }, hashesIn(saved)));
-    }
+
     const isThere = current !== null && !isLost && isSame(saved, current);
     const isExpired = this.isDue(saved);
-    if (isThere && !(isExpired && expired)) return "unchanged";
-    if (current && !isThere && !replace && current.details.modifiedMs >= saved.file.modifiedMs) {
+    const needsRenewal = isExpired && expired;
+    if (isThere && !needsRenewal) return "unchanged";
+
+    const hasNewer = current !== null && !isThere && current.details.modifiedMs >= saved.file.modifiedMs;
+    if (hasNewer && !replace) {
       if (!isLost) return "newer";
       onProblem(
         `${placeOf(saved)}: it is lost or unavailable, and the snapshot has an older version; --replace restores that`,
@@ -361,15 +363,19 @@ export class Restore {
       );
       return "problems";
     }
-    // The placed version stays current until a worker applies the lifecycle rule, so expect its ETag first.
-    const placed = isPlaced && !replace ? await this.sendFile({ ...saved, file }, file.etag ?? file.sha1) : "newer";
-    if (placed !== "newer") return placed;
-    // The write is conditional, because an object that was uploaded since the listing is newer too.
-    return this.sendFile(
-      { ...saved, file },
-      replace ? undefined : current ? etagOf(current) : "absent",
-      current !== null,
-    );
+    return this.makeCurrent({ ...saved, file }, current, isPlaced);
+  }
+
+  /** Without `replace`, the write is conditional, because an object that was uploaded since the listing is newer too. */
+  private async makeCurrent(saved: SavedFile, current: ListedFile | null, isPlaced: boolean): Promise<Outcome> {
+    const exists = current !== null;
+    if (this.options.replace) return this.sendFile(saved, undefined, exists);
+    if (isPlaced) {
+      // The placed version stays current until a worker applies the lifecycle rule, so expect its ETag first.
+      const outcome = await this.sendFile(saved, saved.file.etag ?? saved.file.sha1);
+      if (outcome !== "newer") return outcome;
+    }
+    return this.sendFile(saved, exists ? etagOf(current) : "absent", exists);
   }
 
   /** Returns whether the bytes of a version are lost, and counts it. */
@@ -479,6 +485,15 @@ export class Restore {
       }
     }
   }
+}
+
+/** Returns the request that gives a lost version its data back, or null if the snapshot has different data. */
+function repairLineFor(saved: SavedFile, lost: ListedFile): RestoreLine | null {
+  if (isReencrypted(saved, lost)) return { lost: lost.id, saved: restoredFormOf(saved) };
+  if (!hasSameBytes(saved, lost)) return null;
+  // Keep the cluster's attributes, because tags, the ACL and the lock may have changed since the backup.
+  const file = restoredFormOf({ ...saved, file: savedFormOf(lost), version: savedVersionOf(lost) });
+  return { file, expected: etagOf(lost) };
 }
 
 /** Returns `bucket/key` for an object, `bucket/` for bucket settings, and "" for all other lines. */

@@ -15,7 +15,9 @@ export const FORMAT = 4;
 
 /** A snapshot has the oldest format that can hold it, so that older versions of cask read it. */
 function formatOf(header: Header | undefined): number {
-  return header?.encryptionKeys ? FORMAT : header?.old === undefined ? 2 : 3;
+  if (header?.encryptionKeys) return FORMAT;
+  const hasVersions = header?.old !== undefined;
+  return hasVersions ? 3 : 2;
 }
 
 export const SNAPSHOTS = "snapshots/";

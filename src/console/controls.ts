@@ -34,7 +34,7 @@ export const INVALID = html`aria-invalid="true" aria-describedby="problem"`;
 export function choice(
   type: "radio" | "checkbox",
   fields: URLSearchParams,
-  [name, value]: readonly [string, string],
+  { name, value }: { readonly name: string; readonly value: string },
   label: Html | string,
 ): Html {
   return html`<label class="choice"><input type="${type}" name="${name}" value="${value}" ${fields.has(name, value) && "checked"}> <span>${label}</span></label>`;

@@ -32,12 +32,16 @@ export function layout({
   version,
   body,
 }: Page): string {
-  const pages = [[pathTo("buckets"), "Buckets"]];
-  if (isAdministrator) pages.push([pathTo("keys"), "Access keys"]);
+  const pages = [{ href: pathTo("buckets"), text: "Buckets" }];
+  if (isAdministrator) pages.push({ href: pathTo("keys"), text: "Access keys" });
   if (mayInspect)
-    pages.push(["/", isSingleServer ? "Status" : "Cluster"], [pathTo("config"), "Node"], [pathTo("log"), "Log"]);
-  else if (user === undefined) pages.push([pathTo("login"), "Log in"]);
-  const links = pages.map(([href, text]) =>
+    pages.push(
+      { href: "/", text: isSingleServer ? "Status" : "Cluster" },
+      { href: pathTo("config"), text: "Node" },
+      { href: pathTo("log"), text: "Log" },
+    );
+  else if (user === undefined) pages.push({ href: pathTo("login"), text: "Log in" });
+  const links = pages.map(({ href, text }) =>
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
   const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> <a id="log-out" href="${pathTo("logout")}">Log out</a></span>`;

@@ -6,22 +6,28 @@
 /** `tree` and `directory` name further blobs. */
 type Kind = "result" | "tree" | "directory" | "blob";
 
-/** For each kind of message, the numbers of the fields that lead to a digest, and what that names. */
-const DIGESTS: Readonly<Record<Kind, ReadonlyArray<readonly [path: readonly number[], names: Kind]>>> = {
+interface DigestField {
+  /** The field numbers that lead through nested messages to a digest. */
+  readonly path: readonly number[];
+  readonly refersTo: Kind;
+}
+
+/** Where each kind of message has its digests. */
+const DIGESTS: Readonly<Record<Kind, readonly DigestField[]>> = {
   result: [
-    [[2, 2], "blob"], // output_files
-    [[6], "blob"], // stdout_digest
-    [[8], "blob"], // stderr_digest
-    [[3, 3], "tree"], // output_directories
-    [[3, 5], "directory"],
+    { path: [2, 2], refersTo: "blob" }, // output_files
+    { path: [6], refersTo: "blob" }, // stdout_digest
+    { path: [8], refersTo: "blob" }, // stderr_digest
+    { path: [3, 3], refersTo: "tree" }, // output_directories
+    { path: [3, 5], refersTo: "directory" },
   ],
   tree: [
-    [[1, 1, 2], "blob"], // files of the root
-    [[2, 1, 2], "blob"], // files of its children
+    { path: [1, 1, 2], refersTo: "blob" }, // files of the root
+    { path: [2, 1, 2], refersTo: "blob" }, // files of its children
   ],
   directory: [
-    [[1, 2], "blob"],
-    [[2, 2], "directory"],
+    { path: [1, 2], refersTo: "blob" },
+    { path: [2, 2], refersTo: "directory" },
   ],
   blob: [],
 };
@@ -43,12 +49,12 @@ export async function blobsOf(
 ): Promise<ReadonlySet<string> | null> {
   const hashes = new Set<string>();
   const open = digestsIn("result", result) ?? [];
-  for (const { hash, names } of open) {
+  for (const { hash, refersTo } of open) {
     if (hashes.has(hash)) continue;
     hashes.add(hash);
-    if (names === "blob") continue;
+    if (refersTo === "blob") continue;
     const message = await read(hash);
-    const named = message && digestsIn(names, message);
+    const named = message && digestsIn(refersTo, message);
     if (!named || open.length + named.length > BLOBS_MAX_COUNT) return null;
     for (const digest of named) open.push(digest); // the loop continues with them
   }
@@ -57,21 +63,21 @@ export async function blobsOf(
 
 interface Digest {
   readonly hash: string;
-  readonly names: Kind;
+  readonly refersTo: Kind;
 }
 
 /** Returns null if the bytes are no such message. Clients don't upload empty blobs, so these are left out. */
 function digestsIn(kind: Kind, message: Uint8Array): Digest[] | null {
   const digests: Digest[] = [];
   try {
-    for (const [path, names] of DIGESTS[kind]) {
+    for (const { path, refersTo } of DIGESTS[kind]) {
       for (const digest of messagesAt(message, path)) {
         const fields = [...fieldsOf(digest)];
         const hash = Buffer.from(fields.find(({ number }) => number === 1)?.bytes ?? []).toString("latin1");
         const sizeBytes = fields.find(({ number }) => number === 2)?.value ?? 0;
         if (sizeBytes === 0) continue;
         if (!HASH.test(hash)) return null;
-        digests.push({ hash, names });
+        digests.push({ hash, refersTo });
       }
     }
     return digests;

@@ -43,9 +43,10 @@ export async function listHistory(
   const { history } = context.objects;
   const own = query.has("versions") ? ["versions", "after_version"] : [AS_OF, "changes"];
   assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", ...own]);
-  const [prefix = "", delimiter = "", after = "", id = ""] = ["prefix", "delimiter", "after", "after_version"].map(
-    (name) => query.get(name) ?? "",
-  );
+  const prefix = query.get("prefix") ?? "";
+  const delimiter = query.get("delimiter") ?? "";
+  const after = query.get("after") ?? "";
+  const id = query.get("after_version") ?? "";
   const below = id === "" ? undefined : { name: after, id };
   const all = (some: ListQuery): Promise<Listing<Version>> => {
     if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });

@@ -18,14 +18,13 @@ const form = (properties: object) => ({
   requestBody: { content: { "application/x-www-form-urlencoded": { schema: { type: "object", properties } } } },
 });
 
-type Responses = Readonly<Record<number, string | readonly [string, object]>>;
+type Responses = Readonly<Record<number, string | { readonly description: string; readonly content: object }>>;
 
 /** Each operation can also fail with an Error. */
 function operation(summary: string, responses: Responses, more: object = {}) {
   const failed = { default: { description: "An error", content: json("Error") } };
   const described = Object.entries(responses).map(([status, response]) => {
-    const [description, content] = typeof response === "string" ? [response, undefined] : response;
-    return [status, content ? { description, content } : { description }];
+    return [status, typeof response === "string" ? { description: response } : response];
   });
   return { summary, responses: { ...Object.fromEntries(described), ...failed }, ...more };
 }
@@ -46,7 +45,11 @@ const file: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
   get: operation(
     "Fetch an object",
-    { 200: ["The object", bytes], 206: ["A range of it", bytes], 304: "Not modified" },
+    {
+      200: { description: "The object", content: bytes },
+      206: { description: "A range of it", content: bytes },
+      304: "Not modified",
+    },
     {
       parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The object as it was at this time")],
     },
@@ -54,7 +57,10 @@ const file: Readonly<Record<string, object>> = {
   head: operation("Fetch the headers of an object", { 200: "The object exists" }),
   put: operation(
     "Store or replace an object",
-    { 200: ["Replaced", json("StoredFile")], 201: ["Created", json("StoredFile")] },
+    {
+      200: { description: "Replaced", content: json("StoredFile") },
+      201: { description: "Created", content: json("StoredFile") },
+    },
     {
       ...upload,
       parameters: [
@@ -70,7 +76,10 @@ const file: Readonly<Record<string, object>> = {
   delete: operation("Delete an object, or abort a multipart upload", { 204: "Deleted" }, { parameters: [uploadId] }),
   post: operation(
     "Restore the newest deleted version, or begin or complete a multipart upload",
-    { 200: ["Restored", json("StoredFile")], 201: ["Restored", json("StoredFile")] },
+    {
+      200: { description: "Restored", content: json("StoredFile") },
+      201: { description: "Restored", content: json("StoredFile") },
+    },
     {
       parameters: [
         flag("undelete", "Restore the object"),
@@ -86,7 +95,7 @@ const bucket: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket")],
   get: operation(
     "List objects",
-    { 200: ["At most 1,000 objects and folders", json("Files")] },
+    { 200: { description: "At most 1,000 objects and folders", content: json("Files") } },
     {
       parameters: [
         inQuery("prefix", "Only object keys that begin with this text"),
@@ -125,19 +134,30 @@ const bucket: Readonly<Record<string, object>> = {
 
 const blob: Readonly<Record<string, object>> = {
   parameters: [inPath("key", key)],
-  get: operation("Fetch a blob", { 200: ["The blob", bytes], 206: ["A range of it", bytes], 304: "Not modified" }),
+  get: operation("Fetch a blob", {
+    200: { description: "The blob", content: bytes },
+    206: { description: "A range of it", content: bytes },
+    304: "Not modified",
+  }),
   head: operation("Fetch the headers of a blob", { 200: "The blob exists" }),
   put: operation(
     "Store bytes that have this hash",
-    { 200: ["Known already", json("StoredBlob")], 201: ["Created", json("StoredBlob")] },
+    {
+      200: { description: "Known already", content: json("StoredBlob") },
+      201: { description: "Created", content: json("StoredBlob") },
+    },
     upload,
   ),
   delete: operation("Delete a blob on all nodes, for legal requests", { 200: "Deleted" }),
 };
 
-const state = { 200: ["The state", { "application/json": { schema: { type: "object" } } }] } as const;
-const words = { 200: ["What was done", { "text/plain": { schema: text } }] } as const;
-const lines = { 200: ["One object on each line", { "application/x-ndjson": { schema: { type: "object" } } }] } as const;
+const state = {
+  200: { description: "The state", content: { "application/json": { schema: { type: "object" } } } },
+} as const;
+const words = { 200: { description: "What was done", content: { "text/plain": { schema: text } } } } as const;
+const lines = {
+  200: { description: "One object on each line", content: { "application/x-ndjson": { schema: { type: "object" } } } },
+} as const;
 const secret = { secret: text };
 const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
 
@@ -160,7 +180,9 @@ const backupPaths = {
       inQuery("size", "Bytes before the footer", size),
       inQuery("blob", "All bytes", size),
     ],
-    get: operation("Fetch a part of an object, for `cask backup`", { 200: ["The bytes without the footer", bytes] }),
+    get: operation("Fetch a part of an object, for `cask backup`", {
+      200: { description: "The bytes without the footer", content: bytes },
+    }),
   },
   [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", lines) },
   [openApiPath("verify")]: {
@@ -270,7 +292,11 @@ export function openApi(version: string) {
     security: [{}, { token: [] }, { password: [] }],
     paths: {
       [openApiPath("root")]: {
-        post: operation("Store bytes under their hash", { 200: ["Stored", json("StoredBlob")] }, upload),
+        post: operation(
+          "Store bytes under their hash",
+          { 200: { description: "Stored", content: json("StoredBlob") } },
+          upload,
+        ),
       },
       [openApiPath("file")]: blob,
       [openApiPath("copies")]: {
@@ -278,7 +304,9 @@ export function openApi(version: string) {
         get: operation("List the replicas of a blob", state),
       },
       [openApiPath("buckets")]: {
-        get: operation("List buckets", { 200: ["All buckets that the request may read", json("Buckets")] }),
+        get: operation("List buckets", {
+          200: { description: "All buckets that the request may read", content: json("Buckets") },
+        }),
         post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
         delete: operation(
           "Remove the bytes of deleted objects from all nodes now",
@@ -290,7 +318,7 @@ export function openApi(version: string) {
       [openApiPath("files")]: file,
       [openApiPath("cache")]: {
         parameters: [inPath("name")],
-        get: operation("Fetch an entry of a build cache", { 200: ["The entry", bytes] }),
+        get: operation("Fetch an entry of a build cache", { 200: { description: "The entry", content: bytes } }),
         put: operation("Store an entry of a build cache", { 200: "Stored" }, upload),
         delete: operation("Delete an entry of a build cache", { 204: "Deleted" }),
       },

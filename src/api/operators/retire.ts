@@ -61,7 +61,8 @@ async function nextStep(context: OperatorContext, survey: Survey, name: string, 
       (force ? null : capacityRefusal(context, survey, uuids));
     if (refusal) throw new CaskError("BAD_REQUEST", `${name} can't be retired: ${refusal}`);
   }
-  if (!force && nodes.some(({ isUp, isDrained }) => !isUp && !isDrained) && impactOf(survey).mayLoseData) {
+  const hasUndrainedDeadNode = nodes.some(({ isUp, isDrained }) => !isUp && !isDrained);
+  if (!force && hasUndrainedDeadNode && impactOf(survey).mayLoseData) {
     const missing = survey.nodes.flatMap(({ uuid, isUp }) => (isUp ? [] : uuid));
     throw new CaskError(
       "BAD_REQUEST",

@@ -39,9 +39,9 @@ export class AccessGuard {
         const hasEffect = effect === (statement.denies ? "Deny" : "Allow");
         if (!hasEffect || !applies(forAll, { action, bucket, scope, file: object }, {})) return [];
         const isOnlyForAnonymous = statement.sparesKeys || !statement.denies;
-        return [
-          [...conditions.filter(isOnSender).map(({ text }) => text), ...(isOnlyForAnonymous ? ["anonymous"] : [])],
-        ];
+        const senders = conditions.filter(isOnSender).map(({ text }) => text);
+        if (isOnlyForAnonymous) senders.push("anonymous");
+        return [senders];
       });
     const lifted = PROTECTED.find(
       (action) => !covers(sendersOf(present, "Deny", action), sendersOf(saved, "Deny", action)),

@@ -74,8 +74,10 @@ export class CurrentSettings {
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
     if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, choice);
-    const isAnother = !bucket.hasSettings || now.createdMs !== next.createdMs;
-    if (!isPartial && isBare(now) && (isAnother || hasOnlyRestrictionsOf(saved.bucket, now, next))) {
+
+    const isRecreated = !bucket.hasSettings || now.createdMs !== next.createdMs;
+    const awaitsSettings = !isPartial && isBare(now) && (isRecreated || hasOnlyRestrictionsOf(saved.bucket, now, next));
+    if (awaitsSettings) {
       // The objects of a new bucket must not become public because a former bucket of that name was.
       const own = bucket.hasVersions ? now : withGrantsOf(next, now);
       const access = strictest(saved.bucket, next, own);
@@ -84,7 +86,8 @@ export class CurrentSettings {
     }
     if (!isPartial)
       onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
-    const access = isAnother ? strictest(saved.bucket, now, next) : now;
+    // The original bucket may have been opened on purpose since the backup. A recreated one never had the restrictions.
+    const access = isRecreated ? strictest(saved.bucket, now, next) : now;
     if (haveSameAccess(access, now)) return null;
     onNote(`${saved.bucket} ${STRICTER}`);
     return { ...now, ...access };
@@ -103,6 +106,10 @@ export class CurrentSettings {
     return this.of(bucket).settings;
   }
 
+  /**
+   * Leaves out a saved `ttl`, size limit or lifecycle rule that could delete what the bucket holds now. Those objects
+   * may be in no backup, so the operator must apply such a setting by hand.
+   */
   private withoutDeletions(name: string, wanted: BucketSettings, { nowMs, onNote }: Choice): BucketSettings {
     const bucket = this.of(name);
     const next = { ...wanted };

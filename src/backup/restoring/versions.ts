@@ -9,18 +9,20 @@ import type { ListedFile } from "./current-files.ts";
 
 export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
 
+type SavedVersion = Required<SavedFile> | SavedOld;
+
 /** The snapshot's lines for one object key in a versioned bucket, the latest first. */
 export interface SavedName {
   readonly bucket: string;
   readonly name: string;
-  readonly lines: (Required<SavedFile> | SavedOld)[];
+  readonly lines: SavedVersion[];
 }
 
 /** Groups the lines of each versioned object, and passes all other lines through. */
 export async function* byName(snapshot: AsyncIterable<Saved>): AsyncGenerator<Exclude<Saved, SavedOld> | SavedName> {
   let open: SavedName | undefined;
   for await (const saved of snapshot) {
-    const line = "version" in saved ? (saved as SavedName["lines"][number]) : undefined;
+    const line = "version" in saved ? (saved as SavedVersion) : undefined;
     const place = line && ("old" in line ? line.old : line.file);
     if (open && (open.bucket !== place?.bucket || open.name !== place.name)) {
       yield open;
@@ -114,8 +116,8 @@ export interface VersionsRestore {
 
 /** Restores the latest version first, so that readers never get an overwritten or deleted one meanwhile. */
 export async function restoreVersions({ lines }: SavedName, restoring: VersionsRestore): Promise<Outcome[]> {
-  const { present, settings, mayHide, isExpired, onUnfit, restoreCurrent, send } = restoring;
-  const [latest] = lines as [SavedName["lines"][number]];
+  const { present, settings, mayHide, onUnfit, restoreCurrent, send } = restoring;
+  const latest = lines[0] as SavedVersion;
   const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
   if (!settings.versioning || (isLocked && !settings.objectLock)) {
     if (isLocked || lines.length > 1) onUnfit(isLocked ? "object lock" : "versioning");
@@ -124,7 +126,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
       : [];
   }
   const outcomes: Outcome[] = [];
-  let isCovered = false;
+  let hasRestoredLater = false;
   let isRepaired = false;
   /**
    * The latest delete marker, which is sent along with each older version. A lifecycle rule removes a marker that has
@@ -133,7 +135,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);
-    const hidesFile = "marker" in line && !mayHide && !isCovered && present.areBelow(saved);
+    const hidesFile = "marker" in line && !mayHide && !hasRestoredLater && present.areBelow(saved);
     const id = present.idOf(saved);
     if (id !== undefined && restoring.isLost(id)) {
       outcomes.push(await send({ lost: id, ...("file" in line && { saved: line.file }) }, hashesIn(saved), saved.id));
@@ -144,19 +146,40 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
     else if (hidesFile || present.supersede(saved)) outcomes.push("newer");
     else outcomes.push(await send(cover && "file" in line ? { ...line, cover } : line, hashesIn(saved), saved.id));
     if (saved === latest && "marker" in line && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
-    isCovered ||= outcomes.at(-1) === "restored";
+    hasRestoredLater ||= outcomes.at(-1) === "restored";
   }
-  const [first] = outcomes;
+  return finishLatest(lines, { outcomes, isRepaired }, restoring);
+}
+
+interface RestoredHistory {
+  /** The outcome of each saved version, the latest first. */
+  readonly outcomes: Outcome[];
+  /** Whether the latest saved version had lost its data, and was sent again. */
+  readonly isRepaired: boolean;
+}
+
+/** Once the history is back, makes the latest saved version take effect where it should. Returns the final outcomes. */
+async function finishLatest(
+  lines: SavedName["lines"],
+  { outcomes, isRepaired }: RestoredHistory,
+  restoring: VersionsRestore,
+): Promise<Outcome[]> {
+  const { present, settings, isExpired, restoreCurrent } = restoring;
+  const latest = lines[0] as SavedVersion;
+  const [latestOutcome] = outcomes;
   if (!("file" in latest)) {
     // A lifecycle rule may have ended the marker while it was alone.
-    const mayBeEnded = first === "restored" && settings.lifecycle && lines.length > 1 && !("sha1" in latest.old);
+    const mayBeEnded =
+      latestOutcome === "restored" && settings.lifecycle && lines.length > 1 && !("sha1" in latest.old);
     if (mayBeEnded) await restoring.sendAgain(lineOf(latest));
     return outcomes;
   }
   if (isRepaired && present.isLatest(latest)) return outcomes;
-  const isPlaced = first === "restored" && present.areBelow(latest);
-  if ((isPlaced && !isExpired(latest)) || first === "problems") return outcomes;
-  return [await restoreCurrent(latest, isPlaced), ...outcomes.slice(first === "restored" ? 0 : 1)];
+  const isPlaced = latestOutcome === "restored" && present.areBelow(latest);
+  if ((isPlaced && !isExpired(latest)) || latestOutcome === "problems") return outcomes;
+  // If the latest version was not written above, the outcome of this attempt replaces the one that it had.
+  const others = latestOutcome === "restored" ? outcomes : outcomes.slice(1);
+  return [await restoreCurrent(latest, isPlaced), ...others];
 }
 
 export function restoredFormOf({ file, contents, version }: SavedFile): RestoredObject {
@@ -164,7 +187,7 @@ export function restoredFormOf({ file, contents, version }: SavedFile): Restored
   return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
 }
 
-function lineOf(saved: SavedName["lines"][number]): Extract<RestoreLine, { readonly version: unknown }> {
+function lineOf(saved: SavedVersion): Extract<RestoreLine, { readonly version: unknown }> {
   const { shownMs, timesMs, order, isVersioned, foreignId } = saved.version;
   const version = { id: saved.id, shownMs, timesMs, order, isVersioned, foreignId };
   if ("file" in saved) return { file: restoredFormOf(saved), version };

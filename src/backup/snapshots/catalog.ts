@@ -27,7 +27,12 @@ export async function readCatalog(target: Target, onForeign?: (text: string) => 
     if (!entry) continue;
     if (entry.error?.code === "CORRUPT" && !hasOwnName(entry)) {
       onForeign?.(`ignored ${snapshotPath(entry.name)}: it is no snapshot`);
-    } else entries.push(entry.error ? { ...entry, number: entries.at(-1)?.number ?? 0 } : entry);
+    } else if (entry.error) {
+      // An unreadable snapshot has no known number, so it stays behind the one that precedes it by name.
+      entries.push({ ...entry, number: entries.at(-1)?.number ?? 0 });
+    } else {
+      entries.push(entry);
+    }
   }
   return entries.sort((a, b) => Number(hasOwnName(a)) - Number(hasOwnName(b)) || a.number - b.number);
 }
@@ -45,13 +50,8 @@ export function clusterWith(volumes: readonly string[], entries: readonly Entry[
 /** Returns the snapshots of the same cluster before `last`, back to the last one at which a person accepted a loss. */
 export function sinceAccepted(last: Entry, entries: readonly Entry[]): Entry[] {
   const own = entries.slice(0, entries.indexOf(last) + 1).filter((entry) => entry.cluster === last.cluster);
-  return own.slice(
-    Math.max(
-      0,
-      own.findLastIndex(({ accepted }) => accepted),
-    ),
-    -1,
-  );
+  const acceptedAt = own.findLastIndex(({ accepted }) => accepted);
+  return own.slice(Math.max(0, acceptedAt), -1);
 }
 
 /** Returns null if a removal has deleted the snapshot since it was listed. */

@@ -4,7 +4,7 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { CurrentFiles } from "../restoring/current-files.ts";
-import { type Saved, sizeOf } from "../snapshot.ts";
+import { type Saved, type SavedFile, sizeOf } from "../snapshot.ts";
 
 /** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
@@ -69,29 +69,39 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   for await (const saved of before) {
     if ("settings" in saved) settings.set(saved.bucket, saved.settings);
     if ("blob" in saved) {
-      for (const each of [losses, changes]) each.add(BLOBS, 0, now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null);
+      const nowBytes = now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null;
+      losses.add(BLOBS, 0, nowBytes);
+      changes.add(BLOBS, 0, nowBytes);
     }
     if (!("file" in saved)) continue;
-    const { bucket, expiresMs, modifiedMs } = saved.file;
+    const { bucket } = saved.file;
     const found = await current.find(saved.file);
     if (found?.id === saved.id && !saved.version) isSameCluster = true;
-    const { ttlSeconds, maxBytes, lifecycle } = settings.get(bucket) ?? {};
-    const hasExpired = (expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY)) <= now.timeMs;
-    const evicts = maxBytes && (now.totals.bucketBytes.get(bucket) ?? 0) > maxBytes / 2;
-    const subject = { name: saved.file.name, sizeBytes: sizeOf(saved), details: { ...saved.file, parts: [] } };
-    const due = lifecycle && expiryByRules(lifecycle.rules, subject as Parameters<typeof expiryByRules>[1]);
-    if (hasExpired || evicts || (due && due.atMs <= now.timeMs)) continue;
+    if (mayBeGoneByDesign(saved, settings.get(bucket), now)) continue;
     losses.add(bucket, sizeOf(saved), found ? sizeOf(found) : null);
-    changes.add(
-      bucket,
-      sizeOf(saved),
-      found && isDeepStrictEqual(found.contents, saved.contents) ? sizeOf(saved) : null,
-    );
+    const isUnchanged = found !== null && isDeepStrictEqual(found.contents, saved.contents);
+    changes.add(bucket, sizeOf(saved), isUnchanged ? sizeOf(saved) : null);
   }
   const hasShrunk = losses.exceed(1 / 2);
   const isIncomplete = losses.exceed(1 / 10);
   const isUnlike = changes.exceed(1 / 2);
   return { hasShrunk, isIncomplete, isUnlike, isSameCluster };
+}
+
+/** Whether expiry, cache eviction or a lifecycle rule would explain that an object is missing. */
+function mayBeGoneByDesign(saved: SavedFile, settings: BucketSettings | undefined, now: NewSnapshot): boolean {
+  const { bucket, expiresMs, modifiedMs } = saved.file;
+  const { ttlSeconds, maxBytes, lifecycle } = settings ?? {};
+  const expiryMs = expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY);
+  if (expiryMs <= now.timeMs) return true;
+
+  // Eviction leaves a cache nearly full, so it does not explain one that is half empty.
+  const bucketBytes = now.totals.bucketBytes.get(bucket) ?? 0;
+  if (maxBytes && bucketBytes > maxBytes / 2) return true;
+
+  const subject = { name: saved.file.name, sizeBytes: sizeOf(saved), details: { ...saved.file, parts: [] } };
+  const due = lifecycle && expiryByRules(lifecycle.rules, subject as Parameters<typeof expiryByRules>[1]);
+  return due ? due.atMs <= now.timeMs : false;
 }
 
 async function* versionsIn(lines: AsyncIterable<Saved>) {

@@ -6,9 +6,9 @@ import { clusterWith, type Entry, hasOwnName, readCatalog, sinceAccepted } from 
 const SHOWN_COUNT = 20;
 
 export interface Search<T> {
-  /** The beginning of the name. */
+  /** The name of the wanted snapshot, or its beginning. The empty text matches all. */
   readonly wanted: string;
-  /** Of the cluster that is restored. */
+  /** The volume ids of the cluster that is restored, which identify its own snapshots. */
   readonly volumes: readonly string[];
   /** Must read the snapshot to its end, because only the checksum there shows that all lines are right. */
   readonly read: (name: string) => Promise<T>;
@@ -22,62 +22,118 @@ export interface Search<T> {
  * a person can choose.
  */
 export async function findSnapshot<T>(target: Target, search: Search<T>): Promise<{ name: string; lines: T }> {
-  const { wanted, volumes, onNote } = search;
   const catalog = await readCatalog(target);
-  const own = clusterWith(volumes, catalog);
-  let matching = catalog.filter(({ name }) => name.startsWith(wanted));
-  if (matching.some(({ name }) => name === wanted)) matching = matching.filter(({ name }) => name === wanted);
-  else if (matching.some(hasOwnName)) matching = matching.filter(hasOwnName);
-  while (matching.length > 0) {
-    const last = matching.at(-1) as Entry;
-    const chosen = last.error ? last : choose(matching, own);
-    const later = matching.slice(matching.indexOf(chosen) + 1);
-    const entry = later.findLast(({ error }) => error) ?? chosen;
+  const ownCluster = clusterWith(search.volumes, catalog);
+  let candidates = matchingName(catalog, search.wanted);
+  while (candidates.length > 0) {
+    const entry = nextToTry(candidates, ownCluster);
     try {
       if (entry.error) throw entry.error;
       const lines = await search.read(entry.name);
-      if (later.some(({ isEmpty }) => isEmpty)) onNote("skipped later snapshots without objects; --snapshot names one");
-      if (entry.volumes?.length && volumes.length > 0 && entry.cluster !== own) {
-        onNote(`${entry.name} is from another cluster, or from before this one lost all its disks`);
+      const skipped = laterThan(entry, candidates);
+      if (skipped.some(({ isEmpty }) => isEmpty)) {
+        search.onNote("skipped later snapshots without objects; --snapshot names one");
       }
-      if (entry.partial)
-        onNote(`${entry.name} is partial; if something stays missing, restore an earlier --snapshot too`);
-      const larger = entry.name === wanted ? entry : sinceAccepted(entry, catalog).reduce(fuller, entry);
-      if (larger !== entry) {
-        onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${larger.name}`);
-      }
+      noteCaveats(entry, catalog, ownCluster, search);
       return { name: entry.name, lines };
     } catch (error) {
-      if (!hasCode(error, "CORRUPT") || matching.length === 1) throw error;
+      // Only damage justifies older data. After any other error, the snapshot may be intact.
+      if (!hasCode(error, "CORRUPT") || candidates.length === 1) throw error;
       search.onDamaged(error.message);
-      matching = matching.filter((each) => each !== entry);
+      candidates = candidates.filter((candidate) => candidate !== entry);
     }
   }
   const names = catalog.slice(-SHOWN_COUNT).map(({ name }) => name);
   throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: there are ${names.join(", ") || "none"}`);
 }
 
-/** Snapshots of version 0.2 have no totals, so `a` stays. */
+/** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
+function matchingName(catalog: readonly Entry[], wanted: string): Entry[] {
+  const exact = catalog.filter(({ name }) => name === wanted);
+  if (exact.length > 0) return exact;
+  const matches = catalog.filter(({ name }) => name.startsWith(wanted));
+  const originals = matches.filter(hasOwnName);
+  return originals.length > 0 ? originals : matches;
+}
+
+/**
+ * Returns the best candidate, unless a later one is unreadable. That one might have been the right choice, so it is
+ * returned first: its error must reach the operator before older data is restored.
+ */
+function nextToTry(candidates: readonly Entry[], ownCluster: string | undefined): Entry {
+  const newest = candidates.at(-1) as Entry;
+  if (newest.error) return newest;
+  const best = chooseAmongNonEmpty(candidates, ownCluster) ?? newest;
+  const unreadable = laterThan(best, candidates).findLast(({ error }) => error);
+  return unreadable ?? best;
+}
+
+function laterThan(entry: Entry, entries: readonly Entry[]): Entry[] {
+  return entries.slice(entries.indexOf(entry) + 1);
+}
+
+/** Tells the operator why the chosen snapshot may not have everything that they expect. */
+function noteCaveats(
+  chosen: Entry,
+  catalog: readonly Entry[],
+  ownCluster: string | undefined,
+  { wanted, volumes, onNote }: Search<unknown>,
+): void {
+  const areVolumesKnown = Boolean(chosen.volumes?.length) && volumes.length > 0;
+  if (areVolumesKnown && chosen.cluster !== ownCluster) {
+    onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks`);
+  }
+  if (chosen.partial) {
+    onNote(`${chosen.name} is partial; if something stays missing, restore an earlier --snapshot too`);
+  }
+  if (chosen.name === wanted) return;
+  const fullest = sinceAccepted(chosen, catalog).reduce(fuller, chosen);
+  if (fullest !== chosen) {
+    onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${fullest.name}`);
+  }
+}
+
+/** Returns the snapshot with more objects and blobs. If either has no totals, as in version 0.2, returns `a`. */
 function fuller(a: Entry, b: Entry): Entry {
   const countOf = ({ files = Number.NaN, blobs = 0 }: Entry) => files + blobs;
   return countOf(b) > countOf(a) ? b : a;
 }
 
-/** The newest one with files: of this cluster, or else of the only other one that no later cluster continues. */
-function choose(entries: readonly Entry[], own: string | undefined): Entry {
-  const filled = entries.filter(({ isEmpty, error }) => !isEmpty && !error);
-  const newest = [...new Map(filled.map((entry) => [entry.cluster, entry])).values()];
-  // If all its snapshots have shrunk, it may be new nodes for any of the other clusters.
-  const isSettled = entries.some(({ cluster, shrunk }) => cluster === own && !shrunk);
-  const ours = newest.filter(({ cluster }) => cluster === own && isSettled);
-  const open = ours.length > 0 ? ours : newest.filter(({ name }) => !newest.some(({ origin }) => origin === name));
-  const before = filled.filter(({ name }) => open.some(({ shrunk, previous }) => shrunk && previous === name));
-  const choices = filled.filter((entry) => open.includes(entry) || before.includes(entry));
-  if (choices.length <= 1) return choices[0] ?? (entries.at(-1) as Entry);
+/**
+ * Returns the newest snapshot with data, if there is one. Throws PRECONDITION_FAILED if the choice is ambiguous.
+ *
+ * Scheduled backups keep running after a loss, so the newest snapshot may record the loss rather than the data. Only
+ * the operator knows whether a shrunk snapshot or its predecessor is wanted, or which of several clusters.
+ */
+function chooseAmongNonEmpty(candidates: readonly Entry[], ownCluster: string | undefined): Entry | undefined {
+  const nonEmpty = candidates.filter(({ isEmpty, error }) => !isEmpty && !error);
+  // A cluster whose snapshots have all shrunk may be the replacement for any of the other clusters.
+  const isEstablished = candidates.some(({ cluster, shrunk }) => cluster === ownCluster && !shrunk);
+  const newest = newestByCluster(nonEmpty, isEstablished ? ownCluster : undefined);
+  const beforeLoss = nonEmpty.filter(({ name }) => newest.some(({ shrunk, previous }) => shrunk && previous === name));
+  const choices = nonEmpty.filter((entry) => newest.includes(entry) || beforeLoss.includes(entry));
+  if (choices.length <= 1) return choices[0];
+
   const why =
-    before.length > 0 ? "the last snapshot lacks many objects of an earlier one" : "several clusters use this target";
-  const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${described(entry, own)}`);
+    beforeLoss.length > 0
+      ? "the last snapshot lacks many objects of an earlier one"
+      : "several clusters use this target";
+  const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${described(entry, ownCluster)}`);
   throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
+}
+
+/**
+ * Returns the newest snapshot of the preferred cluster. If that has none, returns the newest of each cluster, except
+ * those from which a later cluster was restored.
+ */
+function newestByCluster(entries: readonly Entry[], preferredCluster: string | undefined): Entry[] {
+  const preferred = entries.findLast(({ cluster }) => cluster === preferredCluster);
+  if (preferred) return [preferred];
+  const byCluster = new Map<string, Entry>();
+  for (const entry of entries) byCluster.set(entry.cluster, entry);
+  const newest = [...byCluster.values()];
+  const continued = new Set(newest.map(({ origin }) => origin));
+  return newest.filter(({ name }) => !continued.has(name));
 }
 
 function described({ files, bytes = 0, cluster }: Entry, own: string | undefined): string {

@@ -3,7 +3,7 @@ import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";
-import { compare, type NewSnapshot } from "./comparison.ts";
+import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
 
 export interface NextSnapshot extends NewSnapshot {
   readonly volumes: readonly string[];
@@ -19,17 +19,12 @@ export interface NextSnapshot extends NewSnapshot {
 export async function nextHeader(target: Target, catalog: readonly Entry[], next: NextSnapshot): Promise<Header> {
   const { volumes, totals, isAccepted } = next;
   const known = clusterWith(volumes, catalog);
-  const whole = catalog.filter((entry) => hasOwnName(entry) && !entry.error && !entry.shrunk);
-  const own = whole.filter(({ cluster }) => cluster === known);
-  const filled = whole.filter(({ isEmpty }) => !isEmpty);
-  const found = await (own.length > 0 ? compareWithOwn(target, own, next) : compareWithLast(target, filled, next));
+  const found = await compareWithPredecessor(target, catalog, known, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
   const origin = found?.previous.cluster === cluster ? found.previous.origin : found?.previous.name;
   const isOfOther = found !== null && found.previous.cluster !== cluster;
-  // A restore may be half done, and its next run must still take the snapshot from before the loss.
-  const isRecovering = isOfOther || catalog.findLast((entry) => entry.cluster === cluster && !entry.error)?.shrunk;
-  const hasShrunk = (isRecovering ? found?.isIncomplete : found?.hasShrunk) || (isOfOther && found.isUnlike);
+  const hasShrunk = found !== null && showsLoss(found, cluster, catalog);
   const keys = [...totals.encryptionKeys].sort();
   return {
     number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
@@ -48,13 +43,43 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
   };
 }
 
+interface PredecessorComparison extends Comparison {
+  readonly previous: Entry;
+}
+
+function compareWithPredecessor(
+  target: Target,
+  catalog: readonly Entry[],
+  ownCluster: string | undefined,
+  next: NewSnapshot,
+): Promise<PredecessorComparison | null> {
+  const usable = catalog.filter((entry) => hasOwnName(entry) && !entry.error && !entry.shrunk);
+  const own = usable.filter(({ cluster }) => cluster === ownCluster);
+  if (own.length > 0) return compareWithOwn(target, own, next);
+  const nonEmpty = usable.filter(({ isEmpty }) => !isEmpty);
+  return compareWithLast(target, nonEmpty, next);
+}
+
+/**
+ * Whether the new snapshot counts as shrunk. The threshold is stricter for a new cluster, and after a loss: a restore
+ * may be half done then, and its next run must still find the snapshot from before the loss.
+ */
+function showsLoss(comparison: PredecessorComparison, cluster: string, catalog: readonly Entry[]): boolean {
+  const isNewCluster = comparison.previous.cluster !== cluster;
+  if (isNewCluster) return comparison.isIncomplete || comparison.isUnlike;
+  const lastOwn = catalog.findLast((entry) => entry.cluster === cluster && !entry.error);
+  return lastOwn?.shrunk ? comparison.isIncomplete : comparison.hasShrunk;
+}
+
 /** A partial snapshot can reveal a loss, but must not hide one that the last complete snapshot reveals. */
 async function compareWithOwn(target: Target, own: readonly Entry[], next: NewSnapshot) {
   const last = await compareWithLast(target, own, next);
   if (!last?.previous.partial) return last;
   const completeOnes = own.filter(({ partial }) => !partial);
   const complete = await compareWithLast(target, completeOnes, next);
-  return complete && (complete.hasShrunk || !last.hasShrunk) ? complete : last;
+  if (!complete) return last;
+  const onlyPartialShowsLoss = last.hasShrunk && !complete.hasShrunk;
+  return onlyPartialShowsLoss ? last : complete;
 }
 
 /** Compares with the newest of the snapshots that is intact. Returns null if none is. */

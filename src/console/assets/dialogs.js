@@ -39,7 +39,8 @@ export function preview(link) {
   if (!content) return false;
   const dialog = document.createElement("dialog");
   dialog.innerHTML = `<form method="dialog" class="line"><h2></h2><a class="button">Download</a> <button>Close</button></form>`;
-  const [title, download] = /** @type {[HTMLElement, HTMLAnchorElement]} */ ([...dialog.querySelectorAll("h2, a")]);
+  const title = /** @type {HTMLElement} */ (dialog.querySelector("h2"));
+  const download = /** @type {HTMLAnchorElement} */ (dialog.querySelector("a"));
   title.textContent = name;
   download.href = link.href;
   download.download = name.split("/").at(-1) ?? "";
@@ -71,10 +72,11 @@ const CONTENT = `<form method="dialog" class="line"><h2></h2><button>Close</butt
 /** Shows a link with which people can read an object without an access key. @param {import("./list.js").Entry} file */
 export function share({ bucket, name }) {
   const dialog = Object.assign(document.createElement("dialog"), { className: "share", innerHTML: CONTENT });
-  const [title, time, link, copy, status] =
-    /** @type {[HTMLElement, HTMLSelectElement, HTMLInputElement, HTMLElement, HTMLElement]} */ ([
-      ...dialog.querySelectorAll("h2, select, input, .primary, p"),
-    ]);
+  const title = /** @type {HTMLElement} */ (dialog.querySelector("h2"));
+  const time = /** @type {HTMLSelectElement} */ (dialog.querySelector("select"));
+  const link = /** @type {HTMLInputElement} */ (dialog.querySelector("input"));
+  const copy = /** @type {HTMLElement} */ (dialog.querySelector(".primary"));
+  const status = /** @type {HTMLElement} */ (dialog.querySelector("p"));
   title.textContent = `Share ${name}`;
   dialog.ariaLabel = title.textContent;
   let asking = new AbortController();
@@ -126,9 +128,9 @@ export function newFolder({ bucket, name: parent }) {
     innerHTML: NEW_FOLDER,
     ariaLabel: "New folder",
   });
-  const [form, field, problem] = /** @type {[HTMLElement, HTMLInputElement, HTMLElement]} */ ([
-    ...dialog.querySelectorAll("form + form, input, p"),
-  ]);
+  const form = /** @type {HTMLElement} */ (dialog.querySelector("form + form"));
+  const field = /** @type {HTMLInputElement} */ (dialog.querySelector("input"));
+  const problem = /** @type {HTMLElement} */ (dialog.querySelector("p"));
   const create = async () => {
     const parts = field.value.trim().replace(/\/$/, "").split("/");
     if (parts.some((part) => /^\.{0,2}$/.test(part))) throw new Error('a name can\'t be empty, "." or ".."');

@@ -12,6 +12,7 @@ export const RESTORE_MAX_MS = 3_600_000;
 
 /** The delays before retrying a request whose connection broke. */
 const BROKEN_RETRY_MS = [250, 500, 1_000];
+/** The delays before retrying a request that got one of `BUSY_STATUSES`. */
 const BUSY_RETRY_MS = [1_000, 2_000, 4_000, 8_000, 15_000];
 const BUSY_STATUSES = [408, 429, 502, 503, 504];
 

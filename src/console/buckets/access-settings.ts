@@ -56,7 +56,7 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
       `${BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off"}.${openedBy ? " It does not limit what CASK_ACCESS_KEYS leaves open." : ""}`,
     editor: (_page, fields, save) =>
       save(
-        html`<div class="stack">${BLOCKS.map((name) => choice("checkbox", fields, ["block", name], html`${BLOCK_LABELS[name]} <small>${name}</small>`))}</div>`,
+        html`<div class="stack">${BLOCKS.map((name) => choice("checkbox", fields, { name: "block", value: name }, html`${BLOCK_LABELS[name]} <small>${name}</small>`))}</div>`,
       ),
   },
   {
@@ -94,7 +94,7 @@ export function presetOf({ areas }: BucketAccess): Record<string, string> {
 function accessForm(page: SettingsPage, fields: URLSearchParams): Html {
   const presets = Object.entries({ none: "Private", all: "Public read", some: "Public read for some prefixes" });
   return html`${ASK_FIRST}<fieldset><legend>Set the bucket to</legend>
-${presets.map(([value, label]) => choice("radio", fields, ["public", value], label))}
+${presets.map(([value, label]) => choice("radio", fields, { name: "public", value }, label))}
 <label class="prefixes">Prefixes, one per line <textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea></label>
 </fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
 }

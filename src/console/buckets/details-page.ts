@@ -76,7 +76,7 @@ export function detailsPage(page: DetailsPage): Html {
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 ${problemNotice(refused?.problem)}
 <section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${file.details.type ?? typeOf(name)}"><h2>Preview</h2></section>
-<section><table class="facts-table">${facts(file).map(([title, value]) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
+<section><table class="facts-table">${facts(file).map(({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
 ${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
 ${page.offers("tags") && tagSection(page)}
@@ -85,13 +85,16 @@ ${historySection(file, page.history, { offers: page.offers, currentId: file.id }
 ${replicaSection(page)}`;
 }
 
-function facts(file: ObjectVersion): [title: string, value: Html | string][] {
+function facts(file: ObjectVersion): { title: string; value: Html | string }[] {
   const { name, sizeBytes, expiresMs, details } = file;
   const pairs = (values: Readonly<Record<string, string>> = {}) => {
     const lines = Object.entries(values).map(([key, value]) => html`<div>${key}: ${value}</div>`);
     return lines.length > 0 ? html`${lines}` : "none";
   };
   const lock = lockText(details);
+  const encryptionKey = hasCustomerKey(file)
+    ? "a customer-provided key (SSE-C)"
+    : `the master key ${details.encryption?.key}`;
   // Headers are bytes, which Node.js shows as characters of Latin-1.
   const decoded = (values: Readonly<Record<string, string>>) =>
     Object.fromEntries(
@@ -101,25 +104,16 @@ function facts(file: ObjectVersion): [title: string, value: Html | string][] {
       }),
     );
   return [
-    ["Size", formatBytes(sizeBytes) + (sizeBytes < 1_024 ? "" : ` (${formatNumber(sizeBytes)} bytes)`)],
-    ["Content type", details.type ?? typeOf(name) ?? "application/octet-stream"],
-    ["Modified", time(details.modifiedMs)],
-    ["Expires", expiresMs === null ? "never" : time(expiresMs)],
-    ...(lock ? [["Lock", lock] satisfies [string, Html]] : []),
-    ...(details.encryption
-      ? [
-          [
-            "Encrypted",
-            hasCustomerKey(file)
-              ? "with a customer-provided key (SSE-C)"
-              : `with the master key ${details.encryption.key}`,
-          ] satisfies [string, string],
-        ]
-      : []),
-    ["ETag", html`<code>${etagOf(file)}</code>`],
-    ["Tags", pairs(details.tags)],
-    ["Metadata", pairs(decoded(details.metadata))],
-    ["Headers", pairs(decoded(details.headers))],
+    { title: "Size", value: formatBytes(sizeBytes) + (sizeBytes < 1_024 ? "" : ` (${formatNumber(sizeBytes)} bytes)`) },
+    { title: "Content type", value: details.type ?? typeOf(name) ?? "application/octet-stream" },
+    { title: "Modified", value: time(details.modifiedMs) },
+    { title: "Expires", value: expiresMs === null ? "never" : time(expiresMs) },
+    ...(lock ? [{ title: "Lock", value: lock }] : []),
+    ...(details.encryption ? [{ title: "Encrypted", value: `with ${encryptionKey}` }] : []),
+    { title: "ETag", value: html`<code>${etagOf(file)}</code>` },
+    { title: "Tags", value: pairs(details.tags) },
+    { title: "Metadata", value: pairs(decoded(details.metadata)) },
+    { title: "Headers", value: pairs(decoded(details.headers)) },
   ];
 }
 

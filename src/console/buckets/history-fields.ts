@@ -40,12 +40,15 @@ export function fieldOfRule({ id }: LifecycleRule): string {
 
 function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): LifecycleRule {
   const invalid = (message: string) => new CaskError("BAD_REQUEST", message);
-  const [days, oldDays, uploadDays] = Object.keys(RULE_PERIODS).map((name) => {
+  const daysIn = (name: keyof typeof RULE_PERIODS) => {
     const text = fields.get(name);
     if (!text) return undefined;
     if (/^[1-9]\d*$/.test(text) && Number(text) <= DAYS_MAX_COUNT) return Number(text);
     throw invalid(`enter whole days from 1 to ${DAYS_MAX_COUNT}`);
-  });
+  };
+  const days = daysIn("days");
+  const oldDays = daysIn("old_days");
+  const uploadDays = daysIn("upload_days");
   const prefix = fields.get("prefix") ?? "";
   if ((days ?? oldDays ?? uploadDays) === undefined) throw invalid("enter at least one number of days");
   if (Buffer.byteLength(prefix) > OBJECT_KEY_MAX_BYTES)

@@ -21,7 +21,7 @@ export const NOTIFICATION_SECTION: SettingsSection = {
     if (page.webhooks.length === 0)
       return html`<p>To send notifications, name a webhook in <code>CASK_WEBHOOKS</code>.</p>`;
     const controls = html`${select("Webhook", "target", fields, page.webhooks)}
-<fieldset><legend>Events</legend>${EVENTS.map((event) => choice("checkbox", fields, ["event", event], event))}</fieldset>
+<fieldset><legend>Events</legend>${EVENTS.map((event) => choice("checkbox", fields, { name: "event", value: event }, event))}</fieldset>
 <div class="pair">${input("Key prefix", "prefix", fields, faultIn(page, "notifications", "prefix"))}${input("Key suffix", "suffix", fields, faultIn(page, "notifications", "suffix"))}</div>
 <button class="primary">Add notification</button>`;
     return html`<details ${page.refused?.topic === "notifications" && "open"}><summary>New notification</summary>${settingsForm(page, "notifications", controls)}</details>`;

@@ -4,6 +4,7 @@ import type { Status } from "../../serving/status/status.ts";
 
 /** A backlog of this age gets a warning, even if the webhook has reported no error. */
 const LATE_SECONDS = 60;
+/** A backlog of this age needs action. */
 const STUCK_SECONDS = 900;
 
 /** One notice for each webhook that fails, or is behind. */

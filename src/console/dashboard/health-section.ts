@@ -134,6 +134,7 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
   const fullest = disks.sort((a, b) => b.used - a.used)[0];
   const fact = (name: string, value: string, more: Html | string) =>
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
+  const backup = lastBackup(status);
   const isAlone = isOnlyNode(status);
   const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all metadata is here") : fact;
   return html`
@@ -142,11 +143,11 @@ ${named("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${f
 ${named("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
 ${!isAlone && fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
 ${fullest && fact(isAlone ? "Disk usage" : "Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free${isAlone ? "" : ` on ${fullest.name}`}`)}
-${named("Last backup", ...lastBackup(status))}
+${named("Last backup", backup.value, backup.more)}
 </dl>`;
 }
 
-function lastBackup({ last_backup: last }: Status): [value: string, more: Html | string] {
-  if (last) return [`${formatSeconds(last.age_seconds)} ago`, time(last.ended, "minutes")];
-  return ["none known", '"cask backup" makes one'];
+function lastBackup({ last_backup: last }: Status): { value: string; more: Html | string } {
+  if (last) return { value: `${formatSeconds(last.age_seconds)} ago`, more: time(last.ended, "minutes") };
+  return { value: "none known", more: '"cask backup" makes one' };
 }

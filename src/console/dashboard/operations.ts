@@ -51,7 +51,8 @@ ${status.gossip !== null && html`<p><a href="${pathTo("join")}">Join another nod
 
 function workerRow({ name, state, lastError }: WorkerStatus): Html {
   const stateClass = state === "failing" ? "bad" : state === "paused" ? "warn" : "";
-  const [action, label] = state === "paused" ? ["resume", "Resume"] : ["pause", "Pause"];
+  const action = state === "paused" ? "resume" : "pause";
+  const label = state === "paused" ? "Resume" : "Pause";
   return html`<tr><th scope="row">${name}</th><td data-label="State"><span class="${stateClass}">${state}</span></td>
 <td><button class="small" formaction="${pathTo("workers", name, action)}" aria-label="${label} ${name}">${label}</button></td>
 <td>${WORK[name] ?? ""}</td><td data-label="Last error">${lastError}</td></tr>`;

@@ -122,12 +122,12 @@ export async function saveSettings(exchange: FileExchange, bucket: string, named
         action: "s3:PutBucketAcl",
         bucket,
       });
-    const question =
-      !isConfirmed &&
-      (topic === "delete-policy"
-        ? DELETING_POLICY
-        : (isAsking && requestedConfirmation(bucket, former, changes)) ||
-          (await confirmationOf(exchange, bucket, former, changes)));
+    const findConfirmation = async () => {
+      if (topic === "delete-policy") return DELETING_POLICY;
+      const requested = isAsking ? requestedConfirmation(bucket, former, changes) : null;
+      return requested ?? confirmationOf(exchange, bucket, former, changes);
+    };
+    const question = isConfirmed ? null : await findConfirmation();
     if (question) {
       res.statusCode = 409;
       return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));

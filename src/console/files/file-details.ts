@@ -73,7 +73,7 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
   ]);
   const action = FILE_ACTIONS.find((each) => each === fields.get("action"));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${FILE_ACTIONS.join(", ")}`);
-  const [caller, asked] = questionOfForm(context.access.callerOf(req), place, action);
+  const { caller, asked } = questionOfForm(context.access.callerOf(req), place, action);
   if (isVersionAction(action)) noteForAudit(req, { version: fields.get("version") ?? undefined });
   noteForAudit(req, { operation: action, verdict: { ...asked, ...context.access.decide(caller, asked), caller } });
   context.access.admit(req, caller, asked);
@@ -88,8 +88,8 @@ export async function answerDetails(exchange: FileExchange, bucket: string, quer
       }
     } else if (action === "restore") await restoreEarlier(exchange, place, fields.get("version") ?? "");
     else if (action === "tags") await setTags(exchange, place, tagFields(fields));
-    else
-      await (isCopy ? copy(exchange, place, to, action === "move") : setAccess(exchange, place, action === "public"));
+    else if (isCopy) await copy(exchange, place, to, action === "move");
+    else await setAccess(exchange, place, action === "public");
     redirect(res, `${detailsPath(to)}&done=${action}`);
   } catch (error) {
     const { status, problem } = correctable(error);
@@ -102,12 +102,16 @@ function isVersionAction(action: FileAction): action is VersionAction {
   return VERSION_ACTIONS.some((each) => each === action);
 }
 
-function questionOfForm(caller: Caller, { bucket, name }: Place, form: FileAction): [Caller, Question] {
+function questionOfForm(
+  caller: Caller,
+  { bucket, name }: Place,
+  form: FileAction,
+): { caller: Caller; asked: Question } {
   const acl = form === "public" ? "public-read" : form === "private" ? form : undefined;
-  return [
-    withConditions(caller, { acl }),
-    { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && PAST) },
-  ];
+  return {
+    caller: withConditions(caller, { acl }),
+    asked: { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && PAST) },
+  };
 }
 
 async function show(
@@ -123,9 +127,11 @@ async function show(
   const history = may("s3:ListBucketVersions")
     ? await historyOf(context, caller, { bucket, name })
     : { versions: [], hasMore: false };
-  const offers = (form: FileAction) =>
-    (!isVersionAction(form) || objects.buckets.hasVersioning(bucket)) &&
-    access.may(...questionOfForm(caller, { bucket, name }, form));
+  const offers = (form: FileAction) => {
+    if (isVersionAction(form) && !objects.buckets.hasVersioning(bucket)) return false;
+    const request = questionOfForm(caller, { bucket, name }, form);
+    return access.may(request.caller, request.asked);
+  };
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
   const file = await objects.findLatest(bucket, name).catch((error: unknown) => {
     if (hasCode(error, "NOT_FOUND") && (history.versions.length > 0 || outcome.done)) return null;

@@ -11,16 +11,21 @@ const STEP_COUNT = 500;
 const MOMENTS_MAX_COUNT = 20;
 const PAUSE_MS = 1_000;
 
+interface ObjectChange {
+  readonly atMs: number;
+  readonly name: string;
+}
+
 /** Returns when objects below a folder have changed, the latest first. Null if it has too many versions. */
 export async function momentsIn(history: Pick<History, "list">, visible: ListFilter, bucket: string, prefix: string) {
-  const changes: [atMs: number, name: string][] = [];
+  const changes: ObjectChange[] = [];
   let below: Version | undefined;
   const all = (some: ListQuery) => history.list(bucket, { ...some, below, withEnded: true });
   for (let count = 0; count < VERSIONS_MAX_COUNT; count += STEP_COUNT) {
     const { files, next } = await visible.list(all, { prefix, from: below?.name ?? "", limit: STEP_COUNT });
     for (const file of files) {
       const times = [file.publication.clockReadingsMs[0], file.ending?.atMs];
-      for (const atMs of times) if (atMs) changes.push([atMs, file.name]);
+      for (const atMs of times) if (atMs) changes.push({ atMs, name: file.name });
     }
     if (next === null) return grouped(changes).slice(-MOMENTS_MAX_COUNT).reverse();
     below = files.at(-1);
@@ -29,10 +34,10 @@ export async function momentsIn(history: Pick<History, "list">, visible: ListFil
   return null;
 }
 
-function grouped(changes: [atMs: number, name: string][]): Moment[] {
+function grouped(changes: ObjectChange[]): Moment[] {
   const moments: Moment[] = [];
   let lastMs = Number.NEGATIVE_INFINITY;
-  for (const [atMs, name] of changes.sort(([a], [b]) => a - b)) {
+  for (const { atMs, name } of changes.sort((a, b) => a.atMs - b.atMs)) {
     if (atMs - lastMs >= PAUSE_MS) moments.push({ atMs, names: new Set() });
     moments.at(-1)?.names.add(name);
     lastMs = atMs;

@@ -31,7 +31,7 @@ export async function changeVersion(
   const more =
     canBypass &&
     lockOf(version).retention?.mode === "GOVERNANCE" &&
-    choice("checkbox", fields, ["bypass", "yes"], "Bypass governance retention");
+    choice("checkbox", fields, { name: "bypass", value: "yes" }, "Bypass governance retention");
   const what = `the ${isDeleteMarker(version) ? "delete marker" : "version"} ${versionIdOf(version)} of ${bucket}/${name}`;
   if (action === "delete-version") {
     if (isConfirmed) return change({ kind: "destroy", mayBypass });

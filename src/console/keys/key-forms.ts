@@ -22,7 +22,7 @@ export function keyForm(
   problem?: string,
 ): Html {
   const boxes = (kind: string, names: readonly string[]) =>
-    html`<div class="choices">${names.map((name) => choice("checkbox", fields, [`${kind}:${name}`, "on"], name === "*" ? "All buckets" : name))}</div>`;
+    html`<div class="choices">${names.map((name) => choice("checkbox", fields, { name: `${kind}:${name}`, value: "on" }, name === "*" ? "All buckets" : name))}</div>`;
   return creationForm(
     fields,
     problem,
