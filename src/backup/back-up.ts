@@ -138,7 +138,10 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
 }
 
 function lossAdvice(previous: string): string {
-  return `WARNING: the cluster lacks many objects of the snapshot ${previous}, or of one of its buckets. If they were lost, run "cask restore". If that is intended, run this command once with --accept-loss`;
+  return (
+    `WARNING: the cluster lacks many objects of the snapshot ${previous}, or of one of its buckets. ` +
+    'If they were lost, run "cask restore". If that is intended, run this command once with --accept-loss'
+  );
 }
 
 class Backup {

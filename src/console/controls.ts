@@ -37,7 +37,8 @@ export function choice(
   { name, value }: { readonly name: string; readonly value: string },
   label: Html | string,
 ): Html {
-  return html`<label class="choice"><input type="${type}" name="${name}" value="${value}" ${fields.has(name, value) && "checked"}> <span>${label}</span></label>`;
+  const control = html`<input type="${type}" name="${name}" value="${value}" ${fields.has(name, value) && "checked"}>`;
+  return html`<label class="choice">${control} <span>${label}</span></label>`;
 }
 
 /** Renders a drop-down list. `options` lists the values, or maps them to their labels. */

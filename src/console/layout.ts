@@ -44,8 +44,11 @@ export function layout({
   const links = pages.map(({ href, text }) =>
     href === path ? html`<a href="${href}" aria-current="page">${text}</a>` : html`<a href="${href}">${text}</a>`,
   );
-  const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> <a id="log-out" href="${pathTo("logout")}">Log out</a></span>`;
+  const logoutLink = html`<a id="log-out" href="${pathTo("logout")}">Log out</a>`;
+  const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> ${logoutLink}</span>`;
   const all = [...new Set(["times.js", ...scripts, ...(user === undefined ? [] : ["account.js"])])];
+  const brand = html`<a class="brand" href="${isSingleServer ? pathTo("buckets") : "/"}">cask</a>`;
+  const statusLink = mayInspect ? html` · <a href="${pathTo("status")}">status as JSON</a>` : null;
   const page = html`<!doctype html>
 <html lang="en">
 <head>
@@ -57,12 +60,12 @@ export function layout({
 <link rel="stylesheet" href="${pathTo("assets", "style.css")}">
 ${all.map((file) => html`<script type="module" src="${pathTo("assets", file)}"></script>\n`)}</head>
 <body>
-<header><a class="brand" href="${isSingleServer ? pathTo("buckets") : "/"}">cask</a><nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
+<header>${brand}<nav aria-label="Pages">${links}</nav><span id="connection" role="status"></span>${user !== undefined && account}</header>
 <main>
 ${hasHeading ? null : html`<h1>${title}</h1>`}
 ${body}
 </main>
-<footer>${name} · cask ${version}${mayInspect ? html` · <a href="${pathTo("status")}">status as JSON</a>` : null} · <a href="${pathTo("metrics")}">metrics</a></footer>
+<footer>${name} · cask ${version}${statusLink} · <a href="${pathTo("metrics")}">metrics</a></footer>
 </body>
 </html>
 `;

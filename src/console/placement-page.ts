@@ -17,11 +17,15 @@ export function placementPage({ placement, id, nodes, zones, moves }: ShownPlace
     }) => html`<tr><th scope="row">${uuid}</th>${hasZones && html`<td data-label="Zone">${zone ?? "none"}</td>`}
 <td class="number" data-label="Now">${shown(now)}</td><td class="number" data-label="Next">${shown(next)}</td></tr>`,
   );
+  const tableName = id === null ? "the ring until there is a table" : `table ${id}`;
+  const basis =
+    placement === "ring" ? "This node places blobs by the ring." : `This node places blobs by ${tableName}.`;
+  const shareHeaders = html`<th class="number">Now</th><th class="number">With the next table</th>`;
   return html`
-<p>${placement === "ring" ? "This node places blobs by the ring." : `This node places blobs by ${id === null ? "the ring until there is a table" : `table ${id}`}.`}
+<p>${basis}
 Blob hashes are divided into partitions. Bytes are estimated from the replicas of this node.</p>
 <section>
-<table class="cards"><thead><tr><th>Node</th>${hasZones && html`<th>Zone</th>`}<th class="number">Now</th><th class="number">With the next table</th></tr></thead>
+<table class="cards"><thead><tr><th>Node</th>${hasZones && html`<th>Zone</th>`}${shareHeaders}</tr></thead>
 <tbody>${rows}</tbody></table>
 <p>The next table moves ${shown(moves)}.</p>
 ${placement === "table" && html`<form method="post"><button formaction="${pathTo("placement")}">Make the next table now</button></form>`}

@@ -30,7 +30,8 @@ function aboutSpace(context: OperatorContext, retired: string, survey: Survey): 
   const shortfallBytes = shortfallWithout(nodes, survey, readObjectSizes(context));
   if (!shortfallBytes) return [];
   return [
-    `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. Add space now: repair may use nearly all that is left, and old history gives way to it.`,
+    `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. ` +
+      "Add space now: repair may use nearly all that is left, and old history gives way to it.",
   ];
 }
 
@@ -66,7 +67,8 @@ async function nextStep(context: OperatorContext, survey: Survey, name: string, 
     const missing = survey.nodes.flatMap(({ uuid, isUp }) => (isUp ? [] : uuid));
     throw new CaskError(
       "BAD_REQUEST",
-      `retiring ${name} could lose data that only these nodes have: ${urlsOf(context, missing)}. Start them, or accept the loss with --force. "cask lost" lists the objects that are known to be affected`,
+      `retiring ${name} could lose data that only these nodes have: ${urlsOf(context, missing)}. ` +
+        'Start them, or accept the loss with --force. "cask lost" lists the objects that are known to be affected',
     );
   }
   await departures.retire(pending);
@@ -84,7 +86,10 @@ export function refusalToDrain(context: OperatorContext, survey: Survey, uuids: 
   const view = context.cluster.view();
   const failing = uuids.filter((uuid) => survey.reports.get(uuid)?.state.isFailing);
   if (failing.length > 0) {
-    return `the drive of ${urlsOf(context, failing)} refuses writes, so it can't record a drain. Stop it, and then run "cask retire" or "cask remove"`;
+    return (
+      `the drive of ${urlsOf(context, failing)} refuses writes, so it can't record a drain. ` +
+      'Stop it, and then run "cask retire" or "cask remove"'
+    );
   }
   // Gossip may not have reported a drain that has just begun.
   const leaving = survey.nodes.flatMap(({ uuid, isDraining }) => (isDraining || uuids.includes(uuid) ? uuid : []));
@@ -96,7 +101,11 @@ function capacityRefusal(context: OperatorContext, survey: Survey, uuids: readon
   const isUnderWay = survey.nodes.some(({ uuid, isDraining }) => isDraining && uuids.includes(uuid));
   const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, readObjectSizes(context));
   if (!shortfallBytes) return null;
-  return `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. Add a drive or a machine first, or delete objects and run "cask purge". With --force, the drain begins anyway, and may cost old history`;
+  return (
+    `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. ` +
+    'Add a drive or a machine first, or delete objects and run "cask purge". ' +
+    "With --force, the drain begins anyway, and may cost old history"
+  );
 }
 
 function upgradeRefusal(context: OperatorContext, { nodes, reports }: Survey): string | null {

@@ -52,12 +52,17 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     topic: "block",
     title: "Block public access",
     shownBy: "s3:GetBucketPublicAccessBlock",
-    state: ({ settings, openedBy }) =>
-      `${BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off"}.${openedBy ? " It does not limit what CASK_ACCESS_KEYS leaves open." : ""}`,
-    editor: (_page, fields, save) =>
-      save(
-        html`<div class="stack">${BLOCKS.map((name) => choice("checkbox", fields, { name: "block", value: name }, html`${BLOCK_LABELS[name]} <small>${name}</small>`))}</div>`,
-      ),
+    state: ({ settings, openedBy }) => {
+      const enabled = BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off";
+      const caveat = openedBy ? " It does not limit what CASK_ACCESS_KEYS leaves open." : "";
+      return `${enabled}.${caveat}`;
+    },
+    editor: (_page, fields, save) => {
+      const boxes = BLOCKS.map((name) =>
+        choice("checkbox", fields, { name: "block", value: name }, html`${BLOCK_LABELS[name]} <small>${name}</small>`),
+      );
+      return save(html`<div class="stack">${boxes}</div>`);
+    },
   },
   {
     topic: "ownership",
@@ -93,9 +98,10 @@ export function presetOf({ areas }: BucketAccess): Record<string, string> {
 
 function accessForm(page: SettingsPage, fields: URLSearchParams): Html {
   const presets = Object.entries({ none: "Private", all: "Public read", some: "Public read for some prefixes" });
+  const prefixes = html`<textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea>`;
   return html`${ASK_FIRST}<fieldset><legend>Set the bucket to</legend>
 ${presets.map(([value, label]) => choice("radio", fields, { name: "public", value }, label))}
-<label class="prefixes">Prefixes, one per line <textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea></label>
+<label class="prefixes">Prefixes, one per line ${prefixes}</label>
 </fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
 }
 
@@ -106,7 +112,8 @@ function policyState({ settings: { policy }, isIntact, openedBy }: SettingsPage)
       : "None that can be read.";
   if (openedBy === "no keys") return "It has no effect, because this server has no access keys.";
   return isMarked(policy)
-    ? "It comes from MinIO, so its Deny statements limit only public access. If you add or change one, all apply to access keys too."
+    ? "It comes from MinIO, so its Deny statements limit only public access. " +
+        "If you add or change one, all apply to access keys too."
     : "A Deny applies to access keys too. Administrators can always change the policy.";
 }
 
@@ -126,7 +133,8 @@ function corsState({ settings: { cors }, s3Origins }: SettingsPage): Html {
       : `${origins.includes("*") ? "Any origin" : origins.join(", ")} may send ${methods.join(", ")} to the S3 API. `,
   );
   if (rules.length === 0) return html`The S3 API allows no cross-origin requests for this bucket.`;
-  return html`${rules}${cors.length === 0 && html`That is the server's default (<code>CASK_S3_API_ORIGINS</code>), which a rule replaces. `}Requests still need permission.`;
+  const defaultNote = html`That is the server's default (<code>CASK_S3_API_ORIGINS</code>), which a rule replaces. `;
+  return html`${rules}${cors.length === 0 && defaultNote}Requests still need permission.`;
 }
 
 function corsForm(page: SettingsPage, fields: URLSearchParams): Html {
@@ -136,7 +144,8 @@ function corsForm(page: SettingsPage, fields: URLSearchParams): Html {
     (rule, i) => html`<fieldset class="rule"><legend>Rule ${rule.id || i + 1}</legend>${ruleInputs(page, rule, i)}
 <label class="choice"><input type="checkbox" name="remove" value="${i}"> Remove this rule</label></fieldset>`,
   );
-  return html`${shown}<details><summary>Add a rule</summary><fieldset class="rule"><legend>New rule</legend>${ruleInputs(page, blank, rules.length)}</fieldset></details>`;
+  const newRule = html`<fieldset class="rule"><legend>New rule</legend>${ruleInputs(page, blank, rules.length)}</fieldset>`;
+  return html`${shown}<details><summary>Add a rule</summary>${newRule}</details>`;
 }
 
 function ruleInputs(page: SettingsPage, rule: ReturnType<typeof ruleFields>[number], i: number): Html {
@@ -147,8 +156,9 @@ function ruleInputs(page: SettingsPage, rule: ReturnType<typeof ruleFields>[numb
     (method) =>
       html`<label class="choice"><input type="checkbox" name="methods${i}" value="${method}" ${rule.methods.includes(method) && "checked"}> ${method}</label>`,
   );
+  const origins = html`<input name="origins" value="${rule.origins}" placeholder="https://app.example.com" ${isFaulty && faultIn(page, "cors")}>`;
   return html`<input type="hidden" name="id" value="${rule.id}">
-<label>Allowed origins, separated by spaces <input name="origins" value="${rule.origins}" placeholder="https://app.example.com" ${isFaulty && faultIn(page, "cors")}></label>
+<label>Allowed origins, separated by spaces ${origins}</label>
 <fieldset class="methods"><legend>Allowed methods</legend>${methods}</fieldset>
 <details><summary>Headers</summary>
 <label>Allowed headers <input name="headers" value="${rule.headers}"></label>

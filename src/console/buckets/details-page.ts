@@ -70,12 +70,15 @@ export function detailsPage(page: DetailsPage): Html {
   const { bucket, name } = file;
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   const own = name.slice(folder.length);
+  const ownLink = html`<a href="${detailsPath(file)}">${own || "(this folder)"}</a>`;
+  const downloadPath = `${pathTo("bucket", bucket)}${encodeURIComponent(name)}`;
+  const contentType = file.details.type ?? typeOf(name);
   return html`
-<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)} / <a href="${detailsPath(file)}">${own || "(this folder)"}</a></h1>
-<p><button id="share" class="script">Share</button> <a class="button" href="${pathTo("bucket", bucket)}${encodeURIComponent(name)}" download="${own}">Download</a></p></div>
+<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)} / ${ownLink}</h1>
+<p><button id="share" class="script">Share</button> <a class="button" href="${downloadPath}" download="${own}">Download</a></p></div>
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 ${problemNotice(refused?.problem)}
-<section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${file.details.type ?? typeOf(name)}"><h2>Preview</h2></section>
+<section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${contentType}"><h2>Preview</h2></section>
 <section><table class="facts-table">${facts(file).map(({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
 ${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
@@ -137,7 +140,11 @@ function accessSection({ file, publicRead, offers }: DetailsPage): Html {
     reach === "no"
       ? "The bucket's settings keep an ACL from changing that."
       : "No ACL changes that, because CASK_ACCESS_KEYS leaves the bucket open.";
-  return html`<section class="topic"><div><h2>Access${objectBadge(reach)}</h2><p>${PUBLIC_READ[reach]} ${changes.length === 0 && reach !== "unknown" && fixed} ${hasCustomerKey(file) && "Readers need its customer-provided key."}</p>${(reach === "yes" || reach === "depends") && address}</div>
+  const fixedNote = changes.length === 0 && reach !== "unknown" && fixed;
+  const keyNote = hasCustomerKey(file) && "Readers need its customer-provided key.";
+  const mayBePublic = reach === "yes" || reach === "depends";
+  const explanation = html`<p>${PUBLIC_READ[reach]} ${fixedNote} ${keyNote}</p>`;
+  return html`<section class="topic"><div><h2>Access${objectBadge(reach)}</h2>${explanation}${mayBePublic && address}</div>
 ${buttons.length > 0 && html`<form method="post" action="${detailsPath(file)}"><p>${buttons}</p></form>`}</section>`;
 }
 
@@ -150,9 +157,11 @@ function lockSection({ file, offers, refused }: DetailsPage): Html {
   };
   const fields = refused?.fields.has("until") ? refused.fields : new URLSearchParams(stored);
   const hold = html`<button name="action" value="${legalHold ? "release" : "hold"}">${legalHold ? "Remove" : "Place"} legal hold</button>`;
-  const retain = html`${select("Retention mode", "mode", fields, RETENTION_LABELS)}${input("Retain until (UTC)", "until", fields, html`type="datetime-local" step="1"`)}
+  const until = input("Retain until (UTC)", "until", fields, html`type="datetime-local" step="1"`);
+  const retain = html`${select("Retention mode", "mode", fields, RETENTION_LABELS)}${until}
 <button name="action" value="retention">Save retention…</button>`;
-  return html`<section class="topic"><div><h2>Object lock</h2><p>A version can't be deleted during a legal hold or its retention period. These forms change the current version.</p>${offers("hold") && versionForm(file, hold)}</div>
+  const explanation = html`<p>A version can't be deleted during a legal hold or its retention period. These forms change the current version.</p>`;
+  return html`<section class="topic"><div><h2>Object lock</h2>${explanation}${offers("hold") && versionForm(file, hold)}</div>
 ${offers("retention") && versionForm(file, retain)}</section>`;
 }
 

@@ -11,8 +11,11 @@ export const ENCRYPTION_SECTION: SettingsSection = {
   title: "Default encryption",
   shownBy: "s3:GetEncryptionConfiguration",
   state({ settings: { isEncrypted, kmsKeyId }, encryptsAll, hasEncryptedDisks }) {
-    if (isEncrypted)
-      return `New objects are encrypted with ${kmsKeyId ? `the master key ${kmsKeyId}` : "the newest master key"} (${kmsKeyId === undefined ? "SSE-S3" : "SSE-KMS"}).`;
+    if (isEncrypted) {
+      const masterKey = kmsKeyId ? `the master key ${kmsKeyId}` : "the newest master key";
+      const method = kmsKeyId === undefined ? "SSE-S3" : "SSE-KMS";
+      return `New objects are encrypted with ${masterKey} (${method}).`;
+    }
     if (encryptsAll) return "This server encrypts the new objects of every bucket.";
     return hasEncryptedDisks ? "Off. CASK_ENCRYPTED_DISKS declares that the disks are encrypted." : "Off.";
   },

@@ -50,8 +50,10 @@ export async function fileTable(table: FileTable): Promise<Html> {
     await turn();
   }
   const all = html`<input type="checkbox" id="all" aria-label="Select all" autocomplete="off">`;
+  const columns = html`${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified", "-time", table)}`;
+  const header = html`<tr><td>${canSelect && all}</td>${columns}<th scope="col"><span class="hidden">Actions</span></th></tr>`;
   return html`<table class="list" data-bucket="${bucket}">
-<thead><tr><td>${canSelect && all}</td>${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified", "-time", table)}<th scope="col"><span class="hidden">Actions</span></th></tr></thead>
+<thead>${header}</thead>
 ${groups}</table>`;
 }
 
@@ -75,11 +77,20 @@ function row({ name, file }: Entry, table: FileTable): Html {
   const box = html`<td>${canSelect && html`<input type="checkbox" aria-label="Select ${shown}" autocomplete="off">`}</td>`;
   const change = mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"));
   if (!file) {
-    return html`<tr class="folder" data-name="${encoded}">${box}<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th><td><button name="size" aria-label="Show size of ${shown}">Show size</button></td><td></td><td><a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>${change}</td></tr>`;
+    const nameCell = html`<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th>`;
+    const sizeButton = html`<button name="size" aria-label="Show size of ${shown}">Show size</button>`;
+    const archiveLink = html`<a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>`;
+    const cells = html`${box}${nameCell}<td>${sizeButton}</td><td></td><td>${archiveLink}${change}</td>`;
+    return html`<tr class="folder" data-name="${encoded}">${cells}</tr>`;
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
   const link = html`<a href="${path}" data-preview="${file.type ?? lookup(name)}">${shown}</a>${objectBadge(publicRead?.({ name, file }))}`;
   const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
-  const reading = html`${mayInspect && details}${button("share", "Share")}<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${shown}">Download</a>`;
-  return html`<tr data-name="${encoded}">${box}<th scope="row">${isDeleted ? shown : link}</th><td>${formatBytes(file.sizeBytes)}</td><td>${time(file.modifiedMs, "minutes")}</td><td>${!isDeleted && reading}${change}</td></tr>`;
+  const fileName = name.slice(name.lastIndexOf("/") + 1);
+  const download = html`<a href="${path}" download="${fileName}" aria-label="Download ${shown}">Download</a>`;
+  const reading = html`${mayInspect && details}${button("share", "Share")}${download}`;
+  const nameCell = html`<th scope="row">${isDeleted ? shown : link}</th>`;
+  const attributeCells = html`<td>${formatBytes(file.sizeBytes)}</td><td>${time(file.modifiedMs, "minutes")}</td>`;
+  const actionCell = html`<td>${!isDeleted && reading}${change}</td>`;
+  return html`<tr data-name="${encoded}">${box}${nameCell}${attributeCells}${actionCell}</tr>`;
 }

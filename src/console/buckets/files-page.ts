@@ -58,17 +58,13 @@ ${replicaTable(copies)}
 }
 
 export function replicaTable(copies: FoundReplicas["copies"]): Html {
-  const rows = copies.map(
-    ({
-      uuid,
-      base_url: url,
-      state,
-      size,
-      verified,
-    }) => html`<tr><th scope="row" class="wide">${uuid}<small>${url}</small></th><td data-label="Replica">${state}</td>
-<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verified ? time(verified) : "not since the node started"}</td></tr>`,
-  );
-  return html`<table class="cards"><thead><tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified</th></tr></thead><tbody>${rows}</tbody></table>`;
+  const rows = copies.map(({ uuid, base_url: url, state, size, verified }) => {
+    const verifiedAt = verified ? time(verified) : "not since the node started";
+    return html`<tr><th scope="row" class="wide">${uuid}<small>${url}</small></th><td data-label="Replica">${state}</td>
+<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verifiedAt}</td></tr>`;
+  });
+  const header = html`<tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified</th></tr>`;
+  return html`<table class="cards"><thead>${header}</thead><tbody>${rows}</tbody></table>`;
 }
 
 export async function filesPage(page: FilesPage): Promise<Html> {
@@ -130,19 +126,21 @@ function toolbar({ entries, next, isDeleted, mayWrite }: FilesPage): Html {
   ];
   const button = (action: string, text: string) =>
     html`<button class="small script" name="${action}" disabled>${text} selected</button>`;
-  return html`<div id="toolbar"><span><b id="selected" role="status"></b> <small>${counts.filter(Boolean).join(", ")}${next !== null && " on this page"}</small></span>
+  const summary = html`<small>${counts.filter(Boolean).join(", ")}${next !== null && " on this page"}</small>`;
+  return html`<div id="toolbar"><span><b id="selected" role="status"></b> ${summary}</span>
 ${!isDeleted && button("archive", "Download")}${mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"))}</div>`;
 }
 
 /** Renders a page heading with a search form for object keys and blob hashes. */
 export function heading(title: Html, { text, isAnywhere, within }: Search): Html {
   const label = within ? "Search in this folder" : "Object key or blob hash";
+  const prefixOption = html`<option value="start" ${!isAnywhere && "selected"}>Prefix</option>`;
   return html`
 <div class="heading"><h1>${title}</h1>
 <form role="search" action="${within ? pathTo("bucket", within.bucket) : pathTo("buckets")}" class="line">
 ${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}
 <label><span class="hidden">${label}</span><input type="search" name="search" value="${text}" placeholder="Object key"></label>
-<select name="match" aria-label="Where in the key"><option value="any">Any part</option><option value="start" ${!isAnywhere && "selected"}>Prefix</option></select>
+<select name="match" aria-label="Where in the key"><option value="any">Any part</option>${prefixOption}</select>
 <button>Search</button>
 </form></div>`;
 }

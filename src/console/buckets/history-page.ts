@@ -50,7 +50,8 @@ export function historySection(
     const isFile = !isDeleteMarker(version);
     const lock = lockText(lockOf(version));
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
-    const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore"><button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button></form>`;
+    const restoreButton = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
+    const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore">${restoreButton}</form>`;
     const change = (action: VersionAction, text: string, label: string) =>
       state === "live" &&
       offers(action) &&
@@ -62,10 +63,14 @@ export function historySection(
       lockOf(version).legalHold && id !== currentId && change("release", "Remove legal hold", "Remove legal hold from"),
       change("delete-version", "Delete…", "Delete"),
     ];
+    const deletion = details.isVersioned && state === "live" ? "delete marker" : "deleted";
+    const lockBadge = lock && html`<span class="tag warn">${lock}</span>`;
+    const versionId = details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`;
+    const mayRestore = isFile && offers("restore") && id !== currentId;
     return html`<tr><th scope="row">${time(sinceMs)}</th>
-<td class="wide">${isFile ? what : details.isVersioned && state === "live" ? "delete marker" : "deleted"} ${lock && html`<span class="tag warn">${lock}</span>`} ${details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`}</td>
+<td class="wide">${isFile ? what : deletion} ${lockBadge} ${versionId}</td>
 <td class="number" data-label="Size">${isFile && formatBytes(version.sizeBytes)}</td>
-<td class="actions wide">${isFile && download(version, `the version of ${since}`)} ${isFile && offers("restore") && id !== currentId && restore}${changes}</td></tr>`;
+<td class="actions wide">${isFile && download(version, `the version of ${since}`)} ${mayRestore && restore}${changes}</td></tr>`;
   });
   return html`<section id="history"><h2>History</h2>
 <table class="cards"><thead><tr><th>Since</th><th>Version</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>

@@ -19,8 +19,11 @@ export const VERSIONING_SECTION: SettingsSection = {
   topic: "versioning",
   title: "Versioning",
   shownBy: "s3:GetBucketVersioning",
-  state: (page) =>
-    `${versioningState(page)} Overwritten and deleted objects can be restored for ${formatSeconds(page.keepMs / 1_000)}${page.settings.versioning ? ", or as long as versioning keeps them" : ""}.`,
+  state: (page) => {
+    const period = formatSeconds(page.keepMs / 1_000);
+    const extension = page.settings.versioning ? ", or as long as versioning keeps them" : "";
+    return `${versioningState(page)} Overwritten and deleted objects can be restored for ${period}${extension}.`;
+  },
   editor(page) {
     const isOn = page.settings.versioning === "Enabled";
     const button = html`${ASK_FIRST}<button name="versioning" value="${isOn ? "Suspended" : "Enabled"}">${isOn ? "Suspend" : "Enable"} versioning</button>
@@ -39,8 +42,15 @@ export const LOCK_SECTION: SettingsSection = {
   state: ({ settings }) => lockState(settings),
   editor(page, fields, save) {
     if (page.settings.versioning !== "Enabled") return html`<p>To use object lock, enable versioning first.</p>`;
+    const period = input(
+      "Retention period",
+      "period",
+      fields,
+      html`type="number" min="1" ${faultIn(page, "lock", "retention")}`,
+    );
+    const unit = select("Unit", "period_unit", fields, ["days", "years"]);
     const controls = html`${select("Default retention", "mode", fields, RETENTION_LABELS)}
-<div class="pair">${input("Retention period", "period", fields, html`type="number" min="1" ${faultIn(page, "lock", "retention")}`)}${select("Unit", "period_unit", fields, ["days", "years"])}</div>`;
+<div class="pair">${period}${unit}</div>`;
     return page.settings.objectLock
       ? save(controls)
       : settingsForm(page, "lock", html`${controls}<button>Enable object lock…</button>`);
@@ -58,8 +68,15 @@ export const LIFECYCLE_SECTION: SettingsSection = {
     const periods = Object.entries(RULE_PERIODS).map(([name, label]) =>
       input(label, name, fields, html`type="number" min="1" ${faultIn(page, "lifecycle", "days")}`),
     );
-    const controls = html`${input("Prefix", "prefix", fields, html`placeholder="all objects" ${faultIn(page, "lifecycle", "prefix")}`)}${periods}<button class="primary">Add the rule</button>`;
-    return html`<details ${page.refused?.topic === "lifecycle" && "open"}><summary>New lifecycle rule</summary>${settingsForm(page, "lifecycle", controls)}</details>`;
+    const prefix = input(
+      "Prefix",
+      "prefix",
+      fields,
+      html`placeholder="all objects" ${faultIn(page, "lifecycle", "prefix")}`,
+    );
+    const controls = html`${prefix}${periods}<button class="primary">Add the rule</button>`;
+    const form = settingsForm(page, "lifecycle", controls);
+    return html`<details ${page.refused?.topic === "lifecycle" && "open"}><summary>New lifecycle rule</summary>${form}</details>`;
   },
 };
 
@@ -113,5 +130,7 @@ function ruleText(rule: LifecycleRule): Html {
     rule.endsMarkers && "Delete markers without versions are removed.",
     uploadDays !== undefined && `Incomplete multipart uploads are aborted after ${formatCount(uploadDays, "day")}.`,
   ];
-  return html`<b>${id}</b> ${!isEnabled && html`<span class="tag">disabled</span> `}(${filters.filter(Boolean).join(", ") || "all objects"}): ${effects.filter(Boolean).join(" ")}`;
+  const disabledBadge = !isEnabled && html`<span class="tag">disabled</span> `;
+  const scope = filters.filter(Boolean).join(", ") || "all objects";
+  return html`<b>${id}</b> ${disabledBadge}(${scope}): ${effects.filter(Boolean).join(" ")}`;
 }

@@ -51,7 +51,8 @@ function quotaState({ settings: { quotaBytes }, files, bytes, old, may }: Settin
     quotaBytes === null
       ? "It has no quota."
       : [`Uploads are refused above ${formatBytes(quotaBytes)}.`, bar((bytes + (old?.bytes ?? 0)) / quotaBytes)];
-  return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "object")}${old && `, and ${formatBytes(old.bytes)} in noncurrent versions`}. ${limit}`;
+  const noncurrent = old && `, and ${formatBytes(old.bytes)} in noncurrent versions`;
+  return html`The bucket has ${formatBytes(bytes)} in ${formatCount(files, "object")}${noncurrent}. ${limit}`;
 }
 
 function quotaForm(fields: URLSearchParams, fault: Html | false): Html {
@@ -82,6 +83,8 @@ function amount(
   const options = [...units.keys()].map(
     (unit) => html`<option ${fields.has(`${name}_unit`, unit) && "selected"}>${unit}</option>`,
   );
-  return html`<div class="amount"><label>${label} <input type="number" min="0" step="any" name="${name}" value="${fields.get(name)}" placeholder="${empty}" ${fault || html`aria-describedby="${name}-hint"`}></label>
+  const description = fault || html`aria-describedby="${name}-hint"`;
+  const field = html`<input type="number" min="0" step="any" name="${name}" value="${fields.get(name)}" placeholder="${empty}" ${description}>`;
+  return html`<div class="amount"><label>${label} ${field}</label>
 <select name="${name}_unit" aria-label="${label}: unit">${options}</select><small id="${name}-hint">${hint}</small></div>`;
 }

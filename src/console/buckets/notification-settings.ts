@@ -20,18 +20,23 @@ export const NOTIFICATION_SECTION: SettingsSection = {
   editor(page, fields) {
     if (page.webhooks.length === 0)
       return html`<p>To send notifications, name a webhook in <code>CASK_WEBHOOKS</code>.</p>`;
+    const prefix = input("Key prefix", "prefix", fields, faultIn(page, "notifications", "prefix"));
+    const suffix = input("Key suffix", "suffix", fields, faultIn(page, "notifications", "suffix"));
     const controls = html`${select("Webhook", "target", fields, page.webhooks)}
 <fieldset><legend>Events</legend>${EVENTS.map((event) => choice("checkbox", fields, { name: "event", value: event }, event))}</fieldset>
-<div class="pair">${input("Key prefix", "prefix", fields, faultIn(page, "notifications", "prefix"))}${input("Key suffix", "suffix", fields, faultIn(page, "notifications", "suffix"))}</div>
+<div class="pair">${prefix}${suffix}</div>
 <button class="primary">Add notification</button>`;
-    return html`<details ${page.refused?.topic === "notifications" && "open"}><summary>New notification</summary>${settingsForm(page, "notifications", controls)}</details>`;
+    const form = settingsForm(page, "notifications", controls);
+    return html`<details ${page.refused?.topic === "notifications" && "open"}><summary>New notification</summary>${form}</details>`;
   },
 };
 
 function ruleItem(page: SettingsPage, rule: EventRule, number: number): Html {
   const { target, events, prefix, suffix } = rule;
   const remove = html`<button class="small" name="remove" value="${fieldOf(rule)}" aria-label="Remove notification ${number}">Remove</button>`;
-  return html`<div><p><b>${target}</b> ${!page.webhooks.includes(target) && html`<span class="tag bad">not in CASK_WEBHOOKS</span>`} gets ${events.join(", ")} for <code>${prefix}*${suffix}</code></p>${settingsForm(page, "notifications", remove)}</div>`;
+  const unknownBadge = !page.webhooks.includes(target) && html`<span class="tag bad">not in CASK_WEBHOOKS</span>`;
+  const description = html`<p><b>${target}</b> ${unknownBadge} gets ${events.join(", ")} for <code>${prefix}*${suffix}</code></p>`;
+  return html`<div>${description}${settingsForm(page, "notifications", remove)}</div>`;
 }
 
 /** Identifies a rule in a form by its hash, because rules need not have an id. */

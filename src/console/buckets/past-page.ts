@@ -52,20 +52,23 @@ export function pastPage(page: PastPage): Html {
   const at = new Date(atMs).toISOString();
   const chosen = { as_of: isPresent ? "" : at };
   const warning = (text: Html | string) => html`<p class="notice" data-level="warn">${text}</p>`;
-  const table = html`<table class="cards"><thead><tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr></thead>
+  const header = html`<tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr>`;
+  const table = html`<table class="cards"><thead>${header}</thead>
 <tbody>${entries.map((entry) => row(entry, folder, chosen))}</tbody></table>`;
+  const timeField = html`<input type="datetime-local" name="as_of" step="1" value="${at.slice(0, 19)}" required autocomplete="off">`;
+  const wasEmpty = after === undefined && entries.every(({ change }) => change === "added");
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
 ${bucketTabs(bucket, folder, "History", hasSettings)}
 ${page.moments.length > 0 && momentSection(page)}
 <section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
 <form class="line" action="${pathTo("bucket", bucket)}"><input type="hidden" name="prefix" value="${folder}">
-<label><span>This folder as it was at (<span id="zone">UTC</span>)</span> <input type="datetime-local" name="as_of" step="1" value="${at.slice(0, 19)}" required autocomplete="off"></label>
+<label><span>This folder as it was at (<span id="zone">UTC</span>)</span> ${timeField}</label>
 <button class="primary">Show</button>${mayWrite && !isPresent && html`<button type="button" class="script" id="roll-back">Roll back…</button>`}
 </form>
 ${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`)}
 ${problem && warning(problem)}
-<div id="files">${after === undefined && entries.every(({ change }) => change === "added") && html`<p class="empty">There were no objects here at that time.</p>`}
+<div id="files">${wasEmpty && html`<p class="empty">There were no objects here at that time.</p>`}
 ${entries.length > 0 && table}
 ${after !== undefined && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>
 </section>

@@ -40,10 +40,13 @@ export function settingsPage(page: SettingsPage): Html {
   const { bucket, may, refused } = page;
   const sections = SECTIONS.filter(({ shownBy }) => may(shownBy));
   const fields = new URLSearchParams([...fieldsOf(page.settings), ...Object.entries(presetOf(page.anonymous))]);
+  const damageWarning =
+    "Some settings of this bucket are damaged on disk. " +
+    "Uploads fail, and this page shows the safe substitutes that apply. The log says what to do.";
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / <a href="${pathTo("bucket", bucket)}">${bucket}</a></h1></div>
 ${bucketTabs(bucket, "", "Settings")}
-${!page.isIntact && html`<p class="notice" data-level="bad">Some settings of this bucket are damaged on disk. Uploads fail, and this page shows the safe substitutes that apply. The log says what to do.</p>`}
+${!page.isIntact && html`<p class="notice" data-level="bad">${damageWarning}</p>`}
 ${!sections.some(({ topic }) => topic === refused?.topic) && problemNotice(refused?.problem)}
 <nav class="contents" aria-label="Sections">${sections.map(({ topic, title }) => html`<a href="#${topic}">${title}</a>`)}</nav>
 ${sections.map((section) => settingsSection(section, page, fields))}
@@ -52,9 +55,11 @@ ${SECTIONS.some(({ topic }) => !mayChange(page, topic)) && html`<p><small>This p
 }
 
 function deleteSection({ bucket, files, old }: SettingsPage): Html {
+  const form = html`<form method="post" action="?delete"><p>This can't be undone.</p><button class="danger">Delete ${bucket}</button></form>`;
   const action =
     files > 0 || old
       ? html`<p><a href="${pathTo("bucket", bucket)}">Delete its objects</a>${old && " and their versions"} first.</p>`
-      : html`<details><summary>Delete…</summary><form method="post" action="?delete"><p>This can't be undone.</p><button class="danger">Delete ${bucket}</button></form></details>`;
-  return html`<section class="topic"><div><h2>Delete the bucket</h2><p>Only an empty bucket can be deleted. Its settings are lost, except the quota.</p></div>${action}</section>`;
+      : html`<details><summary>Delete…</summary>${form}</details>`;
+  const explanation = html`<p>Only an empty bucket can be deleted. Its settings are lost, except the quota.</p>`;
+  return html`<section class="topic"><div><h2>Delete the bucket</h2>${explanation}</div>${action}</section>`;
 }

@@ -68,6 +68,8 @@ export function settingsSection(section: SettingsSection, page: SettingsPage, st
   const refused = page.refused?.topic === topic ? page.refused : undefined;
   const save = (controls: Html) =>
     html`${settingsForm(page, topic, html`${controls}<button class="primary" aria-label="Save ${title}">Save</button>`)}`;
+  const form = mayChange(page, topic) && editor(page, refused?.fields ?? stored, save);
+  const savedNote = page.saved === topic && html`<p class="good" role="status">Saved.</p>`;
   return html`<section id="${topic}" class="topic"><div><h2>${title} ${effect}</h2><p>${state(page)}</p>${details?.(page)}</div>
-<div class="stack">${problemNotice(refused?.problem)}${mayChange(page, topic) && editor(page, refused?.fields ?? stored, save)}${page.saved === topic && html`<p class="good" role="status">Saved.</p>`}</div></section>`;
+<div class="stack">${problemNotice(refused?.problem)}${form}${savedNote}</div></section>`;
 }

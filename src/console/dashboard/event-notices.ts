@@ -17,9 +17,12 @@ export function aboutEvents({ events }: Status): Notice[] {
     const age = queues[0]?.oldest_age_seconds ?? 0;
     const buckets = queues.length === 1 ? queues[0]?.bucket : "several buckets";
     const error = queues.find(({ last_error }) => last_error)?.last_error;
+    const lastError = error ? `Last error: ${error.message}. ` : "";
     return {
       level: age >= STUCK_SECONDS ? "bad" : "warn",
-      text: `The webhook ${target} has a backlog of ${formatCount(count, "event")} of ${buckets}, the oldest ${formatSeconds(age)} old. ${error ? `Last error: ${error.message}. ` : ""}See "cask events".`,
+      text:
+        `The webhook ${target} has a backlog of ${formatCount(count, "event")} of ${buckets}, ` +
+        `the oldest ${formatSeconds(age)} old. ${lastError}See "cask events".`,
     };
   });
   return [...notices, ...events.problems.map((problem): Notice => ({ level: "bad", text: `Webhooks: ${problem}.` }))];

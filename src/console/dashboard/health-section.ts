@@ -28,7 +28,9 @@ export function healthSection(snapshot: Snapshot): Html {
   const { members, replication } = snapshot.status;
   const alive = 1 + members.filter(({ state }) => state === "alive").length;
   const count = 1 + members.filter(({ state }) => state !== "left").length;
-  const lead = `${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. Each blob has ${formatCount(replication.wanted, "replica")}.`;
+  const lead =
+    `${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. ` +
+    `Each blob has ${formatCount(replication.wanted, "replica")}.`;
   const isQuiet =
     isOnlyNode(snapshot.status) && notices[0]?.text === allIsWell(snapshot.status, recoveryOfAll(snapshot)).text;
   return html`
@@ -75,7 +77,10 @@ function aboutOutage({ survey }: Snapshot): Notice[] {
 function aboutCapacity({ space, survey }: Snapshot): Notice[] {
   if (!space?.shortfall_bytes) return [];
   const unit = survey.machines.length > 1 ? "machine" : "drive";
-  const text = `The cluster could not absorb a lost ${unit}. About ${formatBytes(space.shortfall_bytes)} of its replicas would find no room until it is replaced. Add space, or delete objects.`;
+  const text =
+    `The cluster could not absorb a lost ${unit}. ` +
+    `About ${formatBytes(space.shortfall_bytes)} of its replicas would find no room until it is replaced. ` +
+    "Add space, or delete objects.";
   return [{ level: "warn", text }];
 }
 
@@ -136,13 +141,18 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
   const backup = lastBackup(status);
   const isAlone = isOnlyNode(status);
+  const diskFact = ({ name, free, used }: (typeof disks)[number]) => {
+    const percentage = `${Math.round(100 * used)} %`;
+    if (isAlone) return fact("Disk usage", percentage, `${formatBytes(free)} free`);
+    return fact("Fullest disk", percentage, `${formatBytes(free)} free on ${name}`);
+  };
   const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all metadata is here") : fact;
   return html`
 <dl class="facts">
 ${named("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
 ${named("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
 ${!isAlone && fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
-${fullest && fact(isAlone ? "Disk usage" : "Fullest disk", `${Math.round(100 * fullest.used)} %`, `${formatBytes(fullest.free)} free${isAlone ? "" : ` on ${fullest.name}`}`)}
+${fullest && diskFact(fullest)}
 ${named("Last backup", backup.value, backup.more)}
 </dl>`;
 }

@@ -15,11 +15,12 @@ export function nodesSection({ status, nodes }: Snapshot): Html {
   const zones = [...Map.groupBy(nodes, ({ zone }) => zone ?? "")].sort(([a], [b]) =>
     a.localeCompare(b, "en", { numeric: true }),
   );
+  const trafficHeaders = html`<th class="number">Requests per minute</th><th class="number">Median time</th>`;
   return html`
 <section id="nodes">
 <h2>Nodes</h2>
 <table class="cards">
-<thead><tr><th>Node</th><th>State</th><th>Disk</th><th class="number">Replicas</th><th class="number">Requests per minute</th><th class="number">Median time</th></tr></thead>
+<thead><tr><th>Node</th><th>State</th><th>Disk</th><th class="number">Replicas</th>${trafficHeaders}</tr></thead>
 ${zones.map(([zone, own]) => html`<tbody>${hasZones && zoneRow(zone, own)}${own.map((node) => nodeRow(node, status))}</tbody>`)}
 </table>
 </section>`;
@@ -27,7 +28,8 @@ ${zones.map(([zone, own]) => html`<tbody>${hasZones && zoneRow(zone, own)}${own.
 
 function zoneRow(zone: string, nodes: readonly ShownNode[]): Html {
   const count = nodes.filter(({ overview }) => overview).length;
-  return html`<tr><th scope="rowgroup" colspan="6">${zone ? `Zone ${zone}` : "Without a zone"} <small>nodes that respond: ${count} of ${nodes.length}</small></th></tr>`;
+  const title = zone ? `Zone ${zone}` : "Without a zone";
+  return html`<tr><th scope="rowgroup" colspan="6">${title} <small>nodes that respond: ${count} of ${nodes.length}</small></th></tr>`;
 }
 
 function nodeRow(node: ShownNode, status: Snapshot["status"]): Html {
@@ -35,8 +37,9 @@ function nodeRow(node: ShownNode, status: Snapshot["status"]): Html {
   const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
   const { learners } = status.names;
   const role = learners.length > 0 && !learners.includes(node.uuid) && ", voter";
+  const link = html`<a href="${!node.isSelf && node.baseUrl}/">${node.name}</a>`;
   return html`<tr>
-<th scope="row"><a href="${!node.isSelf && node.baseUrl}/">${node.name}</a> <small>${new URL(node.baseUrl).host}${role}${node.isSelf && ", this node"}</small></th>
+<th scope="row">${link} <small>${new URL(node.baseUrl).host}${role}${node.isSelf && ", this node"}</small></th>
 <td data-label="State">${member ? stateOf(member, status.node.version) : ownState(status.node)}</td>
 <td data-label="Disk" class="wide">${member?.state === "dead" ? "" : disk(free, node.overview)}</td>
 ${figures(node)}
@@ -50,7 +53,9 @@ function ownState({ writeable, incomplete }: Pick<MemberStatus, "writeable" | "i
 function stateOf(member: MemberStatus, ownVersion: string): Html {
   const { state, version, state_since_seconds: since } = member;
   const time = state === "alive" ? "" : ` for ${formatSeconds(since)}`;
-  return html`<span class="state ${STATE_CLASS[state]}">${state}${time}</span>${state === "dead" ? null : remarks(member)}${isSameVersion(version, ownVersion) ? null : html` <small>version ${version}</small>`}`;
+  const ownRemarks = state === "dead" ? null : remarks(member);
+  const otherVersion = isSameVersion(version, ownVersion) ? null : html` <small>version ${version}</small>`;
+  return html`<span class="state ${STATE_CLASS[state]}">${state}${time}</span>${ownRemarks}${otherVersion}`;
 }
 
 /** The commit of a node is unknown while it does not respond. */
@@ -88,7 +93,8 @@ ${cell("Median time", median === null ? "–" : formatMs(median))}`;
 /** Draws a bar for a `share` from 0 to 1. Screen readers skip it, because the text beside it says the same. */
 export function bar(share: number): Html {
   const width = Math.round(100 * Math.min(1, Math.max(0, share)));
-  return html`<svg class="bar${share > 0.9 ? " full" : ""}" viewBox="0 0 100 8" preserveAspectRatio="none" aria-hidden="true"><rect width="100" height="8"/><rect class="part" width="${width}" height="8"/></svg>`;
+  const rectangles = html`<rect width="100" height="8"/><rect class="part" width="${width}" height="8"/>`;
+  return html`<svg class="bar${share > 0.9 ? " full" : ""}" viewBox="0 0 100 8" preserveAspectRatio="none" aria-hidden="true">${rectangles}</svg>`;
 }
 
 /** Repair and scrub of each node. */

@@ -64,12 +64,15 @@ export function allIsWell({ repair }: Status, recovering: readonly string[] = []
 function aboutBackup({ last_backup: last }: Status): Notice[] {
   const notices: Notice[] = [];
   if (last?.overdue) {
-    const text = `The last backup is ${formatSeconds(last.age_seconds)} old, but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
+    const text =
+      `The last backup is ${formatSeconds(last.age_seconds)} old, ` +
+      `but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
     notices.push({ level: "warn", text });
   }
   if (last?.shrunk) {
     const text =
-      'The last backup lacks many objects of an earlier one, so old snapshots stay. If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+      "The last backup lacks many objects of an earlier one, so old snapshots stay. " +
+      'If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
     notices.push({ level: "warn", text });
   }
   if (last && last.problems > 0) {
@@ -88,7 +91,8 @@ function aboutOwnPurge({ purge }: Status): Notice[] {
     segments > 0 &&
       `Deleted data remains in ${formatCount(segments, "segment")} until compaction, which needs free space.`,
     needs_bytes &&
-      `Former hashes remain in the metadata database, whose vacuum needs ${formatBytes(needs_bytes)} more free space: delete objects, or add space.`,
+      "Former hashes remain in the metadata database, " +
+        `whose vacuum needs ${formatBytes(needs_bytes)} more free space: delete objects, or add space.`,
     needs_restart && "Former hashes remain in the metadata database: restart the nodes, one at a time.",
   ];
   return [{ level: "warn", text: sentences.filter(Boolean).join(" ") }];
@@ -96,7 +100,9 @@ function aboutOwnPurge({ purge }: Status): Notice[] {
 
 function aboutOthersPurge({ purge }: Status): Notice[] {
   if (!purge?.other_nodes.length) return [];
-  const text = `Purged data may remain on ${purge.other_nodes.join(", ")}. A node erases it while it runs; an older one needs an upgrade first.`;
+  const text =
+    `Purged data may remain on ${purge.other_nodes.join(", ")}. ` +
+    "A node erases it while it runs; an older one needs an upgrade first.";
   return [{ level: "warn", text }];
 }
 
@@ -130,7 +136,10 @@ function aboutNode({ node, members, repair }: Status): Notice[] {
   if (node.incomplete && members.length === 0)
     notices.push({
       level: "bad",
-      text: "This node has lost blobs, and knows no other node that may have them. It answers 503 for unknown keys. Restore the data folder from a backup. To accept the loss, stop the node, delete node.json in its state folder, and start it.",
+      text:
+        "This node has lost blobs, and knows no other node that may have them. It answers 503 for unknown keys. " +
+        "Restore the data folder from a backup. " +
+        "To accept the loss, stop the node, delete node.json in its state folder, and start it.",
     });
   else if (node.incomplete)
     warn("This node has lost blobs or has a new data folder. It answers 503 for unknown keys until it is rebuilt.");
@@ -156,7 +165,9 @@ function aboutNames(status: Status): Notice[] {
   }
   const keptSeconds = status.names.history_shortened_to_seconds;
   if (keptSeconds !== undefined) {
-    const text = `The disk was nearly full, so the history gave way. Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
+    const text =
+      `The disk was nearly full, so the history gave way. Buckets can go back ${formatSeconds(keptSeconds)}. ` +
+      "Add space to keep more (CASK_HISTORY_GIVES_WAY).";
     notices.push({ level: "warn", text });
   }
   notices.push(...encryptionNotices(status.members.length > 0, status.names.encryption_keys));
@@ -166,25 +177,31 @@ function aboutNames(status: Status): Notice[] {
   }
   if (status.names.begins_in_future) {
     const text =
-      'The history of this cluster begins in the future, so rollbacks delete no object. Correct the clocks. If they are right, run "cask purge".';
+      "The history of this cluster begins in the future, so rollbacks delete no object. Correct the clocks. " +
+      'If they are right, run "cask purge".';
     notices.push({ level: "warn", text });
   }
   if (isFetchingNames(status)) {
     const text =
-      "This node fetches object metadata from the others. It needs an answer from each: start those that are down, or remove them.";
+      "This node fetches object metadata from the others. " +
+      "It needs an answer from each: start those that are down, or remove them.";
     notices.push({ level: "warn", text });
   }
   const doubt = doubtAboutNames(status.names);
   if (doubt !== null) notices.push({ level: "warn", text: `This node ${doubt}. Start the nodes that are down.` });
   if (status.names.older_nodes.length > 0) {
-    const text = `Reads and conditions are not consistent until these nodes run version 0.3, or are removed: ${status.names.older_nodes.join(", ")}.`;
+    const text =
+      "Reads and conditions are not consistent until these nodes run version 0.3, or are removed: " +
+      `${status.names.older_nodes.join(", ")}.`;
     notices.push({ level: "warn", text });
   }
   if (found === 0) return notices;
   if (interrupted) {
     const text =
-      `${found} of ${formatCount(of, "replica")} that were checked are orphaned blobs. A crash during an upload leaves these, and they do no harm. ` +
-      "If an older copy of the metadata database was put back, they are objects whose metadata was lost. GET /files-found/ lists them; docs/troubleshooting.md describes both.";
+      `${found} of ${formatCount(of, "replica")} that were checked are orphaned blobs. ` +
+      "A crash during an upload leaves these, and they do no harm. " +
+      "If an older copy of the metadata database was put back, they are objects whose metadata was lost. " +
+      "GET /files-found/ lists them; docs/troubleshooting.md describes both.";
     return [...notices, { level: "warn", text }];
   }
   const text =
@@ -196,11 +213,16 @@ function aboutNames(status: Status): Notice[] {
 function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
   const notices: Notice[] = [];
   if (counts?.lost) {
-    const text = `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. Try "cask verify --recover" first. Restore the rest with "cask restore", upload them again, or delete them.`;
+    const text =
+      `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. ` +
+      'Try "cask verify --recover" first. Restore the rest with "cask restore", upload them again, or delete them.';
     notices.push({ level: "bad", text });
   }
   if (counts?.unavailable) {
-    const text = `Unavailable objects: only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "object")}. Start these nodes before you remove any. "cask lost" lists the objects.`;
+    const text =
+      "Unavailable objects: " +
+      `only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "object")}. ` +
+      'Start these nodes before you remove any. "cask lost" lists the objects.';
     notices.push({ level: "bad", text });
   }
   return notices;
@@ -233,15 +255,19 @@ function aboutMembers({ node, members, disagreements, access_keys, refused }: St
 /** A node that starts with an empty disk and without CASK_UUID gets a new UUID. */
 function replacedMember({ uuid, base_url }: MemberStatus): Notice {
   const text =
-    `${base_url} was started with a new data folder and a new UUID. If the previous disk is lost, remove its UUID: "cask remove ${uuid}". Until then, unknown keys may be answered with 503 ` +
-    "instead of 404. Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
+    `${base_url} was started with a new data folder and a new UUID. ` +
+    `If the previous disk is lost, remove its UUID: "cask remove ${uuid}". ` +
+    "Until then, unknown keys may be answered with 503 instead of 404. " +
+    "Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
   return { level: "warn", text };
 }
 
 function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus): Notice {
   const text =
     `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}. Start it again; ` +
-    `after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. If it will never return, remove it: "cask remove ${uuid}". Until then, unknown keys may be answered with 503 instead of 404.`;
+    "after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. " +
+    `If it will never return, remove it: "cask remove ${uuid}". ` +
+    "Until then, unknown keys may be answered with 503 instead of 404.";
   return { level: "bad", text };
 }
 
@@ -257,11 +283,17 @@ function aboutReplicas({ repair }: Status): Notice[] {
   const { reconcile, quarantined, scrub, repair: queue } = repair;
   if (reconcile.missingCopies) {
     const waiting = formatCount(queue.waiting + queue.retries, "blob");
-    const text = `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes. They are being rebuilt (${waiting} in the queue).`;
+    const text =
+      `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes. ` +
+      `They are being rebuilt (${waiting} in the queue).`;
     notices.push({ level: "warn", text });
   }
   if (reconcile.postponedBlobs) {
-    const text = `Repair waits for space: no node has room for another replica of ${formatCount(reconcile.postponedBlobs, "blob")}. The last space is kept for uploads. Start any node that is down, add space, or delete objects and run "cask purge".`;
+    const text =
+      "Repair waits for space: " +
+      `no node has room for another replica of ${formatCount(reconcile.postponedBlobs, "blob")}. ` +
+      "The last space is kept for uploads. " +
+      'Start any node that is down, add space, or delete objects and run "cask purge".';
     notices.push({ level: "warn", text });
   }
   if (quarantined) {
@@ -272,7 +304,9 @@ function aboutReplicas({ repair }: Status): Notice[] {
     notices.push({ level: "warn", text });
   }
   if (scrub.unreadable > 0) {
-    const text = `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node. Check the disk. The last error: ${scrub.lastUnreadable}.`;
+    const text =
+      `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node. Check the disk. ` +
+      `The last error: ${scrub.lastUnreadable}.`;
     notices.push({ level: "bad", text });
   }
   return notices;

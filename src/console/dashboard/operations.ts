@@ -32,6 +32,7 @@ type WorkerStatus = Status["workers"][number];
 export function operations(status: Status): Html {
   const { workers, repair, members } = status;
   const gone = members.filter(({ state }) => state === "dead" || state === "left");
+  const placementLink = members.length > 0 && html` · <a href="${pathTo("placement")}">Show blob placement</a>`;
   return html`
 <section id="operations">
 <h2>Maintenance</h2>
@@ -45,7 +46,7 @@ ${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drai
 </table></details>
 </form>
 <details><summary>${isOnlyNode(status) ? "Integrity checks" : "Replication on this node"}</summary>${repairSection(status, isOnlyNode(status))}</details>
-${status.gossip !== null && html`<p><a href="${pathTo("join")}">Join another node</a>${members.length > 0 && html` · <a href="${pathTo("placement")}">Show blob placement</a>`}</p>`}
+${status.gossip !== null && html`<p><a href="${pathTo("join")}">Join another node</a>${placementLink}</p>`}
 </section>`;
 }
 

@@ -40,9 +40,17 @@ function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): H
   const files = sum(buckets.map(({ old }) => old?.files ?? 0));
   const bytes = sum(buckets.map(({ old }) => old?.bytes ?? 0));
   if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
-  const old = html`<p><b>Noncurrent versions</b> take ${formatBytes(bytes)} in ${formatCount(files, "version")}${basis}. A lifecycle rule for noncurrent versions deletes those that are not locked. <a href="${pathTo("buckets")}">Buckets</a> shows where they are.</p>`;
+  const oldAmount = `${formatBytes(bytes)} in ${formatCount(files, "version")}`;
+  const oldAdvice = "A lifecycle rule for noncurrent versions deletes those that are not locked.";
+  const bucketsLink = html`<a href="${pathTo("buckets")}">Buckets</a>`;
+  const old = html`<p><b>Noncurrent versions</b> take ${oldAmount}${basis}. ${oldAdvice} ${bucketsLink} shows where they are.</p>`;
   if (!ended?.files) return old;
-  return html`${files > 0 && old}<p><b>Overwritten and deleted objects</b> take ${ended.hasMore ? "more than " : !ended.isExact && "about "}${formatBytes(ended.bytes)} in ${ended.hasMore && "more than "}${formatCount(ended.files, "object")}${basis}. They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket. <code>cask purge</code> frees the space now, and then they can't be restored.</p>`;
+  const qualifier = ended.hasMore ? "more than " : !ended.isExact && "about ";
+  const count = html`${ended.hasMore && "more than "}${formatCount(ended.files, "object")}`;
+  const amount = html`${qualifier}${formatBytes(ended.bytes)} in ${count}${basis}`;
+  const expiry = html`They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket.`;
+  const advice = html`<code>cask purge</code> frees the space now, and then they can't be restored.`;
+  return html`${files > 0 && old}<p><b>Overwritten and deleted objects</b> take ${amount}. ${expiry} ${advice}</p>`;
 }
 
 function bucketShares({ status, buckets }: Snapshot): Html {

@@ -73,7 +73,8 @@ ${retention && `Each new version will be retained for ${period}. ${RETENTION_WAR
   if (!loss) return null;
   const { files, bytes, isComplete, hasOld } = loss;
   const which = changes.maxBytes ? "They are the least recently used." : "They are older than the new limit.";
-  const warning = html`${(files > 0 || !isComplete) && `This setting deletes ${formatCount(files, "object")} with ${formatBytes(bytes)} from ${bucket} now. ${which}`}
+  const amount = `${formatCount(files, "object")} with ${formatBytes(bytes)}`;
+  const warning = html`${(files > 0 || !isComplete) && `This setting deletes ${amount} from ${bucket} now. ${which}`}
 ${hasOld && "The bucket has noncurrent versions. The rule deletes those that are old enough."}
 ${!isComplete && "The bucket has too many objects to count all, so there may be many more."}`;
   return deleting(warning);

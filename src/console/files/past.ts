@@ -15,7 +15,9 @@ import { momentsIn, VERSIONS_MAX_COUNT } from "./moments.ts";
 
 const PAGE_COUNT = 1_000;
 const NO_CHANGES: Listing = { files: [], folders: [], next: null, last: "" };
-const TOO_LARGE = `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)} versions, so its changes are not marked. Open a smaller one, or enter a time. A rollback still lists its objects first.`;
+const TOO_LARGE =
+  `This folder has more than ${formatNumber(VERSIONS_MAX_COUNT)} versions, so its changes are not marked. ` +
+  "Open a smaller one, or enter a time. A rollback still lists its objects first.";
 
 /** `GET /files/<bucket>/?as_of=<time>&prefix=<folder>` in a browser. Without a time: the present. */
 export async function showPast({ context, req, res }: FileExchange, bucket: string, query: URLSearchParams) {

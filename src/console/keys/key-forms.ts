@@ -21,34 +21,41 @@ export function keyForm(
   fields = new URLSearchParams({ right: "write" }),
   problem?: string,
 ): Html {
+  const box = (kind: string, name: string) =>
+    choice("checkbox", fields, { name: `${kind}:${name}`, value: "on" }, name === "*" ? "All buckets" : name);
   const boxes = (kind: string, names: readonly string[]) =>
-    html`<div class="choices">${names.map((name) => choice("checkbox", fields, { name: `${kind}:${name}`, value: "on" }, name === "*" ? "All buckets" : name))}</div>`;
+    html`<div class="choices">${names.map((name) => box(kind, name))}</div>`;
+  const policyHint = html`<small>A policy is not limited to the buckets above. The built-in ones apply to every bucket.</small>`;
   return creationForm(
     fields,
     problem,
     html`<fieldset><legend>Buckets</legend>${boxes("bucket", ["*", ...buckets])}</fieldset>
 ${input("Other buckets or prefixes", "buckets", fields, html`placeholder="videos, photos/uploads/, logs:read" ${problem?.includes("bucket") && INVALID}`)}
 ${select("Permissions in these buckets", "right", fields, PERMISSIONS)}
-<fieldset><legend>Policies</legend>${boxes("policy", policies)}<small>A policy is not limited to the buckets above. The built-in ones apply to every bucket.</small></fieldset>`,
+<fieldset><legend>Policies</legend>${boxes("policy", policies)}${policyHint}</fieldset>`,
   );
 }
 
 /** Renders the form for a new service account. `fields` must name its `parent`. */
 export function accountForm(fields: URLSearchParams, problem?: string): Html {
+  const scopeHint = html`As on MinIO, <code>BUCKET/*</code> in that policy also covers the bucket, and actions on objects include their versions.`;
   return creationForm(
     fields,
     problem,
     html`<input type="hidden" name="parent" value="${fields.get("parent")}">
 ${policyEditor("Policy JSON (optional)", fields.get("policy"), problem?.includes("policy") ? problem : undefined)}
-<small>A service account has the permissions of ${fields.get("parent")}. Its own policy can only limit them. As on MinIO, <code>BUCKET/*</code> in that policy also covers the bucket, and actions on objects include their versions.</small>`,
+<small>A service account has the permissions of ${fields.get("parent")}. Its own policy can only limit them. ${scopeHint}</small>`,
   );
 }
 
 function creationForm(fields: URLSearchParams, problem: string | undefined, permissions: Html): Html {
   const about = (topic: RegExp) => topic.test(problem ?? "") && INVALID;
+  const secret = fields.get("key_secret");
+  const secretHints = html`placeholder="leave empty to generate one" autocomplete="new-password"`;
+  const secretField = html`<input type="password" name="key_secret" value="${secret}" ${secretHints} ${about(/secret/)}>`;
   return html`<form action="${pathTo("keys")}" method="post">${problemNotice(problem)}<div class="topic"><div class="stack">
 ${input("Name", "name", fields, html`maxlength="64" required ${about(/^name:|another name/)}`)}
-<label>Secret key <input type="password" name="key_secret" value="${fields.get("key_secret")}" placeholder="leave empty to generate one" autocomplete="new-password" ${about(/secret/)}></label>
+<label>Secret key ${secretField}</label>
 ${input("Expires after", "for", fields, html`placeholder="never, or a time such as 90d" pattern="[0-9]+[smhd]" ${about(/^for:/)}`)}
 </div><div class="stack">${permissions}</div></div>
 <button class="primary" name="step" value="review">Review access…</button></form>`;

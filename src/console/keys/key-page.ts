@@ -39,13 +39,17 @@ function policySection({ name, policies: attached = [] }: ShownKey, all: readonl
     (each) =>
       html`<p>${each} <button class="small" name="policies" value="${each}" aria-label="Detach ${each}">Detach</button></p>`,
   );
-  return html`<section class="topic"><div><h2>Policies</h2>${detach.length > 0 ? changeForm({ name, change: "detach" }, html`${detach}`) : html`<p>None attached.</p>`}</div>
-${others.length > 0 && changeForm({ name, change: "attach" }, html`${select("Policy to attach", "policies", new URLSearchParams(), others)}<button>Attach</button>`)}</section>`;
+  const detachForm =
+    detach.length > 0 ? changeForm({ name, change: "detach" }, html`${detach}`) : html`<p>None attached.</p>`;
+  const attachControls = html`${select("Policy to attach", "policies", new URLSearchParams(), others)}<button>Attach</button>`;
+  return html`<section class="topic"><div><h2>Policies</h2>${detachForm}</div>
+${others.length > 0 && changeForm({ name, change: "attach" }, attachControls)}</section>`;
 }
 
 function statusSection({ name, isDisabled, account }: ShownKey): Html {
+  const toggle = html`<button name="change" value="${isDisabled ? "enable" : "disable"}">${isDisabled ? "Enable" : "Disable"} ${name}</button>`;
   return html`<section class="topic"><div><h2>Disable or delete</h2><p>Either also stops its presigned URLs${!account && " and service accounts"}.</p></div>
-<div class="stack">${changeForm({ name }, html`<button name="change" value="${isDisabled ? "enable" : "disable"}">${isDisabled ? "Enable" : "Disable"} ${name}</button>`)}
+<div class="stack">${changeForm({ name }, toggle)}
 <details><summary>Delete…</summary><form action="${pathTo("remove-key")}" method="post"><p>This can't be undone.</p>
 <button class="danger" name="name" value="${name}">Delete ${name}</button></form></details></div></section>`;
 }

@@ -39,9 +39,13 @@ function row(key: ShownKey): Html {
         ([kind, names], i) =>
           html`<div>${i > 0 && "plus "}${kind}${names.length > 0 && ": "}${names.map((each) => (each === "*" ? "all buckets" : each)).join(", ")}</div>`,
       );
-  return html`<tr><th scope="row" class="wide"><a href="${keyPath(name)}">${name}</a>${isDisabled && html` <span class="tag warn">disabled</span>`}${problem && html`<small class="bad">${problem}</small>`}</th>
+  const disabledBadge = isDisabled && html` <span class="tag warn">disabled</span>`;
+  const problemNote = problem && html`<small class="bad">${problem}</small>`;
+  const creation = created ? time(created, "minutes") : html`in <code>CASK_ACCESS_KEYS</code>`;
+  const expiry = ends ? time(ends, "minutes") : account ? "with its parent" : "never";
+  return html`<tr><th scope="row" class="wide"><a href="${keyPath(name)}">${name}</a>${disabledBadge}${problemNote}</th>
 <td class="wide" data-label="Permissions">${permissions}</td>
-<td data-label="Created">${created ? time(created, "minutes") : html`in <code>CASK_ACCESS_KEYS</code>`}</td><td data-label="Expires">${ends ? time(ends, "minutes") : account ? "with its parent" : "never"}</td></tr>`;
+<td data-label="Created">${creation}</td><td data-label="Expires">${expiry}</td></tr>`;
 }
 
 export function addedKeyPage({ name, secret, examples, missing_buckets: missing = [] }: AddedKey): Html {

@@ -7,11 +7,16 @@ import { INVALID, indented, input, policyEditor, problemNotice, select } from ".
 
 /** Renders the lower part of the access keys page. `policies` maps names to policy documents. */
 export function policySections(policies: ReadonlyMap<string, string>): Html {
-  const remove = (name: string) =>
-    html`<details><summary>Delete…</summary><form action="${pathTo("remove-policy")}" method="post"><p>This can't be undone.</p><button class="danger" name="name" value="${name}">Delete the policy ${name}</button></form></details>`;
+  const remove = (name: string) => {
+    const button = html`<button class="danger" name="name" value="${name}">Delete the policy ${name}</button>`;
+    const form = html`<form action="${pathTo("remove-policy")}" method="post"><p>This can't be undone.</p>${button}</form>`;
+    return html`<details><summary>Delete…</summary>${form}</details>`;
+  };
   const items = [...policies].map(([name, text]) => {
     const isBuiltIn = BUILT_IN.get(name) === text;
-    return html`<details><summary>${name}${isBuiltIn && html` <span class="tag">built in</span>`}</summary>${policyForm(new URLSearchParams({ name, policy: indented(text) }))}${!isBuiltIn && remove(name)}</details>`;
+    const badge = isBuiltIn && html` <span class="tag">built in</span>`;
+    const form = policyForm(new URLSearchParams({ name, policy: indented(text) }));
+    return html`<details><summary>${name}${badge}</summary>${form}${!isBuiltIn && remove(name)}</details>`;
   });
   return html`
 <section>
@@ -31,7 +36,9 @@ ${policyEditor("Policy JSON", fields.get("policy"), isOfName ? undefined : probl
 }
 
 export function questionForm(fields: URLSearchParams, problem?: string): Html {
-  return html`<section class="topic"><div><h2>Check a request</h2><p>Shows which statement allows or denies it. Conditions on the client's address and headers count in its favor, and HTTPS is assumed.</p></div>
+  const assumptions = html`Conditions on the client's address and headers count in its favor, and HTTPS is assumed.`;
+  const explanation = html`<p>Shows which statement allows or denies it. ${assumptions}</p>`;
+  return html`<section class="topic"><div><h2>Check a request</h2>${explanation}</div>
 <form action="${pathTo("key-can")}">${problemNotice(problem)}
 ${input("Access key", "name", fields, html`required`)}
 ${select("Action", "action", fields, ACTIONS.toSorted())}
