@@ -37,7 +37,7 @@ export interface AccessOptions {
   readonly cacheSpaces: readonly string[];
   readonly buckets: Pick<BucketStatements, "statements" | "areKnown" | "exists" | "refresh">;
   readonly policies: Pick<StoredPolicies, "statementsOf">;
-  /** CASK_TLS_PROXY. */
+  /** Whether a proxy terminates TLS for this node (CASK_TLS_PROXY). */
   readonly hasTlsProxy: boolean;
   readonly proxies: Proxies;
   readonly browsers: Pick<BrowserCheck, "check">;
@@ -129,7 +129,10 @@ export class Access {
     return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket, mayBeStale);
   }
 
-  /** `route` is undefined for unknown paths, which may be spellings that only express accepts. */
+  /**
+   * Authorizes a request by its route. `route` is undefined for unknown paths, which may be spellings that only express
+   * accepts.
+   */
   checkRoute(req: IncomingMessage, route: Route | undefined): void {
     const isRead = req.method === "GET" || req.method === "HEAD";
     const need = (route && needOf(route, req)) ?? (isRead ? "inspect" : "write");

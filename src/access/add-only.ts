@@ -98,7 +98,7 @@ export async function completeAs(
     },
   );
   const isOwn = place.details.uploader !== undefined;
-  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // it expires anyway
+  if (!isNew && isOwn) await multipart.abort(completion.id).catch(() => undefined); // the upload expires anyway
   return version;
 }
 

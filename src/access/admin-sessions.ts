@@ -34,7 +34,7 @@ export class AdminSessions {
     this.key = this.options.random.hex(32);
   }
 
-  /** Returns the value of `Set-Cookie`. */
+  /** Starts a session, and returns the value of `Set-Cookie`. */
   begin({ socket }: Pick<IncomingMessage, "socket">): string {
     const ends = Math.floor(this.options.clock.wallMs() / 1_000) + SESSION_SECONDS;
     const secure = (socket as TLSSocket).encrypted ? "; Secure" : "";

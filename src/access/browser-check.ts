@@ -30,7 +30,7 @@ export class BrowserCheck {
     this.ownName = new URL(baseUrl).hostname;
   }
 
-  /** Throws CROSS_ORIGIN. */
+  /** Throws CROSS_ORIGIN if a page of another site may have sent the request. */
   check({ method = "", headers }: Pick<IncomingMessage, "method" | "headers">): void {
     if (!READING.has(method)) this.checkOrigin(headers);
     else if (isBrowser(headers)) this.checkHost(headers);

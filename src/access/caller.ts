@@ -9,7 +9,7 @@ export interface Session {
   /** The temporary access key id. */
   readonly id: string;
   readonly token: string;
-  /** Undefined without a session policy. */
+  /** The statements of the session policy, if there is one. */
   readonly statements: readonly Statement[] | undefined;
 }
 
@@ -43,7 +43,7 @@ export function verdictOf(req: Judged): Verdict | undefined {
   return req[VERDICT];
 }
 
-/** `isFinal`: the request is admitted in spite of an earlier refusal. */
+/** Records a decision for `verdictOf`. With `isFinal`, it replaces an earlier refusal. */
 export function noteVerdict(req: Judged, verdict: Verdict, isFinal = false): void {
   if (isFinal || !verdict.isAllowed || !req[VERDICT] || (req[VERDICT].isAllowed && req[VERDICT].scope === ANY_PREFIX))
     req[VERDICT] = verdict;

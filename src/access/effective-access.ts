@@ -10,13 +10,19 @@ import { Pattern } from "../iam/policy/pattern.ts";
 import type { Acl } from "../metadata/object-version.ts";
 import type { Access } from "./access.ts";
 
-/** Statements about further prefixes count as applying to some objects. */
+/**
+ * Limits the prefixes that are evaluated separately. Statements about further prefixes count as applying to some
+ * objects.
+ */
 const AREAS_MAX_COUNT = 50;
 
 const EVERYTHING = [Pattern.prefix("")];
 const CONFIGURING = ACTIONS.filter((action) => groupOf(action).right === "configure");
 
-/** `depends`: on the request or the object key. `unknown`: a policy is corrupt or not fetched yet. */
+/**
+ * Whether an operation is allowed. It `depends` if the request or the object key decides, and is `unknown` if a policy
+ * is corrupt or not fetched yet.
+ */
 export type Reach = "yes" | "no" | "depends" | "unknown";
 
 /** The object keys with a prefix, except those of narrower areas, or else one key. */
@@ -27,11 +33,11 @@ interface Area {
 
 export const OPERATIONS = ["read", "list", "create", "overwrite", "delete"] as const;
 
-/** For objects without an ACL of their own. */
+/** The access to those objects of an area that have no ACL of their own. */
 export type AreaAccess = Area & Readonly<Record<(typeof OPERATIONS)[number], Reach>>;
 
 export interface BucketAccess {
-  /** The first has the empty prefix. Each other one differs from the area around it. */
+  /** The first area has the empty prefix. Each other one differs from the area around it. */
   readonly areas: readonly AreaAccess[];
   /** Whether the caller may change the bucket's settings. `depends` includes only some of them. */
   readonly configure: Reach;
@@ -49,7 +55,7 @@ export class EffectiveAccess {
   private readonly reasons = new Set<string>();
   private areas: readonly Area[] = [];
 
-  /** `bucket` null: any bucket without settings that `bucketsNamedBy` does not return. */
+  /** A null `bucket` stands for any bucket that has no settings and that `bucketsNamedBy` does not return. */
   constructor(access: Access, bucket: string | null, key = access.anonymousKey) {
     this.access = access;
     this.bucket = bucket;
@@ -82,7 +88,7 @@ export class EffectiveAccess {
     return { areas, configure, objectAcls, reasons };
   }
 
-  /** Sorted, so that each area follows those around it. */
+  /** Returns the areas sorted, so that each area follows those around it. */
   private findAreas(): Area[] {
     const root = `${this.bucket ?? ""}/`;
     const found = statementsOf(this.access, this.key, this.bucket).flatMap(({ resources, prefix }) =>
@@ -145,7 +151,7 @@ export class EffectiveAccess {
     return below === "all" && matches.includes("all") && conditions.length === 0 ? "all" : "some";
   }
 
-  /** `area` null: the bucket itself. */
+  /** Returns how much of an area a resource pattern matches. A null `area` stands for the bucket itself. */
   private matchOf(pattern: Pattern, area: Area | null): Share {
     if (this.bucket === null) return pattern.matchesAllAfter("") ? "all" : bucketOf(pattern) ? "none" : "some";
     const root = `${this.bucket}/`;

@@ -14,7 +14,7 @@ const READING = ["s3:GetObjectVersion", "s3:ListBucketVersions", "s3:ListBucket"
 export interface HistoryAccessOptions {
   readonly deleted: Pick<DeletedBuckets, "ownerOf">;
   readonly stored: Pick<StoredKeys, "usable" | "idOf" | "policyTexts">;
-  /** CASK_ACCESS_KEYS. */
+  /** Returns the access keys of CASK_ACCESS_KEYS. */
   readonly configured: () => readonly AccessKey[];
   readonly statementsOf: (key: AccessKey) => readonly Statement[];
 }
@@ -57,7 +57,7 @@ export class HistoryAccess {
     };
   }
 
-  /** Throws DONT_KNOW. */
+  /** Whether the caller may read a version that may belong to a deleted bucket. Throws DONT_KNOW if that is unknown. */
   mayRead(caller: Caller, version: ObjectVersion): boolean {
     const deleted = this.options.deleted.ownerOf(version);
     return (
@@ -82,7 +82,7 @@ export class HistoryAccess {
     return !evaluate(sources, question, caller.conditionValues).statement?.denies;
   }
 
-  /** Changes with the identity or the permissions of an access key. */
+  /** Returns a digest that changes with the identity or the permissions of an access key. */
   private fingerprintOf(key: AccessKey): string {
     const { stored } = this.options;
     const policies = key.policies?.map((name) => [name, stored.policyTexts.get(name)]);

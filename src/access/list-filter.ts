@@ -7,9 +7,9 @@ import type { ListQuery } from "../objects/lookup.ts";
 
 /** Restricts a listing to the prefixes that the caller may list. */
 export class ListFilter {
-  /** Sorted in listing order. None is a prefix of another. */
+  /** The visible prefixes, sorted in listing order. None is a prefix of another. */
   readonly prefixes: readonly string[];
-  /** Only for listings of the past: see `HistoryAccess`. */
+  /** Hides the versions of deleted buckets in history listings. See `HistoryAccess`. */
   private readonly isHidden: ListQuery["isHidden"];
   private readonly publicPrefixes: readonly string[];
 

@@ -90,7 +90,10 @@ export function forgetLogin(req: Head): string {
   return `${cookieName(req)}=; Max-Age=0; ${ATTRIBUTES}`;
 }
 
-/** All ports of a host share their cookies, and may belong to different clusters. */
+/**
+ * The cookie's name depends on the port, because all ports of a host share their cookies but may belong to different
+ * clusters.
+ */
 function cookieName({ headers }: Head): string {
   return `cask.login${/:(\d+)$/.exec(headers.host ?? "")?.[1] ?? ""}`;
 }

@@ -6,7 +6,7 @@ export class SecretCheck {
   private secrets: readonly Buffer[] = [];
   private ofNodes: readonly Buffer[] = [];
 
-  /** The current secret and, during a rotation, the previous one. */
+  /** `secrets` holds the current secret and, during a rotation, the previous one. */
   constructor(secrets: readonly string[]) {
     this.renew(secrets);
   }
@@ -27,7 +27,7 @@ export class SecretCheck {
   }
 }
 
-/** Compares all of them, so that the time does not reveal which one was close. */
+/** Compares all accepted secrets, so that the time does not reveal which one was close. */
 function includesSecret(accepted: readonly Buffer[], given: unknown): boolean {
   const presented = digest(typeof given === "string" ? given : "");
   return accepted.map((each) => timingSafeEqual(each, presented)).includes(true);
@@ -38,7 +38,7 @@ export function isEqualSecret(one: string, other: string): boolean {
   return timingSafeEqual(digest(one), digest(other));
 }
 
-/** timingSafeEqual requires equal lengths. */
+/** Secrets are hashed before they are compared, because timingSafeEqual requires equal lengths. */
 function digest(text: string): Buffer {
   return hash("sha256", text, "buffer");
 }

@@ -16,8 +16,9 @@ import type { Identity } from "./web-identity.ts";
 const CONTEXT = "session token 1";
 const SOURCE = "the session policy";
 
-/** As in S3. The token must also fit into the headers of a request. */
+/** Amazon's size limit for a session policy. */
 const POLICY_MAX_CHARS = 2_048;
+/** A session token must fit into the headers of a request. */
 const TOKEN_MAX_CHARS = 6_000;
 const OPENED_MAX_COUNT = 1_000;
 
@@ -30,7 +31,7 @@ const CLAIMS = v.strictObject({
   name: text,
   /** A digest of the parent's id and secret, or of the OIDC settings and the policy ids. */
   origin: text,
-  /** Only for a web identity. */
+  /** The policy names of a web identity. Other sessions have none. */
   policies: v.optional(v.array(text)),
   jwt: v.optional(v.record(text, text)),
 });

@@ -34,7 +34,7 @@ export interface WebIdentitySettings {
 
 export interface WebIdentitiesOptions extends Services {
   readonly settings: WebIdentitySettings;
-  /** CASK_OPENID_ACCEPT_AZP. */
+  /** Whether the `azp` claim may name the client (CASK_OPENID_ACCEPT_AZP). */
   readonly acceptsAzp?: boolean;
   readonly stored: Pick<StoredKeys, "isCertain">;
   readonly policies: Pick<StoredPolicies, "has" | "claimsOf">;

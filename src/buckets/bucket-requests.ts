@@ -33,7 +33,7 @@ export class BucketRequests {
     return this.options.replicator.read(() => this.options.buckets.list());
   }
 
-  /** May return stale settings if CASK_STALE_READS allows that for the S3 API. */
+  /** Returns a bucket's settings. They may be stale if CASK_STALE_READS allows that for the S3 API. */
   settings(bucket: string): Promise<BucketSettings> {
     const { replicator, buckets } = this.options;
     return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });

@@ -52,16 +52,18 @@ export class BucketStatements {
     return [...ofPeer.denials, ...own.filter(({ objectAcl }) => !(objectAcl && ofPeer.ignoresAcls))];
   }
 
-  /** Throws DONT_KNOW while this node may lack changes. */
+  /** Whether the bucket exists. Throws DONT_KNOW while this node may lack changes. */
   exists(bucket: string): boolean {
     if (this.areKnown()) return this.options.buckets.exists(bucket);
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket exists");
   }
 
   /**
-   * Returns a promise if the request must wait before it is decided. It rejects with DONT_KNOW if this node is cut off:
-   * the others may be back a moment later, and the request would then succeed by a former policy.
-   * `mayBeStale`: the request may get a stale answer, so the last known policy is enough.
+   * Returns a promise if the request must wait for the current bucket policy before it is authorized.
+   *
+   * The promise rejects with DONT_KNOW if this node is partitioned. Its peers may be back a moment later, and the
+   * request would then succeed under an outdated policy. With `mayBeStale`, the request accepts a stale answer, so the
+   * last known policy is enough.
    */
   refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;

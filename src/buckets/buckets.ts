@@ -42,7 +42,7 @@ interface StoredSettings extends BucketSettings, Rule {
 }
 
 export interface SetOptions {
-  /** As in `Records.put`. */
+  /** Whether the write gives way to a concurrent one, as in `Records.put`. */
   readonly yields?: boolean;
   /** The settings from which the changes were derived. The write is refused if it would undo a change since then. */
   readonly basedOn?: BucketSettings;
@@ -207,7 +207,7 @@ export class Buckets {
     this.checkRoom(upload, ownBytes + sizeBytes, reservedBytes);
   }
 
-  /** `reservedBytes`: the size of incomplete multipart uploads to other keys. */
+  /** Checks the quota. `reservedBytes` is the size of incomplete multipart uploads to other keys. */
   private checkRoom({ bucket, name }: ObjectLocation, sizeBytes: number, reservedBytes: number): void {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
@@ -238,7 +238,7 @@ export class Buckets {
     return isVersioned(this.stored(bucket)) !== undefined;
   }
 
-  /** A faster `settings`, for each request. */
+  /** Returns only the history settings, faster than `settings` does, because every request needs them. */
   history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle" | "keep"> {
     return this.stored(bucket);
   }

@@ -9,12 +9,12 @@ import type { RecordBatch } from "../metadata/store/records.ts";
 import { type AccessSettings, accessSettingsOf, strictest } from "./restrictions.ts";
 import { DEFAULTS } from "./settings.ts";
 
-/** Per name. Beyond that, the oldest two are merged. */
+/** The most deleted buckets that are remembered for one name. Beyond that, the oldest two are merged. */
 const REMEMBERED_MAX_COUNT = 4;
 
 /** What remains of a bucket after its deletion. It protects the bucket's history. */
 export interface DeletedBucket {
-  /** Greater than the ids of all its versions, and less than those of the next bucket of this name. */
+  /** An id that is greater than the ids of all its versions, and less than those of the next bucket of this name. */
   readonly id: string;
   readonly settings: AccessSettings;
   /** Fingerprints of the access keys that could read its history. */
@@ -35,7 +35,7 @@ export class DeletedBuckets {
     this.read = metastore.records.cached((name) => metastore.records.get(DELETED, name));
   }
 
-  /** The oldest comes first. Throws DONT_KNOW if the record is corrupt. */
+  /** Returns the deleted buckets of this name, the oldest first. Throws DONT_KNOW if the record is corrupt. */
   named(name: string): readonly DeletedBucket[] {
     const record = this.read(name);
     if (isCorrupt(record)) throw corruptRecord(DELETED.prefix + name);
@@ -68,7 +68,7 @@ export class DeletedBuckets {
     if (latest && !this.ownerOf(latest)) await records.atomically((batch) => this.add(batch, name, DEFAULTS, []));
   }
 
-  /** `settings` is null if they are unknown. */
+  /** Records the deletion of a bucket. `settings` is null if they are unknown. */
   add(batch: RecordBatch, name: string, settings: AccessSettings | null, readers: readonly string[]): void {
     const id = this.metastore.newId();
     const all: DeletedBucket[] = isCorrupt(this.read(name))

@@ -40,7 +40,7 @@ export class Expiry {
     return due ? Math.min(due.atMs, exactMs ?? due.atMs) : exactMs;
   }
 
-  /** False as long as the time is uncertain. */
+  /** Whether the object has expired. This stays false as long as the time is uncertain. */
   isOver(object: Expiring & Pick<ObjectVersion, "bucket">): boolean {
     const atMs = this.of(object);
     return atMs !== null && atMs <= (this.clock.certainMs() ?? 0);

@@ -13,7 +13,7 @@ export const DAY_MS = 86_400_000;
 
 export const RULES_MAX_COUNT = 1_000;
 
-/** A thousand years. */
+/** The longest period in a lifecycle rule: a thousand years. */
 export const DAYS_MAX_COUNT = 365_250;
 
 export interface RuleFilter {
@@ -42,7 +42,7 @@ export interface LifecycleRule extends RuleFilter {
 
 export interface Lifecycle {
   readonly rules: readonly LifecycleRule[];
-  /** Changes nothing, but clients read it back. */
+  /** The minimum object size for transitions. It has no effect, but clients read it back. */
   readonly minimumSize?: string | undefined;
 }
 
@@ -129,7 +129,7 @@ function matches(
   return name.startsWith(prefix) && isInRange && tags.every(([key, value]) => details.tags?.[key] === value);
 }
 
-/** Rounded up to midnight in UTC, as in S3. */
+/** Returns the time so many days later, rounded up to midnight in UTC, as in S3. */
 function daysAfter(ms: number, days: number | undefined): number | undefined {
   return days === undefined ? undefined : (Math.ceil(ms / DAY_MS) + days) * DAY_MS;
 }

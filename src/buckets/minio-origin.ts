@@ -22,7 +22,10 @@ export class MinioOrigin {
     return this.isOnDrive || this.cached().isSet;
   }
 
-  /** False on a new node that has fetched nothing yet. The record precedes the buckets, so it arrives first. */
+  /**
+   * Whether the origin is known. This is false on a new node that has fetched nothing yet. The record precedes the
+   * buckets, so it arrives first.
+   */
   get isKnown(): boolean {
     return this.metastore.isComplete || this.metastore.table.greatestId() !== null;
   }

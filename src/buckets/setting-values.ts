@@ -11,10 +11,10 @@ const { optional, array, picklist } = v;
 const flag = v.boolean();
 const maybeNumber = optional(count());
 
-/** A thousand years. */
+/** The longest time to live: a thousand years. */
 export const TTL_MAX_SECONDS = 31_557_600_000;
 
-/** As in S3: `Block…` refuses new ACLs or policies, and the other two switch off those that exist. */
+/** S3's Block Public Access flags. `Block…` refuses new ACLs or policies, and the other two disable existing ones. */
 export const BLOCKS = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"] as const;
 export type PublicAccessBlock = Readonly<Record<(typeof BLOCKS)[number], boolean>>;
 
@@ -23,7 +23,7 @@ export const OWNERSHIPS = ["BucketOwnerEnforced", "BucketOwnerPreferred", "Objec
 /** Matches requests from any of the origins with any of the methods. */
 export interface CorsRule {
   readonly id?: string | undefined;
-  /** May have one `*`, for any text. */
+  /** The allowed origins. Each may have one `*`, which matches any text. */
   readonly origins: readonly string[];
   readonly methods: readonly string[];
   /** Headers that requests may have, also with `*`. */

@@ -66,5 +66,8 @@ export const MIRRORED: readonly SettingsRecord[] = [
   mirror("bucket-cors/", "cors"),
 ];
 
-/** A bucket exists while it has one of these. The quota and the keep period outlive it: those they limit may delete it. */
+/**
+ * A bucket exists while it has one of these records. The quota and the keep period are left out and survive its
+ * deletion, or a user could lift those limits by deleting the bucket.
+ */
 export const OF_EXISTING = [...SEPARATE.filter((each) => each !== QUOTA && each !== KEEP), COMMON];

@@ -16,8 +16,8 @@ import {
 
 interface Setting<Value> {
   /**
-   * The prefix of the record that stores it. A record is replaced whole, so a setting needs its own unless it always changes
-   * together with another one.
+   * The prefix of the record that stores the setting. A record is replaced whole, so a setting needs its own unless it
+   * always changes together with another one.
    */
   readonly record: string;
   /** The valid values. This gives the setting its type, and checks it when it is restored from a backup. */

@@ -25,7 +25,7 @@ interface Status {
  * - A blob is fetched from a node that has a replica, so that no other has to forward it. With
  *   CASK_PLACEMENT=table it can't compute which one has it, and any node answers. Uses only given
  *   nodes whose address is their `CASK_BASE_URL`: another program may listen at others.
- * - A named file always has the same node, whose cache then has its bytes.
+ * - An object always has the same node, whose cache then has its bytes.
  */
 class CaskOnNode extends Cask {
   private ring = new Ring([]);

@@ -12,32 +12,32 @@ export { CaskError } from "../core/errors.ts";
 export type { ChangeEvent, WatchOptions };
 
 export interface DownloadRange {
-  /** First byte. */
+  /** The offset of the first byte. */
   readonly start: number;
-  /** Last byte. Default: the last one of the file. */
+  /** The offset of the last byte, by default the end of the content. */
   readonly end?: number;
 }
 
 export interface StoredBlob {
   /** `sha1:` and the hash of the bytes. */
   readonly key: string;
-  /** Replicas that are durable now. */
+  /** The number of replicas that are durable now. */
   readonly copies: number;
-  /** Replicas that the cluster will have (`CASK_REPLICATION`). */
+  /** The number of replicas that the cluster will have (`CASK_REPLICATION`). */
   readonly wanted: number;
 }
 
 export interface FileOptions extends UploadOptions {
-  /** The content type. Default: it follows from the end of the name. */
+  /** The content type. By default, it follows from the extension of the object key. */
   readonly type?: string;
-  /** When the file is deleted. */
+  /** When the object is deleted. */
   readonly expires?: Date;
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Store only if there is no such file. Otherwise rejects with PRECONDITION_FAILED. */
+  /** Store only if there is no such object. Otherwise rejects with PRECONDITION_FAILED. */
   readonly ifAbsent?: boolean;
-  /** Replace only a file with this ETag. Otherwise rejects with PRECONDITION_FAILED. */
+  /** Replace only an object with this ETag. Otherwise rejects with PRECONDITION_FAILED. */
   readonly ifMatch?: string;
-  /** Send 16 MiB or more in parts. A stream needs it to be larger than `CASK_MAX_UPLOAD_SIZE`. */
+  /** Use a multipart upload for 16 MiB or more. A stream can exceed `CASK_MAX_UPLOAD_SIZE` only with this option. */
   readonly inParts?: boolean;
 }
 
@@ -45,25 +45,25 @@ export interface StoredFile {
   readonly bucket: string;
   readonly name: string;
   readonly size: number;
-  /** Empty if the file was stored in parts. */
+  /** The SHA-1 of the content, or "" after a multipart upload. */
   readonly sha1: string;
-  /** Only in a bucket with versioning. */
+  /** The version id, which only objects in versioned buckets have. */
   readonly version_id?: string;
 }
 
 export interface FileEntry {
-  /** Only in a list of the past: a clock was wrong, so the name may have shown another file, or none. */
+  /** Set in a point-in-time listing if, because of clock skew, another version or none may have been current. */
   readonly uncertain?: true;
   readonly name: string;
   readonly size: number;
   readonly sha1: string;
-  /** A date in ISO format, like `expires`. */
+  /** The modification time in ISO format, like `expires`. */
   readonly modified: string;
   readonly expires?: string;
 }
 
 export interface ListOptions {
-  /** Lists only names that begin with this text. */
+  /** Lists only object keys that begin with this text. */
   readonly prefix?: string;
   readonly signal?: AbortSignal;
 }
@@ -71,42 +71,50 @@ export interface ListOptions {
 export interface DownloadOptions {
   readonly signal?: AbortSignal;
   readonly range?: DownloadRange;
-  /** Fetch the file as it was at this time. */
+  /** Fetch the object as it was at this time. */
   readonly at?: Date | undefined;
   /** Fetch the version with this `version_id`. */
   readonly version?: string | undefined;
 }
 
-/** A content that a name has had, or its deletion. */
+/** A version of an object, or its deletion. */
 export interface VersionEntry extends Partial<FileEntry> {
   readonly name: string;
   readonly version_id: string;
-  /** When the name began to show it, in ISO format. */
+  /** When the version became current, in ISO format. */
   readonly since: string;
   readonly deleted?: true;
-  /** `old`: versioning keeps it. `ended`: it is kept for `CASK_FILES_KEEP`. */
+  /**
+   * An `old` version is noncurrent, and versioning keeps it. An `ended` one was deleted or overwritten, and is kept for
+   * `CASK_FILES_KEEP`.
+   */
   readonly state: "current" | "old" | "ended";
   readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly until: string };
   readonly legal_hold?: true;
 }
 
-/** A name that shows something else than at a time. */
+/** An object that has changed since a given time. */
 export interface ChangeEntry extends FileEntry {
-  /** `unknown`: what the name showed is not kept any more, or a clock was wrong when it changed. */
+  /**
+   * The kind of change. It is `unknown` if the earlier version is not kept any more, or if clock skew hides the order.
+   */
   readonly change: "deleted" | "replaced" | "added" | "unknown";
   /** The version of that time, or the current one if there was none. */
   readonly version_id: string;
   readonly current_etag: string | null;
-  /** The name has changed after `until`, so `undo` leaves it alone. */
+  /** The object has changed after `until`, so `undo` leaves it alone. */
   readonly spared?: true;
 }
 
 export interface RollbackOptions extends ListOptions {
-  /** Spares the names that have changed after this time. Give each attempt the time at which the first one began. */
+  /** Spares the objects that have changed after this time. Give each attempt the time at which the first one began. */
   readonly until?: Date | undefined;
 }
 
-/** `tooOld`: what the name showed is not known or not kept. `changedAgain`: since the change was listed. */
+/**
+ * The result of `undo`. `tooOld` means that the earlier version is unknown or gone, and `changedAgain` that the object
+ * changed after it was listed.
+ */
 export type Undoing = "undone" | "tooOld" | "changedAgain";
 
 interface Page<Entry> {
@@ -115,19 +123,19 @@ interface Page<Entry> {
   readonly next_version?: string;
 }
 
-/** Conditions that arrive together share one decision. */
+/** A rollback undoes several changes at once, because concurrent conditional writes share one consensus round. */
 export const ROLLBACK_CONCURRENCY = 16;
 
-/** A cluster of cask. Methods reject with a CaskError, whose `code` docs/http.md explains. */
+/** A client for a cask cluster. Methods reject with a CaskError, whose `code` docs/http.md explains. */
 export class Cask {
   readonly requests: NodeRequests;
 
-  /** `options`: the base URL of a node, such as `http://127.0.0.1:8080`, or more. */
+  /** `options` may be just the base URL of a node, such as `http://127.0.0.1:8080`. */
   constructor(options: string | NodesOptions) {
     this.requests = new NodeRequests(typeof options === "string" ? { nodes: options } : options);
   }
 
-  /** Named files. A bucket exists when it has a file. */
+  /** Returns a handle for a bucket's objects. The first upload creates the bucket. */
   bucket(name: string): Bucket {
     return new Bucket(this.requests, name, (path) => this.nodesOf(path));
   }
@@ -162,13 +170,13 @@ export class Cask {
     return [];
   }
 
-  /** Returns nodes to ask first for the file with this path. */
+  /** Returns nodes to ask first for the object with this path. */
   protected nodesOf(_path: string): readonly string[] {
     return [];
   }
 }
 
-/** The files of one bucket. */
+/** The objects of one bucket. */
 export class Bucket {
   readonly name: string;
   private readonly requests: NodeRequests;
@@ -180,12 +188,12 @@ export class Bucket {
     this.nodesOf = nodesOf;
   }
 
-  /** The address of a file, for other programs. */
+  /** The address of an object, for other programs. */
   url(file: string): string {
     return this.requests.node + this.path(file);
   }
 
-  /** Stores a file, or replaces it. One above `CASK_MAX_UPLOAD_SIZE` goes in parts. */
+  /** Stores or overwrites an object. Above `CASK_MAX_UPLOAD_SIZE`, it uses a multipart upload. */
   async put(file: string, content: Content, options: FileOptions = {}): Promise<StoredFile> {
     const { type, expires, metadata = {}, ifAbsent, ifMatch, inParts } = options;
     if (inParts && expires) throw new CaskError("BAD_REQUEST", "a multipart object can't expire: leave out one option");
@@ -233,22 +241,22 @@ export class Bucket {
     });
   }
 
-  /** The present by the clocks of the cluster, and the time since which the history is complete. */
+  /** Returns the cluster's current time, and the time since which the history is complete. */
   async times(prefix = "", signal?: AbortSignal): Promise<{ now: Date; keptSince: Date }> {
     const path = `${this.path("")}?${new URLSearchParams({ versions: "", prefix, limit: "1" })}`;
     const times = await this.requests.json<{ now: string; kept_since: string }>(path, { signal });
     return { now: new Date(times.now), keptSince: new Date(times.kept_since) };
   }
 
-  /** Returns false if there was no such file, or if a lost response made it ask twice. */
+  /** Deletes an object. Returns false if there was no such object, or if a lost response made it ask twice. */
   async delete(file: string, { signal }: { signal?: AbortSignal } = {}): Promise<boolean> {
     const path = this.path(file);
     return (await this.requests.send(path, { method: "DELETE", first: this.nodesOf(path), signal })) !== null;
   }
 
   /**
-   * Restores the newest deleted version. Returns null if there is none (`CASK_FILES_KEEP`). Rejects
-   * with PRECONDITION_FAILED if the file exists, also if a lost response made it ask twice.
+   * Restores the newest deleted version. Returns null if there is none (`CASK_FILES_KEEP`). Rejects with
+   * PRECONDITION_FAILED if the object exists, also if a lost response made it ask twice.
    */
   async undelete(file: string, { signal }: { signal?: AbortSignal } = {}): Promise<StoredFile | null> {
     const path = this.path(file);
@@ -257,12 +265,12 @@ export class Bucket {
     return response && ((await response.json()) as StoredFile);
   }
 
-  /** Lists all files in the order of their names. `at`: as they were at this time. */
+  /** Lists all objects in key order. With `at`, lists them as they were at that time. */
   list({ at, ...options }: ListOptions & { readonly at?: Date | undefined } = {}): AsyncGenerator<FileEntry> {
     return this.pages(at ? { as_of: at.toISOString() } : {}, options);
   }
 
-  /** Lists all that names have shown, as far as it is kept: of each name the latest first. */
+  /** Lists all versions that are still kept, the latest first for each object. */
   versions(options: ListOptions = {}): AsyncGenerator<VersionEntry> {
     return this.pages({ versions: "" }, options);
   }
@@ -281,7 +289,7 @@ export class Bucket {
   async *changesSince(time: Date, { until, ...options }: RollbackOptions = {}): AsyncGenerator<ChangeEntry> {
     const listed = this.pages<ChangeEntry>({ as_of: time.toISOString(), changes: "" }, options);
     if (!until) return yield* listed;
-    // They are listed first: the conditions of `undo` cover only what changes after that.
+    // List the changes first, because the conditions of `undo` cover only what changes after that.
     const changes = new Map<string, ChangeEntry>();
     for await (const change of listed) changes.set(change.name, change);
     const spare = ({ name }: { readonly name: string }) => {
@@ -289,12 +297,15 @@ export class Bucket {
       if (change) changes.set(name, { ...change, spared: true });
     };
     for await (const later of this.changesSince(until, options)) spare(later);
-    // A file that was brought back and deleted again shows no difference.
+    // An object that was brought back and deleted again shows no difference.
     for await (const version of this.versions(options)) if (new Date(version.since) > until) spare(version);
     yield* changes.values();
   }
 
-  /** Returns the `steps` to `undo`, in order, and what a rollback leaves alone. `isFile`: the prefix is a whole name. */
+  /**
+   * Returns the `steps` to `undo`, in order, and what a rollback leaves alone. With `isFile`, the prefix is a whole
+   * object key.
+   */
   async planRollback(time: Date, options: RollbackOptions & { readonly isFile?: boolean } = {}) {
     const changes: ChangeEntry[] = [];
     for await (const change of this.changesSince(time, options)) {
@@ -320,7 +331,7 @@ export class Bucket {
     return response && ((await response.json()) as StoredFile);
   }
 
-  /** Undoes one result of `changesSince`, unless the name has changed again. */
+  /** Undoes one result of `changesSince`, unless the object has changed again. */
   async undo(entry: ChangeEntry, { signal }: { signal?: AbortSignal } = {}): Promise<Undoing> {
     const { name, change, version_id: restore, current_etag: etag } = entry;
     if (change === "unknown") return "tooOld";
@@ -341,7 +352,10 @@ export class Bucket {
     }
   }
 
-  /** Makes names show what they showed at a time. Returns how many, and the names that it left. It can be repeated. */
+  /**
+   * Rolls objects back to a point in time. Returns how many it changed, and the keys that it left alone. It is safe to
+   * repeat.
+   */
   async rollback(time: Date, options: RollbackOptions = {}) {
     const result = { undone: 0, tooOld: [] as string[], changedAgain: [] as string[] };
     await forEachOf(this.changesSince(time, options), ROLLBACK_CONCURRENCY, async (change) => {

@@ -6,7 +6,7 @@ declare module "hashring" {
       hash?: (text: string) => number[],
       options?: { readonly "vnode count": number; readonly replicas: number; readonly "max cache size"?: number },
     );
-    /** So many different servers, beginning with the one that leads the key. */
+    /** Returns `size` distinct servers, beginning with the one that owns the key. */
     range(key: string, size: number, unique: true): string[];
   }
   export = HashRing;

@@ -6,7 +6,7 @@ const ROUNDS = 4;
 const PAUSE_MS = 500;
 /** A node that failed is asked last for this time. */
 const AVOID_MS = 30_000;
-/** Time until a response begins. */
+/** The timeout until a response begins. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 /** Time in which a node must accept more of an upload, or respond after its end. */
 const UPLOAD_TIMEOUT_MS = 120_000;
@@ -18,7 +18,7 @@ const UNKNOWN_AUTHORITY_CODES: readonly unknown[] = [
   "SELF_SIGNED_CERT_IN_CHAIN",
   "DEPTH_ZERO_SELF_SIGNED_CERT",
 ];
-/** A 404 without it comes from another program. */
+/** A 404 without this header comes from another program. */
 const ERROR_HEADER = "x-cask-error";
 /**
  * Only Node.js knows iterables as bodies, and needs `duplex` for them. Without the other two options,
@@ -31,7 +31,7 @@ export interface NodesOptions {
   readonly nodes: string | readonly string[];
   /** The secret of an access key (`CASK_ACCESS_KEYS`), if the cluster has any. */
   readonly token?: string | undefined;
-  /** Sent with every request. */
+  /** Headers that are sent with every request. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly clock?: Clock | undefined;
 }
@@ -39,7 +39,7 @@ export interface NodesOptions {
 export interface NodeRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Called for each attempt. */
+  /** Creates the request body anew for each attempt. */
   readonly body?: () => Blob | AsyncIterable<Uint8Array>;
   /** Why the last body could not be read, if it could not. */
   readonly readError?: () => CaskError | null;
@@ -47,7 +47,7 @@ export interface NodeRequest {
   readonly isRepeatable?: boolean;
   /** Nodes to ask first, if they are among the given ones. */
   readonly first?: readonly string[];
-  /** Used instead of the global one. */
+  /** A replacement for the global `fetch`. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
   readonly signal?: AbortSignal | undefined;
 }
@@ -149,7 +149,10 @@ async function corsAdvice(node: string, signal: AbortSignal): Promise<string> {
   return `. It runs, but CORS does not allow this page: add ${location.hostname} to CASK_ALLOWED_HOSTS of the nodes`;
 }
 
-/** The time limit counts while a node is slow, not the body. Browsers can't tell which is. */
+/**
+ * Runs the idle timeout while waiting for the node, but not while waiting for the body's source. Browsers can't tell
+ * these apart.
+ */
 function watched(body: Blob | AsyncIterable<Uint8Array>, idle: IdleTimeout): RequestInit {
   idle.pause();
   return body instanceof Blob ? { body } : { body: whileAccepted(body, idle) as unknown as Blob, ...STREAMED };

@@ -4,7 +4,7 @@ import { bodyOf, chunksOf, type Source, type UploadOptions, upload, viewOf } fro
 
 export const PART_BYTES = 16 * 2 ** 20;
 export const PARTS_MAX_COUNT = 10_000;
-/** Parts grow to about this share of the bytes before them, so that 10,000 parts hold any file. */
+/** Parts grow to about this share of the bytes before them, so that 10,000 parts hold any object. */
 const PART_SHARE = 1 / 1_000;
 const ABORT_TIMEOUT_MS = 5_000;
 
@@ -14,7 +14,7 @@ export interface PartsOptions extends UploadOptions {
   readonly path: string;
   /** Nodes to ask first. */
   readonly first: readonly string[];
-  /** Headers with the type and the metadata of the file. */
+  /** Headers with the type and the metadata of the object. */
   readonly details: Headers;
   /** Headers such as `if-match`. */
   readonly condition: Headers;
@@ -43,8 +43,8 @@ async function* partsOf(source: Source): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Stores a file in parts. Each part is verified, and repeated on another node if necessary.
- * `whole`: stores content that is smaller than one part.
+ * Stores an object by multipart upload. Each part is verified, and repeated on another node if necessary. `whole`
+ * stores content that is smaller than one part.
  */
 export async function uploadInParts<T>(
   requests: NodeRequests,
@@ -103,7 +103,7 @@ export class PartsUpload {
   private readonly filePath: string;
   private readonly first: readonly string[];
   private readonly hashes: string[] = [];
-  /** Empty until the upload has begun. */
+  /** The upload's URL path, which is empty until the upload has begun. */
   private path = "";
 
   constructor(filePath: string, first: readonly string[] = []) {
@@ -118,7 +118,7 @@ export class PartsUpload {
     this.path = `${this.filePath}?upload=${id}`;
   }
 
-  /** `put` sends the bytes. Returns false if the nodes had them already. */
+  /** Stores one part, whose bytes `put` sends. Returns false if the nodes had them already. */
   async store(index: number, put: (path: string) => Promise<{ sha1: string }>): Promise<boolean> {
     if (this.hashes[index]) return false;
     this.hashes[index] = (await put(`${this.path}&part=${index + 1}`)).sha1;

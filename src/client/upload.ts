@@ -28,7 +28,7 @@ interface UploadRequest<T> extends UploadOptions {
 
 const CHUNK_BYTES = 64 * 1_024;
 
-/** They are empty now: to store them again would replace a file by nothing. */
+/** The streams that an upload has consumed. Storing one again would overwrite an object with empty content. */
 const READ = new WeakSet<object>();
 
 /** Browsers send only whole bodies. */
@@ -73,7 +73,7 @@ export function wasRead(content: Content): boolean {
   return READ.has(content as object);
 }
 
-/** Must be called once for a stream. */
+/** Returns content in the form that uploads read. Call it only once for a stream. */
 export async function sourceOf(content: Content): Promise<Source> {
   if (typeof content === "string" || content instanceof ArrayBuffer || ArrayBuffer.isView(content)) {
     return new Blob([content as Uint8Array<ArrayBuffer>]);
@@ -114,8 +114,11 @@ export async function* chunksOf(source: Source): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Fails if there are more bytes. A node stores the file as soon as it has the announced
- * bytes, so the last chunk waits for the end. `openAsBlob` of Node.js reports the size modulo 4 GiB.
+ * Fails if the source has more bytes than it declared, which happens because `openAsBlob` of Node.js reports sizes
+ * modulo 4 GiB.
+ *
+ * A node stores the object as soon as it has the declared number of bytes. So the last chunk is held back until the
+ * source has ended, or a truncated object would be stored.
  */
 async function* ofSize(chunks: AsyncIterable<Uint8Array>, sizeBytes: number): AsyncGenerator<Uint8Array> {
   let last: Uint8Array | undefined;

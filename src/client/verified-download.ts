@@ -5,9 +5,9 @@ import { createSha1 } from "./sha1.ts";
 const CONTINUATIONS = 5;
 
 export interface DownloadOptions {
-  /** The hash of the whole content, 40 hexadecimal digits. Null: unknown. */
+  /** The hash of the whole content, 40 hexadecimal digits, or null if it is unknown. */
   readonly sha1: string | null;
-  /** Requests the rest from another node. Resolves with null if the file has changed. */
+  /** Requests the rest from another node. Resolves with null if the object has changed. */
   readonly continueAt: (offset: number) => Promise<Response | null>;
 }
 
@@ -70,7 +70,10 @@ async function* readAll({ body }: Response, closing: AbortSignal): AsyncGenerato
   }
 }
 
-/** `closing`: ends a read that waits for a node. The generator alone would wait for it, too. */
+/**
+ * Wraps chunks in a web stream. Cancelling it aborts `closing`, because the generator alone would wait for a pending
+ * read.
+ */
 function streamOf(chunks: AsyncGenerator<Uint8Array>, closing: AbortController): ReadableStream<Uint8Array> {
   return new ReadableStream<Uint8Array>({
     async pull(controller) {

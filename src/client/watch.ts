@@ -1,27 +1,27 @@
 import { CaskError } from "../core/errors.ts";
 import type { NodeRequests } from "./node-requests.ts";
 
-/** Less than the time after which a node counts as silent. */
+/** The duration of a long poll. It must be shorter than the response timeout. */
 const WAIT_SECONDS = 20;
 
-/** For answers that break off. `NodeRequests` repeats those that do not begin. */
+/** The number of attempts if a response breaks off. `NodeRequests` retries those that never begin. */
 const ATTEMPTS_COUNT = 3;
 
-/** The creation or deletion of a file or a version. */
+/** The creation or deletion of an object or a version. */
 export interface ChangeEvent {
   readonly type: "created" | "deleted";
   readonly name: string;
-  /** In ISO format. */
+  /** The time of the event in ISO format. */
   readonly time: string;
-  /** Only of a creation, like `etag`. */
+  /** The object's size. Like `etag`, it is set only for a creation. */
   readonly size?: number;
   readonly etag?: string;
   readonly version_id: string;
   /** Set if a noncurrent version was deleted, which leaves the object as it is. */
   readonly noncurrent?: true;
-  /** Its name in S3, such as `s3:ObjectCreated:Copy`. */
+  /** The event type in S3, such as `s3:ObjectCreated:Copy`. */
   readonly kind: string;
-  /** Identifies the event. Of two events of a name, the later one has the greater text. */
+  /** Identifies the event. Of two events for one object key, the later one has the greater text. */
   readonly sequencer: string;
 }
 
@@ -37,7 +37,7 @@ export interface WatchOptions {
   readonly cursor?: string | Date | undefined;
   readonly prefix?: string | undefined;
   readonly suffix?: string | undefined;
-  /** False: end after the last event, instead of waiting for more. */
+  /** Whether to wait for more events. If false, the loop ends after the last one. */
   readonly follow?: boolean | undefined;
   /** Called when the loop has handled all events before this cursor. Save it to resume later. */
   readonly onCursor?: ((cursor: string) => unknown) | undefined;

@@ -28,7 +28,7 @@ export interface KeySelectorOptions
   extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock" | "random"> {
   readonly buckets: { encrypts(bucket: string): boolean };
   readonly keyring: Keyring;
-  /** CASK_ENCRYPT_ALL. */
+  /** Whether all new objects are encrypted (CASK_ENCRYPT_ALL). */
   readonly encryptsAll?: boolean | undefined;
 }
 
@@ -37,7 +37,7 @@ export class KeySelector {
   private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
   private readonly flags: () => ReadonlySet<string>;
-  /** The peers' reports by address. Null: the peer did not respond, or runs an older release. */
+  /** The peers' reports by address. A report is null if the peer did not respond, or runs an older release. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
   private wantsCustomerKeys = false;
 

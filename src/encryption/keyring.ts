@@ -45,12 +45,15 @@ export class Keyring {
   private lost: readonly string[] = [];
   private readonly revealed = new WeakMap<ObjectDetails, ObjectDetails>();
 
-  /** `entries`: those of CASK_ENCRYPTION_KEYS. */
+  /** `entries` are those of CASK_ENCRYPTION_KEYS. */
   constructor(entries: readonly string[] = []) {
     this.renew(entries);
   }
 
-  /** Throws BAD_CONFIG, and changes nothing, if a needed key is neither among the entries nor declared lost. */
+  /**
+   * Replaces the master keys. Throws BAD_CONFIG, and changes nothing, if a needed key is neither among the entries nor
+   * declared lost.
+   */
   renew(entries: readonly string[], needed: Iterable<string> = []): void {
     const lost = entries.filter((entry) => entry.startsWith(LOST)).map((entry) => entry.slice(LOST.length));
     const keys = new Map<string, ContentKey>();
@@ -74,7 +77,7 @@ export class Keyring {
     this.names = names;
   }
 
-  /** The newest first. */
+  /** The ids of the master keys, the newest first. */
   get ids(): string[] {
     return [...this.keys.keys()];
   }
@@ -88,7 +91,7 @@ export class Keyring {
     return this.keys.has(text) ? text : this.names.find(([name]) => name === text)?.[1];
   }
 
-  /** Returns the id if the key has no name. */
+  /** Returns a master key's name, or its id if it has none. */
   nameOf(id: string): string {
     return this.names.find(([, each]) => each === id)?.[0] ?? id;
   }
@@ -97,7 +100,7 @@ export class Keyring {
     return this.keys.has(id) ? "present" : this.lost.includes(id) ? "lost" : "missing";
   }
 
-  /** Throws DONT_KNOW if this node lacks it. */
+  /** Returns a master key by its id. Throws DONT_KNOW if this node lacks it. */
   master(id: string): ContentKey {
     const key = this.keys.get(id);
     if (key) return key;

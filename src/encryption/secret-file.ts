@@ -6,16 +6,19 @@ import type { Random } from "../core/random.ts";
 import { replaceFile, systemFiles } from "../storage/fs/file-system.ts";
 import type { Keyring } from "./keyring.ts";
 
-/** With more than one line, no release takes the file's text for the secret. */
+/**
+ * The first line of an encrypted file. Because the file has more than one line, no release takes its text for the
+ * secret.
+ */
 const HEADER = "encrypted 1";
 const PURPOSE = "cask secrets";
 
 export interface OpenedFile {
-  /** Undefined if the file is missing. Empty if it is unreadable, damaged or locked. */
+  /** The plaintext. It is undefined if the file is missing, and empty if the file is unreadable, damaged or locked. */
   readonly text: string | undefined;
   /** If the file is *locked*: the ids of its master keys, none of which is configured. */
   readonly lockedBy: readonly string[];
-  /** Whether exactly the configured master keys open it. */
+  /** Whether exactly the configured master keys open the file. */
   readonly isCurrent: boolean;
 }
 
@@ -47,7 +50,7 @@ export function openSecretFile(content: string | undefined, keyring: Keyring): O
   };
 }
 
-/** Also overwrites the former content, which would otherwise stay in a free block of the disk. */
+/** Replaces the file, and overwrites its former content, which would otherwise stay in a free block of the disk. */
 export async function writeSecretFile(file: string, text: string, keyring: Keyring, random: Random): Promise<void> {
   const encrypted = (id: string) => keyring.master(id).cipher.encrypt(Buffer.from(text), PURPOSE, random);
   const lines = keyring.isEmpty

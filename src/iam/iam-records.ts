@@ -17,13 +17,16 @@ const ATTACHED = collection("key-policies/", { value: text, generation: v.option
 const DISABLED = collection("key-disabled/", { value: text });
 export const POLICIES = collection("policies/", { value: text, id: v.optional(text) });
 
-/** These two outlive what they name, so that the next owner of a name inherits nothing that was issued before. */
+/**
+ * This collection and the next outlive the access keys and policies that they name, so that the next owner of a name
+ * inherits nothing that was issued before.
+ */
 const KEY_REVOCATIONS = collection("key-revocations/", { ms: json<number>(v.number()), rekeyedId: v.optional(text) });
 const POLICY_GENERATIONS = collection("policy-generations/", { value: text });
 
 /** An access key as the metadata and backups store it. */
 export interface SealedKey extends Omit<AccessKey, "secret" | "claims"> {
-  /** Random, because a name can be used again. */
+  /** A random id, because a name can be used again. */
   readonly id: string;
   readonly createdMs: number;
   /** When a key of this name was last removed or got a new secret. It grows with each revocation. */
@@ -41,12 +44,12 @@ interface KeyEdit {
   readonly fields?: Pick<SealedKey, "isUser" | "account" | "endsMs">;
   /** Replaces all encrypted copies of the secret. */
   readonly sealed: Sealed;
-  /** The time, if the secret is a new one. */
+  /** The time of the edit, if it sets a new secret. */
   readonly revokedMs?: number | undefined;
 }
 
 export interface StoredKey extends SealedKey {
-  /** One of its records is corrupt, so its permissions are unknown. It can only be removed. */
+  /** One of the access key's records is corrupt, so its permissions are unknown. It can only be removed. */
   readonly isCorrupt?: true;
   /** A policy that was removed while another node attached it. The key is disabled until it is detached. */
   readonly removedPolicy?: string;
@@ -166,7 +169,7 @@ export class IamRecords {
     return this.records.put(DISABLED, id, { value: isParent ? "parent" : "true" }, isParent);
   }
 
-  /** Returns undefined if the key is enabled. */
+  /** Returns who disabled the access key, or undefined if it is enabled. */
   disabledBy(id: string): Actor | undefined {
     const record = this.records.get(DISABLED, id);
     if (record.state === "absent") return undefined;
@@ -179,7 +182,10 @@ export class IamRecords {
     return new Map([...this.texts(POLICIES), ...unknown]);
   }
 
-  /** Returns a value for each name that changes when its policy is created or removed, but not edited. Null: corrupt. */
+  /**
+   * Returns a value for each name that changes when its policy is created or removed, but not edited. It is null for a
+   * corrupt record.
+   */
   policyIds(): Map<string, string | null> {
     const ids = this.texts(POLICY_GENERATIONS);
     for (const [name, record] of this.records.list(POLICIES)) {
@@ -188,7 +194,7 @@ export class IamRecords {
     return ids;
   }
 
-  /** A policy name gets a new generation whenever its policy is removed. Null: corrupt. */
+  /** A policy name gets a new generation whenever its policy is removed. Returns null if the record is corrupt. */
   private generationOf(policy: string): string | null {
     const record = this.records.get(POLICY_GENERATIONS, policy);
     return record.state === "present" ? record.value.value : record.state === "absent" ? "" : null;

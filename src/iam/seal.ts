@@ -10,7 +10,10 @@ const TAG_BYTES = 16;
 /** One of OWASP's settings for scrypt: 32 MiB of memory. All machines of a cluster must use the same. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 2 ** 26 };
 
-/** Slow on purpose: whoever captures a message between nodes can test guesses of the password against it. */
+/**
+ * Derives a secret from the root credentials. This is slow on purpose: whoever captures a message between nodes can
+ * test guesses of the password against it.
+ */
 export function deriveSecret(rootKey: string): string {
   return scryptSync(rootKey, "cask cluster secret v1", 24, SCRYPT).toString("hex");
 }
@@ -24,13 +27,16 @@ export class Seal {
     this.secret = secret;
   }
 
-  /** Slow on purpose, because people choose the secret. Most nodes never need it. */
+  /**
+   * The encryption key, derived at its first use because most nodes never need it. The derivation is slow on purpose,
+   * since people choose the secret.
+   */
   private get bytes(): Buffer {
     this.derived ??= scryptSync(this.secret, "cask access keys", KEY_BYTES + ID_BYTES);
     return this.derived;
   }
 
-  /** The same on all nodes with this secret. */
+  /** The seal's id, which is the same on all nodes with this secret. */
   get id(): string {
     return this.bytes.toString("hex", KEY_BYTES);
   }
@@ -42,7 +48,7 @@ export class Seal {
     return Buffer.concat([nonce, cipher.update(text), cipher.final(), cipher.getAuthTag()]).toString("base64");
   }
 
-  /** Returns null if it was encrypted with another secret or context, or was changed. */
+  /** Returns null if the text was encrypted with another secret or context, or was changed. */
   decrypt(sealed: string, context: string): string | null {
     const bytes = Buffer.from(sealed, "base64");
     const key = this.bytes.subarray(0, KEY_BYTES);
@@ -66,7 +72,7 @@ export class Seals {
   private readonly former: readonly Seal[];
   private readonly random: Pick<Random, "hex">;
 
-  /** `former`: secrets that only `decrypt` uses, for texts that were not re-encrypted yet. */
+  /** `former` lists secrets that only `decrypt` uses, for texts that were not re-encrypted yet. */
   constructor(secrets: readonly string[], random: Pick<Random, "hex">, former: readonly string[] = []) {
     this.former = former.map((secret) => new Seal(secret));
     this.all = secrets.map((secret) => new Seal(secret));

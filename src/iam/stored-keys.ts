@@ -18,8 +18,11 @@ const RENEW_RETRY_MS = 250;
 const ALL = "";
 
 /**
- * A node trusts its stored keys for this time after it has asked enough others. A removal needs a majority and the
- * quorum, and a renewal reaches one of these nodes. A removal that misses a node waits for this time.
+ * How long a node trusts its stored access keys after it has asked enough peers.
+ *
+ * The lease keeps a partitioned node from accepting a removed key. A removal must reach a majority and the write
+ * quorum, and every renewal reaches one of those nodes. A removal that misses any node waits until that node's lease
+ * has run out.
  */
 export const LEASE_MS = 10_000;
 
@@ -27,21 +30,21 @@ export const LEASE_MS = 10_000;
 export const STORED_SECRET = /^[0-9a-f]{40}$/;
 
 export interface KeySettings {
-  /** CASK_ACCESS_KEYS. */
+  /** The access keys of CASK_ACCESS_KEYS. */
   readonly configured: readonly AccessKey[];
   /** The cluster secret and, during a rotation, the other one. */
   readonly secrets: readonly string[];
 }
 
 export interface StoredKeysOptions extends MetadataServices, KeySettings {
-  /** See `Seals`. */
+  /** Earlier cluster secrets, which only decrypt. See `Seals`. */
   readonly formerSecrets?: readonly string[] | undefined;
 }
 
 export interface ListedKey extends NewKey {
-  /** Null for a key of CASK_ACCESS_KEYS. */
+  /** The creation time, or null for a key of CASK_ACCESS_KEYS. */
   readonly createdMs: number | null;
-  /** Why it does not work, or will stop working. */
+  /** Why the access key does not work, or will stop working. */
   readonly problem: string | null;
 }
 
@@ -56,7 +59,7 @@ interface Snapshot {
   readonly untilMs: number;
   readonly rows: readonly StoredKey[];
   readonly byName: ReadonlyMap<string, AccessKey>;
-  /** Indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
+  /** The access keys are indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly valid: ReadonlyMap<string, StoredKey>;
   readonly policyIds: ReadonlyMap<string, string | null>;
@@ -67,7 +70,7 @@ interface Snapshot {
 export class StoredKeys {
   /** Called when a key has stopped working. */
   onRemoval: () => void = () => undefined;
-  /** Replaced when the cluster secrets change. */
+  /** The seals are replaced when the cluster secrets change. */
   seals: Seals;
   private readonly options: StoredKeysOptions;
   private readonly rows: IamRecords;
@@ -116,7 +119,7 @@ export class StoredKeys {
     return this.isCertain ? [...this.known.byName.values()] : [];
   }
 
-  /** The stored policies by name, as far as this node knows. Null: corrupt. */
+  /** The stored policies by name, as far as this node knows. A corrupt one is null. */
   get policyTexts(): Snapshot["policies"] {
     this.refresh();
     return this.known.policies;
@@ -149,7 +152,7 @@ export class StoredKeys {
     return key || null;
   }
 
-  /** Throws DONT_KNOW if the access key with this name is corrupt. Default: any key. */
+  /** Throws DONT_KNOW if the access key with this name is corrupt. Without a name, throws if any is. */
   assertIntact(name?: string): void {
     this.refresh();
     for (const row of this.known.rows) if (row.name === (name ?? row.name)) intact(row);
@@ -180,7 +183,7 @@ export class StoredKeys {
     return isUser ? [bound, secret] : [secret, bound];
   }
 
-  /** Without a name, the secret is a bearer token. */
+  /** Finds an access key by its secret. Without a name, the secret is a bearer token. */
   withSecret(secret: string, name?: string): AccessKey | null {
     const isMeant = (key: AccessKey) => (name === undefined ? !key.isUser : key.name === name);
     return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))?.find(isMeant)) || null;
@@ -277,7 +280,7 @@ export class StoredKeys {
     const isCurrent = await this.renewLease();
     const row = this.rows.all().find((each) => each.name === name);
     if (row)
-      await this.rows.remove(row, this.options.metastore.clock.wallMs()); // also if too few respond: the key may be stolen
+      await this.rows.remove(row, this.options.metastore.clock.wallMs()); // even if too few nodes respond: the key may be stolen
     else if (this.isConfigured(name)) {
       throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
     }

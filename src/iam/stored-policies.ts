@@ -12,7 +12,7 @@ import type { StoredKeys } from "./stored-keys.ts";
 
 export const POLICIES_MAX_COUNT = 1_000;
 
-/** Per access key or OIDC identity. */
+/** The most policies that one access key or OIDC identity can have. */
 export const ATTACHED_MAX_COUNT = 20;
 
 /** MinIO's built-in policies. A stored policy with the same name takes precedence. */
@@ -29,7 +29,7 @@ export const BUILT_IN: ReadonlyMap<string, string> = new Map(
 
 type Principal = Pick<AccessKey, "name" | "account" | "claims">;
 
-/** For checks that hold for every principal. */
+/** A placeholder principal, for checks that hold for every principal. */
 const SOMEBODY: Principal = { name: "somebody" };
 
 /** Named IAM policies and their attachments to access keys. The lease of `StoredKeys` covers them too. */
@@ -44,7 +44,7 @@ export class StoredPolicies {
     this.keys = keys;
   }
 
-  /** As far as this node knows: ask `StoredKeys.isCertain` first. */
+  /** Whether the policy exists, as far as this node knows. Check `StoredKeys.isCertain` first. */
   has(name: string): boolean {
     return this.textOf(name) !== undefined;
   }
@@ -85,7 +85,7 @@ export class StoredPolicies {
     });
   }
 
-  /** Returns false if there was none. */
+  /** Removes a policy. Returns false if it did not exist. */
   remove(name: string): Promise<boolean> {
     return this.keys.change(async (rows) => {
       if (!this.has(name)) return false;
@@ -98,7 +98,7 @@ export class StoredPolicies {
     });
   }
 
-  /** `only`: also detaches all others. */
+  /** Attaches or detaches policies. `only` attaches them and detaches all others. */
   attach(key: string, names: readonly string[], how: "attach" | "detach" | "only"): Promise<void> {
     return this.keys.restrict(key, async (rows, row) => {
       const former = row.policies ?? [];
@@ -112,7 +112,7 @@ export class StoredPolicies {
     });
   }
 
-  /** Throws BAD_REQUEST. */
+  /** Throws BAD_REQUEST unless these policies can be attached to the access key. */
   checkAttachable(key: Parameters<typeof administersAll>[0], names: readonly string[], keptCount = 0): void {
     if (key.account)
       throw new CaskError("BAD_REQUEST", `${key.name} is a service account, and has the policies of its parent`);
@@ -154,7 +154,10 @@ export class StoredPolicies {
     });
   }
 
-  /** Null if the stored policy is corrupt. The built-in one of its name may allow more, so it is no substitute. */
+  /**
+   * Returns a policy's text, or null if the stored policy is corrupt. The built-in one of its name may allow more, so
+   * it is no substitute.
+   */
   private textOf(name: string): string | null | undefined {
     const stored = this.keys.policyTexts.get(name);
     return stored === undefined ? BUILT_IN.get(name) : stored;

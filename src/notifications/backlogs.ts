@@ -4,8 +4,9 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { joinVectors } from "../peer/replication-protocol.ts";
 import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
 
-/** Only the first changes are matched against the filters. All later ones count as backlog, up to the maximum. */
+/** Only this many changes are matched against the filters. All later ones count as backlog. */
 const EXACT_COUNT = 500;
+/** A backlog is counted only up to this size. */
 const BACKLOG_MAX_COUNT = 100_000;
 
 /** Counting blocks requests, so its result is used this many times longer than it took. */
@@ -14,12 +15,12 @@ const REUSE_FACTOR = 100;
 export interface QueueStatus {
   readonly bucket: string;
   readonly target: string;
-  /** `removed`: only its backlog is still sent. */
+  /** The queue's state. After its rules are `removed`, only its backlog is still sent. */
   readonly state: "active" | "removed" | "replay";
   readonly backlog: number;
   readonly oldest_age_seconds: number;
   readonly sender: string | null;
-  /** `name` is the object key of the failed event. */
+  /** The last delivery failure. `name` is the object key of the failed event. */
   readonly last_error: { readonly message: string; readonly time: string; readonly name: string | null } | null;
 }
 

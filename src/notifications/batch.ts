@@ -14,7 +14,7 @@ const LOOK_EVERY_MS = 1_000;
 /** Why a target has not accepted an event. It names neither the URL nor a secret. */
 export interface Refusal {
   readonly message: string;
-  /** False if the target was not reached. Another node may reach it. */
+  /** Whether the target responded. If it did not, another node may still reach it. */
   readonly isAnswer: boolean;
   /** No connection was made, so the event itself can't be the reason. */
   readonly isUnsent?: boolean;
@@ -22,7 +22,7 @@ export interface Refusal {
 
 export interface BatchOptions {
   readonly events: readonly ObjectEvent[];
-  /** One attempt. Resolves with null if the event needs no further one. */
+  /** Makes one delivery attempt. Resolves with null if the event needs no further one. */
   readonly send: (event: ObjectEvent) => Promise<Refusal | null>;
   /** Whether an event is given up. Asked only after it has failed, or while the target accepts no connections. */
   readonly givesUp: (event: ObjectEvent) => boolean;
@@ -71,7 +71,7 @@ export class Batch {
     }
   }
 
-  /** Resolves with false if the batch stops first. */
+  /** Retries one event until it is done. Resolves with false if the batch stops first. */
   private async deliver(at: number): Promise<boolean> {
     const { events, send, givesUp, clock } = this.options;
     const event = events[at] as ObjectEvent;

@@ -7,7 +7,7 @@ import { PACE_MS } from "./change-signal.ts";
 import { advanced, cursorExpired, cursorIn, type FeedCursor, passedBy, requiredBy } from "./feed-cursor.ts";
 import type { EventReader } from "./reader.ts";
 
-/** Requests that read events on one node at the same time. */
+/** Limits the requests that read events on one node at the same time. */
 const READERS_MAX_COUNT = 2_000;
 
 export const FEED_PAGE_MAX_COUNT = 1_000;
@@ -19,7 +19,7 @@ const HELD_BACK_RETRY_MS = 1_000;
 
 export interface ChangeFeedOptions extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock"> {
   readonly reader: EventReader;
-  /** CASK_FILES_KEEP. */
+  /** How long deleted and overwritten versions are kept (CASK_FILES_KEEP). */
   readonly keepMs: number;
 }
 
@@ -58,7 +58,10 @@ export class ChangeFeed {
     this.options.reader.changeSignal.wake();
   }
 
-  /** `from`: `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST, CURSOR_EXPIRED or DONT_KNOW. */
+  /**
+   * Returns the cursor for `from`, which is `now`, a time, or a result of `textOfCursor`. Rejects with BAD_REQUEST,
+   * CURSOR_EXPIRED or DONT_KNOW.
+   */
   async open(bucket: string, from: string | number): Promise<FeedCursor> {
     const { metastore, reader, keepMs } = this.options;
     checkBucket(bucket);
@@ -138,7 +141,7 @@ export class ChangeFeed {
     const nowMs = Math.floor(metastore.clock.wallMs());
     const { events, cursor, hasMore, isHeldBack } = await reader.page(bucket, passedBy(metastore.table, from), limit);
     this.options.replicator.assertAllHave("notifications", "make no events");
-    // Only after the page, because rows may be purged while it is read.
+    // Check for a gap only after reading the page, because rows may be purged meanwhile.
     if (this.hasGap(from)) throw cursorExpired("events after it were purged (CASK_FILES_KEEP)");
     const times =
       hasMore || isHeldBack ? { completeMs, fromMs } : { completeMs: nowMs, ...((fromMs ?? 0) > nowMs && { fromMs }) };

@@ -26,12 +26,15 @@ export type Outcome = "delivered" | "failed" | "expired";
 
 export interface DeliveryOptions extends Omit<MetadataServices, "random"> {
   readonly reader: EventReader;
-  /** One attempt, with a time limit. Resolves with null if the target has accepted the event. Never rejects. */
+  /**
+   * Makes one delivery attempt, with a time limit. Resolves with null if the target has accepted the event. Never
+   * rejects.
+   */
   readonly send: (event: ObjectEvent, rule: EventRule) => Promise<Refusal | null>;
   readonly count: (target: string, outcome: Outcome) => void;
-  /** CASK_EVENTS_KEEP. */
+  /** How long an undelivered event is kept (CASK_EVENTS_KEEP). */
   readonly keepMs: number;
-  /** Default: PAGE_COUNT. */
+  /** The number of events in a page, by default PAGE_COUNT. */
   readonly pageCount?: number;
 }
 

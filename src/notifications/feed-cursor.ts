@@ -18,7 +18,7 @@ const CURSOR = v.object({
   retired: v.optional(v.object({ mark: text, count: integer, bits: text })),
   /** The cursor has passed all events before this time. */
   completeMs: integer,
-  /** Earlier events are left out. */
+  /** Events before this time are left out. */
   fromMs: v.optional(integer),
 });
 

@@ -57,7 +57,7 @@ export function metadataOf({ name: key, details }: Pick<ObjectVersion, "name" | 
   return { contentType, userMetadata: { ...details.headers, "content-type": contentType, ...Object.fromEntries(own) } };
 }
 
-/** As `url.QueryEscape` in Go. */
+/** Encodes an object key as Go's `url.QueryEscape` does. */
 function formEncoded(name: string): string {
   const escaped = (sign: string) => (sign === "%20" ? "+" : `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
   return encodeURIComponent(name.toWellFormed()).replaceAll(/[!'()*]|%20/g, escaped);

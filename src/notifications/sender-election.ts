@@ -1,10 +1,12 @@
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { Progress } from "../metadata/store/events/queues.ts";
 
-/** Longer than an attempt and the longest pause after it. */
+/**
+ * A sender that reports nothing for this long is replaced. The time exceeds an attempt plus the longest pause after it.
+ */
 const STALLED_MS = 30_000;
 
-/** A node that has just started may take a running sender for dead. */
+/** The delay before a dead sender is replaced, because a node that has just started may take a running one for dead. */
 const DEAD_SENDER_MS = 2_000;
 
 type SenderElectionOptions = Pick<MetadataServices, "replicator" | "view" | "clock">;
@@ -25,10 +27,10 @@ export class SenderElection {
     this.last = undefined;
   }
 
-  /** Must be called regularly while the queue has a backlog. */
+  /** Whether this node is the sender. Call it regularly while the queue has a backlog. */
   isMine({ sender = "", cursor, failure, heartbeat }: Progress): boolean {
     const { replicator, view, clock } = this.options;
-    if (replicator.isLearner) return false; // it receives changes seconds after the voters
+    if (replicator.isLearner) return false; // a learner receives changes seconds after the voters
     const { self } = view();
     const text = JSON.stringify([sender, cursor, failure, heartbeat]);
     const nowMs = clock.nowMs();

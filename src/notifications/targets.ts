@@ -14,7 +14,7 @@ const undici = late<typeof import("undici")>("undici");
 
 const ATTEMPT_MAX_MS = 10_000;
 
-/** Per target, shared by all buckets. */
+/** The connection limit per target, shared by all buckets. */
 const CONNECTIONS_MAX_COUNT = 64;
 
 const ANSWER_MAX_BYTES = 65_536;
@@ -55,7 +55,7 @@ export class Targets {
     this.connected.clear();
   }
 
-  /** Running and later attempts fail. */
+  /** Closes all connections, so that running and later attempts fail. */
   close(): void {
     for (const { pool } of this.connected.values()) pool.destroy().catch(() => undefined);
     this.renew([]);
@@ -70,7 +70,7 @@ export class Targets {
     }));
   }
 
-  /** The event has no record, so a target that loops over the records does nothing. */
+  /** Sends a test event. It has no record, so a target that loops over the records does nothing. */
   test(target: string): Promise<Refusal | null> {
     const id = `test-${this.options.clock.wallMs()}`;
     return this.post(target, id, () => ({ EventName: "s3:TestEvent", Key: "", Records: [] }));

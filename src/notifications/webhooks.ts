@@ -5,17 +5,17 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Backlogs, failureOf, type QueueStatus } from "./backlogs.ts";
 import { Delivery, type DeliveryOptions } from "./delivery.ts";
 
-/** Concurrent replays per bucket. */
+/** Limits the concurrent replays per bucket. */
 const REPLAYS_MAX_COUNT = 10;
 
-/** As `/status/` shows it. */
+/** The state of bucket notifications, as `/status/` shows it. */
 export interface EventsStatus {
   readonly queues: readonly QueueStatus[];
   /** What keeps changes from becoming events. */
   readonly problems: readonly string[];
 }
 
-/** Without a target, selects all of the bucket's queues. */
+/** Selects a bucket's queue for one target, or all its queues if no target is given. */
 export interface Selection {
   readonly bucket: string;
   readonly target?: string | undefined;
@@ -82,7 +82,7 @@ export class Webhooks {
     }
   }
 
-  /** What this node knows. It sends no request. */
+  /** Returns the state of the queues as this node knows it, without asking peers. */
   status(): EventsStatus {
     const older = this.deliveries.size > 0 ? this.options.replicator.nodesLacking("notifications") : [];
     const problems = [...this.problems, ...older.map((url) => `changes through ${url} make no events: upgrade it`)];

@@ -15,17 +15,17 @@ export type BackupLine =
       readonly isFromMinio?: true;
     }
   | { readonly file: ParsedRow }
-  /** Only with `?versions`: an old version or a delete marker. */
+  /** Only with `?versions`: an noncurrent version or a delete marker. */
   | { readonly old: ParsedRow }
   | { readonly keys: readonly string[] }
-  /** Keys before this line that belong to replaced or deleted files. */
+  /** Blob hashes from earlier lines that belong to overwritten or deleted objects. */
   | { readonly ended: readonly string[] }
   /** All reachable blobs were listed, but others may exist. `error` follows, for clients that need them all. */
   | { readonly unverified: string }
   | { readonly done: true }
   | { readonly error: string };
 
-/** The first line of `POST /backup/`. The contents of a file follow. */
+/** The first line of `POST /backup/`. The contents of an object follow. */
 export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
@@ -33,9 +33,9 @@ export type RestoreLine =
   /** See `MinioOrigin`. */
   | { readonly isFromMinio: true }
   | { readonly file: RestoredObject; readonly expected?: string | undefined }
-  /** `cover`: see `Restoring`. */
+  /** A version with its original id. `Restoring` explains `cover`. */
   | { readonly file: RestoredObject; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
-  /** The id of a version whose bytes are lost. Only these follow. */
+  /** The id of a version whose bytes are lost. Only those bytes follow. */
   | { readonly lost: string; readonly saved?: RestoredObject }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 

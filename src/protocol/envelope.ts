@@ -33,7 +33,7 @@ export async function sealEnvelope(text: string, password: string, random: Pick<
   return Buffer.concat([head, ...sealed]);
 }
 
-/** Rejects with BAD_REQUEST. */
+/** Decrypts a message. Rejects with BAD_REQUEST if it is malformed or the password is wrong. */
 export async function openEnvelope(envelope: Buffer, password: string): Promise<string> {
   const wrong = (cause?: unknown) =>
     new CaskError("BAD_REQUEST", "the body is not encrypted with the secret of the key", cause);

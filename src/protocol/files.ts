@@ -1,11 +1,11 @@
-/** Pages add parameters such as `version` to addresses of files, so these have other names. */
+/** Web pages append parameters such as `version` to object URLs, so cask's own parameters avoid those names. */
 export const VERSION_ID = "version_id";
 
 export const AS_OF = "as_of";
 
 export interface SharedLink {
-  /** With its query. All nodes accept it. */
+  /** The path and query of the URL. Every node accepts it. */
   readonly path: string;
-  /** Null: everybody may read the file, so no link to it can expire. */
+  /** When the URL expires, or null if the object is public. */
   readonly expires: string | null;
 }

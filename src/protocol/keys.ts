@@ -2,19 +2,19 @@ import type { AccessKey } from "../core/access-key.ts";
 import { placesByRight } from "../core/grants.ts";
 import type { ListedKey } from "../iam/stored-keys.ts";
 
-/** `ends`: missing if the key works until it is removed. */
+/** An access key with its expiry as a date. `ends` is omitted if the key works until it is removed. */
 type WithEnd<Key> = Omit<Key, "endsMs"> & { readonly ends?: string };
 
 /** The response of `GET /keys/`. */
 export interface KeyList {
   readonly keys: ReadonlyArray<WithEnd<Omit<ListedKey, "createdMs">> & { readonly created: string | null }>;
-  /** Null without CASK_CLUSTER_SECRET_OLD. */
+  /** Whether an access key still depends on CASK_CLUSTER_SECRET_OLD, or null if that is not set. */
   readonly needs_old_secret: boolean | null;
 }
 
 /** The response of `POST /keys/`. */
 export interface AddedKey extends WithEnd<AccessKey> {
-  /** Buckets of the key that do not exist. Older versions of cask do not say it. */
+  /** The access key's buckets that do not exist. Older releases omit this field. */
   readonly missing_buckets?: readonly string[];
   readonly examples: Readonly<Record<string, string>>;
 }
@@ -33,7 +33,7 @@ export interface KeyDecision {
   readonly reason: string;
 }
 
-/** For lists of keys: each right with its places, and then the policies. */
+/** Describes an access key for listings: each permission with its buckets and prefixes, and then the policies. */
 export function permissionsOf(
   key: KeyList["keys"][number],
 ): ReadonlyArray<readonly [kind: string, names: readonly string[]]> {

@@ -84,7 +84,7 @@ const STATE = v.strictObject({
   every_seconds: v.nullish(number),
 });
 
-/** The result throws BAD_REQUEST. It keeps the order of fields, because some values are compared as text. */
+/** Returns a parser that throws BAD_REQUEST. It keeps the order of fields, because some values are compared as text. */
 function checked<T>(what: string, schema: v.GenericSchema<unknown, T>): (given: unknown) => T {
   const parse = parserOf(schema, (field) =>
     field === "" ? `${what}: expected an object` : `${what}: the field ${field} is missing, unknown or invalid`,

@@ -10,24 +10,24 @@ import { PATH } from "../peer/protocol.ts";
 export type Need = "nothing" | "list" | "read" | "inspect" | "add" | "write" | "configure" | "operate" | "node";
 
 export interface Route {
-  /** The label of the metrics. */
+  /** The route's label in the metrics. */
   readonly name: string;
   readonly path: RegExp;
-  /** Its paths, as documents show them. */
+  /** The route's paths, as documents show them. */
   readonly at: readonly string[];
-  /** GET implies HEAD. */
+  /** What each method requires. GET implies HEAD. */
   readonly methods: Readonly<Record<string, Need>>;
 }
 
-/** A bucket, and the name of a file, which is missing in requests for the bucket itself. */
+/** Captures the bucket and the object key. Requests for the bucket itself have no key. */
 export const FILES_PATH = /^\/files\/([^/]*)(?:\/(.*))?$/s;
 
 /** `name` is the key of the row, and `path` follows from `at`, unless they are given. */
 type Row = Pick<Route, "at" | "methods"> & Partial<Route>;
 
 /**
- * Every route, with what it needs: for express, metrics, access rights, OpenAPI and `Allow`. The first
- * row that matches counts. Tests compare docs/http.md with this table.
+ * Every route, with what it needs: for express, metrics, authorization, OpenAPI and `Allow`. The first row that matches
+ * counts. Tests compare docs/http.md with this table.
  */
 const TABLE = {
   root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/$/ },
@@ -48,7 +48,8 @@ const TABLE = {
     name: "files",
     path: /^\/files\/$/,
   },
-  // POST downloads an archive. A key for a prefix passes `read`, so each handler checks what it shows or changes.
+  // POST downloads an archive. An access key for a prefix passes `read`, so each handler checks what it shows or
+  // changes.
   bucket: { at: ["/files/<bucket>/"], methods: { GET: "read", PUT: "configure", POST: "read" }, name: "files" },
   files: {
     at: ["/files/<bucket>/<name>"],
@@ -111,18 +112,21 @@ export function pathTo(route: keyof typeof TABLE, ...values: string[]): string {
   return TABLE[route].at[0].replaceAll(/<\w+>/g, () => values.shift() as string);
 }
 
-/** With slashes, so that a download gets the last part as its name, unless browsers would change the path. */
+/**
+ * Returns an object's URL path. Slashes stay unencoded, so that a download is named after the last segment, unless
+ * browsers would normalize the path.
+ */
 export function pathOfFile({ bucket, name }: { readonly bucket: string; readonly name: string }): string {
   const parts = name.split("/").map(encodeURIComponent);
   return `${pathTo("bucket", bucket)}${parts.join(parts.some((part) => /^\.{0,2}$/.test(part)) ? "%2F" : "/")}`;
 }
 
-/** Only the paths of folders end with a slash. */
+/** Returns a route's path in OpenAPI's notation. Only the paths of folders end with a slash. */
 export function openApiPath(route: keyof typeof TABLE): string {
   return spelled(TABLE[route].at[0], "{$1}") + (route === "buckets" || route === "bucket" ? "/" : "");
 }
 
-/** Without the last slash, and with another spelling of `<parameter>`. */
+/** Returns a path without the last slash, and with another spelling of `<parameter>`. */
 function spelled(path: string, parameter: string): string {
   return path.replace(/(?<=.)\/$/, "").replaceAll(/<(\w+)>/g, parameter);
 }
@@ -145,7 +149,7 @@ export function needOf({ methods }: Route, { method = "" }: Pick<IncomingMessage
   return methods[method === "HEAD" ? "GET" : method];
 }
 
-/** For the header `Allow`. */
+/** Returns the value of the `Allow` header. */
 export function methodsOf({ methods }: Route): string {
   return Object.keys(methods)
     .flatMap((method) => (method === "GET" ? ["GET", "HEAD"] : [method]))
@@ -157,7 +161,7 @@ export function pathOf({ url }: Pick<IncomingMessage, "url">): string {
   return (url as string).split("?", 1)[0] as string;
 }
 
-/** Throws BAD_REQUEST. */
+/** Decodes percent-encoding. Throws BAD_REQUEST if it is invalid. */
 export function decodePath(path: string): string {
   try {
     return decodeURIComponent(path);

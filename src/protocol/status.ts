@@ -8,7 +8,7 @@ export interface ListedNode {
   readonly free_bytes: number | null;
 }
 
-/** The part of `GET /status/` that the command reads. */
+/** The part of `GET /status/` that the CLI reads. */
 export interface NodeStatus {
   readonly node: ListedNode;
   readonly members: ReadonlyArray<ListedNode & { readonly state: string; readonly draining?: boolean }>;
@@ -22,7 +22,7 @@ export interface NodeStatus {
   readonly repair: { readonly drain: { readonly state: string; readonly text: string } };
 }
 
-/** The response of `GET /status/?notices`. `nodes`: names of the nodes that report it. */
+/** The response of `GET /status/?notices`. Each notice names the `nodes` that report it. */
 export interface StatusOfAll extends NodeStatus {
   readonly notices: ReadonlyArray<Notice & { readonly nodes: readonly string[] }>;
   /** What the failure of each zone would do. */
@@ -30,23 +30,26 @@ export interface StatusOfAll extends NodeStatus {
   /** Why no node should stop now. Nodes before version 0.4 don't send it. */
   readonly recovering?: readonly string[];
   readonly machines?: readonly ListedMachine[];
-  /** Missing while the node fetches the metadata, and before version 0.6. */
+  /** The cluster's space usage. It is missing while the node fetches the metadata, and before version 0.6. */
   readonly space?: ClusterSpace | undefined;
 }
 
 /** Where the space of a cluster is. */
 export interface ClusterSpace {
-  /** Current objects, without replicas. */
+  /** The size of current objects, without replicas. */
   readonly current_bytes: number;
-  /** Noncurrent versions, and deleted or overwritten objects that are still kept, without replicas. */
+  /** The size of noncurrent versions, and deleted or overwritten objects that are still kept, without replicas. */
   readonly history_bytes: number;
-  /** Replicas beyond CASK_REPLICATION. An estimate. */
+  /** The estimated size of the replicas beyond CASK_REPLICATION. */
   readonly extra_replica_bytes: number;
   /** Deleted data on all nodes that compaction has not freed yet. */
   readonly reclaimable_bytes: number;
   /** Some blobs need another replica, for which no node has room. */
   readonly repair_waits: boolean;
-  /** Replicas that would find no room after the worst loss of one machine. An estimate, or null if it is unknown. */
+  /**
+   * The estimated size of the replicas that would find no room after the worst loss of one machine, or null if it is
+   * unknown.
+   */
   readonly shortfall_bytes: number | null;
 }
 

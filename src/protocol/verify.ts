@@ -4,7 +4,7 @@ import type { Verdict } from "../objects/verify/content-check.ts";
 export type Finding = Verdict & {
   readonly bucket: string;
   readonly name: string;
-  /** As S3 clients see it. */
+  /** The version id, as S3 clients see it. */
   readonly version_id: string;
   readonly is_latest: boolean;
   readonly size: number;

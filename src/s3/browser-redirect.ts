@@ -20,7 +20,7 @@ export function redirectToConsole(context: S3Context, request: S3Request, respon
   return true;
 }
 
-/** A bucket named `minio` takes precedence. */
+/** Whether the path is a start page of MinIO's browser. A bucket named `minio` takes precedence. */
 function isStartPage({ objects }: S3Context, { bucket, key, isInHost }: S3Request): boolean {
   if (bucket !== "minio") return bucket === "";
   return !isInHost && MINIO_PAGES.includes(key) && !objects.buckets.exists(bucket);

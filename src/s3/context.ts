@@ -14,7 +14,7 @@ export interface S3Exchange extends Caller {
   readonly context: S3Context;
   readonly request: S3Request;
   readonly response: ServerResponse;
-  /** Null if the request is not signed, or signatures are not checked. */
+  /** The verified signature. It is null if the request is not signed, or signatures are not checked. */
   readonly signature: Signature | null;
   /** The policy action for which the request is authorized. */
   readonly action: Action;
@@ -28,14 +28,17 @@ export type Answer = (exchange: S3Exchange) => Promise<void>;
 
 /** An S3 operation, with all parameters and headers that it reads. */
 export interface Operation {
-  /** As in Amazon's documentation and SDKs. */
+  /** The operation's name, as in Amazon's documentation and SDKs. */
   readonly name: string;
   /** The method, the kind of path, and the subresource, if there is one. */
   readonly request: `${string} /${"" | "bucket" | "bucket/key"}${string}`;
   /** The policy action. With `versionId`, the request needs the corresponding action for versions. */
   readonly action: Action;
   readonly answer: Answer;
-  /** Whether it stores `bytes` or is another `step` of a multipart upload. Metrics count the failures of both. */
+  /**
+   * Whether the operation stores `bytes` or is another `step` of a multipart upload. Metrics count the failures of
+   * both.
+   */
   readonly upload?: "bytes" | "step";
   /** Query parameters besides the subresource. */
   readonly parameters?: readonly string[];

@@ -47,7 +47,7 @@ const NOT_COPIED = [STORAGE_CLASS, ENCRYPTION, KMS_KEY_ID, REDIRECT];
 /** Headers that count as a change to the object, even where they have no effect in cask. */
 const CHANGES = [...NOT_COPIED, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
-/** As in S3. */
+/** S3's size limit for a single copy request. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
 
 /** A copy uploads nothing, so a low CASK_MAX_UPLOAD_SIZE does not limit it. */

@@ -43,7 +43,7 @@ export const deleteObject: Answer = async (exchange) => {
   const id = exchange.context.objects.buckets.hasVersioning(exchange.request.bucket) && (markerId ?? versionId);
   if (markerId) exchange.response.setHeader(DELETE_MARKER, "true");
   if (id) exchange.response.setHeader(VERSION_ID, id);
-  sendEmpty(exchange, 204); // also if there was no such object
+  sendEmpty(exchange, 204); // S3 answers 204 even if the object did not exist
 };
 
 /** Returns the id of the delete marker that was added or deleted, if that is a version. */

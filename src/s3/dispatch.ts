@@ -76,7 +76,7 @@ function isRefused(
   [name, value]: [string, string],
 ): boolean {
   if (name === rule?.parameter || rule?.operation.parameters?.includes(name)) return false;
-  if (name === "events" && (isChange(method) ? key !== "" && value !== "" : bucket !== "")) return false; // S3 does not define it
+  if (name === "events" && (isChange(method) ? key !== "" && value !== "" : bucket !== "")) return false; // `events` is MinIO's parameter, which S3 does not define
   const isPlain = rule?.parameter === "";
   if (!isChange(method)) {
     const isDownload = isPlain && key !== "";

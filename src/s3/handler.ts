@@ -31,7 +31,7 @@ import { checkLength, parseRequest, type S3Request } from "./request.ts";
 import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
 
-/** As in S3, so that applications tested with cask also work there. */
+/** S3's limit for request headers. It applies here too, so that applications tested with cask also work there. */
 const HEADERS_MAX_BYTES = 8_192;
 
 /** Limits the distinct refusals that are logged, because clients control their text. */
@@ -117,13 +117,16 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
 }
 
-/** Policy conditions test the request as it was sent, not this one. */
+/** Returns the request as it takes effect. Policy conditions still test the request as it was sent. */
 function asCarriedOut(context: S3Context, request: S3Request, { name, headers }: Operation): S3Request {
   if (name === "CreateBucket") return withEffectiveAcl(context, request);
   return headers?.includes(ENCRYPTION) ? withDefaultKey(context, withEffectiveAcl(context, request)) : request;
 }
 
-/** Also in a refusal, because `cask mc` needs it with any access key. */
+/**
+ * Tells the client whether the data came from MinIO. Refusals say so too, because `cask mc` needs it with any access
+ * key.
+ */
 function announceOrigin({ objects }: S3Context, response: ServerResponse): void {
   const { isSet, isKnown } = objects.buckets.minioOrigin;
   if (isSet || !isKnown) response.setHeader(TAKEN_OVER, isSet ? "true" : "unknown");

@@ -34,7 +34,7 @@ export const getObject: Answer = async (exchange) => {
   if (version.isStale) Object.assign(headers, STALE);
   if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
     return void response.writeHead(304, headers).end();
-  const isSame = rangeApplies(request, headers); // if not, the client needs the whole object
+  const isSame = rangeApplies(request, headers); // If `If-Range` does not match, the client needs the whole object.
   const range = rangeOf(isSame ? request.headers.range : undefined, part, version);
   if (wantsChecksums(exchange)) Object.assign(headers, checksumsOfRange(version, range));
   if (part !== null && etagOf(version).includes("-")) headers["x-amz-mp-parts-count"] = version.details.parts.length;

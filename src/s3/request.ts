@@ -18,15 +18,15 @@ export interface S3Request {
   readonly basePath: string;
   /** True for a virtual-hosted style request. */
   readonly isInHost: boolean;
-  /** Empty for ListBuckets. */
+  /** The bucket name, which is empty for ListBuckets. */
   readonly bucket: string;
   /** The object key. Empty for bucket operations. */
   readonly key: string;
-  /** Holds the last value of a repeated parameter. */
+  /** The query parameters, with the last value of a repeated one. */
   readonly query: Query;
   /** All query parameters including repeats, for the signature. */
   readonly parameters: readonly (readonly [name: string, value: string])[];
-  /** Includes the headers that a presigned URL carries as query parameters. */
+  /** The request headers, including those that a presigned URL carries as query parameters. */
   readonly headers: IncomingHttpHeaders;
   readonly http: IncomingMessage;
 }
@@ -106,7 +106,9 @@ function bucketInHost(host: string, hosts: readonly string[]): string | null {
   return own === "" ? null : name.slice(0, -own.length - 1);
 }
 
-/** Unlike URLSearchParams, it refuses invalid encoding. Both read "+" as a space, as S3 does. */
+/**
+ * Parses a query string. Unlike URLSearchParams, this refuses invalid encoding. Both read "+" as a space, as S3 does.
+ */
 function parseQuery(text: string): [string, string][] {
   const pairs = text
     .replaceAll("+", " ")

@@ -6,7 +6,7 @@
  * neither here, nor in `operations.ts`, nor a hint.
  */
 
-/** A `*` at the end stands for any text. */
+/** The headers that are refused. A `*` at the end stands for any text. */
 export const UNSUPPORTED_HEADERS: readonly string[] = [
   "x-amz-bucket-namespace",
   "x-amz-bucket-object-lock-token",
@@ -28,7 +28,7 @@ export const DEFAULT_VALUES: Readonly<Record<string, string>> = {
   "x-amz-server-side-encryption-context": btoa("{}"),
 };
 
-/** Most of these are subresources. */
+/** The query parameters that are refused. Most are subresources. */
 export const UNSUPPORTED_PARAMETERS: readonly string[] = [
   "abac",
   "analytics",

@@ -18,7 +18,7 @@ export class RenderedXml {
   }
 }
 
-/** A name may be followed by attributes. */
+/** Child elements by name. A name may be followed by attributes. */
 export interface XmlElements {
   readonly [name: string]: XmlValue | undefined;
 }
@@ -30,7 +30,7 @@ export function xmlOf(root: string, elements: XmlElements): string {
   return `<?xml version="1.0" encoding="UTF-8"?>\n<${root} xmlns="${NAMESPACE}">${children(elements)}</${root}>`;
 }
 
-/** Lists have thousands of elements, so this avoids arrays. */
+/** Renders child elements. Lists have thousands of elements, so this avoids arrays. */
 export function children(elements: XmlElements): string {
   let text = "";
   for (const name in elements) {
@@ -96,7 +96,7 @@ export function acceptedRoot(text: string, usual: string): string {
   return OTHER_ROOTS[usual]?.test(given) ? given : usual;
 }
 
-/** Also matches without its end, or the time to search a document would grow with the square of its length. */
+/** The pattern also matches an unterminated comment or CDATA section. Otherwise a search would take quadratic time. */
 const COMMENT_OR_CDATA = /<!--.*?(-->|$)|<!\[CDATA\[(.*?)(\]\]>|$)|<!/gs;
 
 /** Returns the same document without comments and CDATA, so that each `<` begins a tag. */
@@ -128,7 +128,7 @@ export async function parseXmlList(given: string, root: string, item: string): P
   }
 }
 
-/** An element that may be missing or repeated. */
+/** Returns the occurrences of an element that may be missing or repeated. */
 export function listOf(value: unknown): readonly Readonly<Record<string, unknown>>[] {
   const list = value === undefined ? [] : Array.isArray(value) ? value : [value];
   if (list.every((each) => typeof each === "object" && each !== null)) return list;

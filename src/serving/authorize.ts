@@ -28,8 +28,8 @@ export function authorize({ access, log }: BaseContext, req: IncomingMessage, gi
 }
 
 /**
- * Decides a refused download again, with the ACL of the file, and returns that file. `refusal`: thrown if there is
- * none. Rejects with DONT_KNOW while that is uncertain.
+ * Authorizes a refused download again with the object's own ACL, and returns the object if that allows it. Otherwise
+ * throws `refusal`, or DONT_KNOW while the answer is uncertain.
  */
 export async function publicObject(
   { objects, access }: Pick<BaseContext, "objects" | "access">,
@@ -92,7 +92,7 @@ export function admitList(
   return access.listFilter(caller, question);
 }
 
-/** For routes that nodes use, too. Go nodes send the secret as a field. */
+/** Like `authorize`, for routes that nodes use, too. Go nodes send the secret as a field. */
 export function authorizeNode(context: OperatorContext, req: IncomingMessage, given: Record<string, unknown>): void {
   const { secrets } = context;
   if (!secrets.accepts(req.headers[HEADER.secret]) && !secrets.accepts(given["secret"])) authorize(context, req, given);

@@ -7,7 +7,7 @@ import { contextInBackup } from "../iam/key-validation.ts";
 import { deriveSecret, Seals } from "../iam/seal.ts";
 import { contextOfPolicy } from "../iam/stored-policies.ts";
 
-/** Everybody knows it, so it would protect no backup. */
+/** MinIO's default password is public, so it would protect no backup. */
 const DEFAULT_PASSWORD = "minioadmin";
 
 const UNPROTECTED =
@@ -32,7 +32,7 @@ type Entry = SealedKey | SealedPolicy;
 export class BackupSeals {
   private readonly options: BackupSealsOptions;
   private configured: readonly AccessKey[];
-  /** Made at their first use, because scrypt is slow. */
+  /** The seals are made at their first use, because scrypt is slow. */
   private made: { writing?: Seals; reading?: Seals } = {};
 
   constructor(options: BackupSealsOptions) {
@@ -40,7 +40,7 @@ export class BackupSeals {
     this.configured = options.configured;
   }
 
-  /** Must also be called when the master keys have changed. */
+  /** Replaces the configured access keys. Call it also when the master keys have changed. */
   renew(configured: readonly AccessKey[]): void {
     this.configured = configured;
     this.made = {};

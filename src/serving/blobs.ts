@@ -30,7 +30,7 @@ export async function store(
 
 export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
 
-/** Asks all nodes. `owner`: it should have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
+/** Asks all nodes for their replica of a blob. An `owner` should have one. Rejects with NOT_FOUND or DONT_KNOW. */
 export async function findReplicas({ cluster, get, clock }: Omit<BlobContext, "put">, key: Key, signal: AbortSignal) {
   const view = cluster.view();
   const answers = await askEverybody(key, view, clock, signal);
@@ -40,7 +40,7 @@ export async function findReplicas({ cluster, get, clock }: Omit<BlobContext, "p
       .slice(0, view.replication)
       .map((node) => node.uuid),
   );
-  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects
+  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects with the right error
   return {
     key,
     wanted: view.replication,

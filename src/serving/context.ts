@@ -72,7 +72,10 @@ export interface LivePage {
 
 export type Check = "process" | "node" | "downloads" | "uploads";
 
-/** Never rejects. With `isStopping`, the status is 412 unless all nodes of this machine may stop. */
+/**
+ * Answers a health probe. Never rejects. With `isStopping`, the status is 412 unless all nodes of this machine may
+ * stop.
+ */
 export type HealthCheck = (check: Check, isStopping: boolean) => Promise<{ status: number; text: string }>;
 
 /** Rejects with UNAUTHORIZED or FORBIDDEN if the port needs an access key for metrics (CASK_PUBLIC_METRICS). */
@@ -101,7 +104,7 @@ export interface S3Context extends BaseContext {
   readonly policies: StoredPolicies;
   readonly temporary: TemporaryCredentials;
   readonly view: Cluster["view"];
-  /** Null without CASK_OPENID_URL. */
+  /** The OIDC verifier, or null without CASK_OPENID_URL. */
   readonly webIdentities: WebIdentities | null;
   readonly targets: Pick<Targets, "names" | "test">;
   readonly random: Random;
@@ -111,15 +114,15 @@ export interface S3Context extends BaseContext {
   readonly hosts: readonly string[];
   /** What CASK_MINIO_COMPAT means at the moment. */
   readonly minioCompat: boolean | "hint" | "unknown";
-  /** CASK_ENCRYPTED_DISKS */
+  /** Whether the operator declares the disks encrypted (CASK_ENCRYPTED_DISKS). */
   readonly hasEncryptedDisks: boolean;
   /** CASK_S3_API_PATH, without a slash at the end. */
   readonly s3ApiPath: string;
   /** CASK_S3_API_REGION. Clients may use any region. They learn this one if they ask. */
   readonly s3Region: string;
-  /** CASK_S3_API_ORIGINS */
+  /** The default CORS origins (CASK_S3_API_ORIGINS). */
   readonly s3Origins: readonly string[];
-  /** CASK_CONSOLE_URL */
+  /** The address to which browsers are redirected (CASK_CONSOLE_URL). */
   readonly consoleUrl: string | undefined;
   readonly mainPort: () => number;
 }
@@ -135,7 +138,7 @@ export interface BlobContext extends BaseContext {
 export interface PageContext extends BaseContext {
   readonly cluster: Cluster;
   readonly version: string;
-  /** As `/config/` shows them. Secrets appear as "set". */
+  /** The node's settings, as `/config/` shows them. Secrets appear as "set". */
   readonly settings: ReadonlyArray<{ readonly name: string; readonly value: string; readonly meaning: string }>;
 }
 
@@ -213,10 +216,10 @@ export interface StatusContext extends BaseContext {
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
-  /** Null without CASK_INDEX. */
+  /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;
   readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
-  /** Undefined without CASK_AUDIT_LOG. */
+  /** The audit log, or undefined without CASK_AUDIT_LOG. */
   readonly auditFile: Pick<AuditFile, "status"> | undefined;
   readonly declaredBuckets: { readonly areAwaited: boolean };
   readonly workers: readonly Worker[];

@@ -14,7 +14,7 @@ import type { StoredObject } from "../objects/uploads.ts";
 import { AS_OF } from "../protocol/files.ts";
 import type { FileExchange, FilesContext } from "./context.ts";
 
-/** Throws unless the request may read the past of a name, and replace its file. */
+/** Throws unless the request may read the object's earlier versions and overwrite it. */
 export function checkRestoring(
   { context: { access }, req }: Omit<FileExchange, "res">,
   { bucket, name: scope }: Pick<ObjectVersion, "bucket" | "name">,
@@ -80,12 +80,15 @@ export function timeIn(query: URLSearchParams): number {
   );
 }
 
-/** Without the key of its client, a file is copied as ciphertext, and keeps its parts. */
+/** Whether an object can be copied in one piece. An SSE-C object is copied as ciphertext, and must keep its parts. */
 export function isCopiedWhole({ maxUploadBytes }: FilesContext, source: ObjectVersion): boolean {
   return hasCustomerKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
 }
 
-/** Restores or copies a file unless it `isCopiedWhole`. `source` has the bucket and the name to use. */
+/**
+ * Restores or copies an object part by part, where `isCopiedWhole` is false. `source` has the destination's bucket and
+ * key.
+ */
 export async function restoreInParts(
   { objects, multipart, maxUploadBytes }: FilesContext,
   source: ObjectVersion,
@@ -114,7 +117,7 @@ export async function restoreInParts(
       start += partBytes;
     }
   } catch (error) {
-    await multipart.abort(id).catch(() => undefined); // it ends after a day anyway
+    await multipart.abort(id).catch(() => undefined); // the upload expires after a day anyway
     throw error;
   }
   return multipart.complete({ id, parts, expected, isEncrypted, check: async () => undefined });

@@ -8,7 +8,7 @@ const METHODS = new Set(["DELETE", "GET", "HEAD", "POST", "PUT"]);
 
 const OF_OTHER_NODES: ReadonlySet<ErrorCode> = new Set(["TOO_FEW_COPIES", "DONT_KNOW", "PEER_FAILED", "PEER_SLOW"]);
 
-/** `route`: one of a fixed list, because it becomes a label. */
+/** Records a request in the metrics. `route` must come from a fixed list, because it becomes a label. */
 export function measure(
   { metrics, clock, foreground, traffic }: BaseContext,
   route: string,
@@ -34,8 +34,8 @@ export function measure(
 type UploadResult = "success" | "too_few_copies" | "refused";
 
 /**
- * Counts an upload by what its client gets, wherever it fails. Faults of the client don't count.
- * `resultOf`: returns null for what is not counted.
+ * Counts an upload by what its client gets, wherever it fails. Faults of the client don't count. `resultOf` returns
+ * null for what is not counted.
  */
 export async function countUpload<T>(
   { metrics }: Pick<BaseContext, "metrics">,

@@ -1,7 +1,10 @@
 import { CaskError } from "../core/errors.ts";
 import type { BaseContext, MetricsHandler } from "./context.ts";
 
-/** `machineAddress`: on a machine with several drives, its console port and the metrics of all its nodes. */
+/**
+ * Serves Prometheus metrics. On a machine with several drives, `machineAddress` gives its console port and the metrics
+ * of all its nodes.
+ */
 export function metricsHandler(
   { access, metrics }: BaseContext,
   port: "main" | "s3",

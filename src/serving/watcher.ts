@@ -15,11 +15,14 @@ export interface Watching {
   readonly caller: () => Caller;
   readonly bucket: string;
   readonly prefix: string;
-  /** What it needs beside the right to list. */
+  /** The action that the request needs besides the permission to list. */
   readonly action: Extract<Action, "s3:ListenBucketNotification" | "s3:ListBucketVersions">;
 }
 
-/** A request for events. It sees what a list with its prefix would show, by the rights that it has at each moment. */
+/**
+ * A request for events. It sees what a listing with its prefix would show, by the permissions that it has at each
+ * moment.
+ */
 export class Watcher {
   private readonly watching: Watching;
 
@@ -30,8 +33,11 @@ export class Watcher {
   }
 
   /**
-   * Throws if the request may see no name, for example because its key was removed. `isResumed`: the client may know the
-   * objects of a deleted bucket, so it gets CURSOR_EXPIRED instead of missing their events.
+   * Returns the events that the caller may see. Throws if it may see no object, for example because its access key was
+   * removed.
+   *
+   * A client that `isResumed` may know the objects of a deleted bucket, so it gets CURSOR_EXPIRED rather than silently
+   * missing their events.
    */
   visible(events: readonly ObjectEvent[], isResumed = false): ObjectEvent[] {
     const { access, req, bucket, prefix, action } = this.watching;

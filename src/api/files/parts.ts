@@ -58,7 +58,7 @@ async function complete(
   return completeAs(uploader, found, { id: upload.id, parts, expected, check: async () => undefined });
 }
 
-/** The right to write was checked for the object in the path. */
+/** The permission to write was checked for the object in the path. */
 function assertSameFile(found: MetadataRow, { bucket, name }: Named): void {
   if (found.bucket !== bucket || found.name !== name)
     throw new CaskError("NOT_FOUND", "this object has no such upload");

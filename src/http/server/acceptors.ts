@@ -11,7 +11,7 @@ const QUEUES_COUNT = 16;
 export class Acceptors {
   private readonly server: Server;
   private readonly others: Server[] = [];
-  /** The ends of connections that no queue counts. */
+  /** Promises for the closing of adopted connections, which no accept queue tracks. */
   private readonly adopted = new Set<Promise<unknown>>();
 
   constructor(server: Server) {

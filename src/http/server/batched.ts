@@ -1,8 +1,8 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
 /**
- * Handles the requests of one turn of the event loop together, when all of them have been read. Each step
- * then runs for all requests in a row, from the caches of the processor. A single request does not wait.
+ * Handles the requests of one turn of the event loop together, when all of them have been read. Each step then runs for
+ * all requests in a row, from the CPU's caches. A single request does not wait.
  */
 export function batched(handler: RequestListener): RequestListener {
   const waiting: [IncomingMessage, ServerResponse][] = [];

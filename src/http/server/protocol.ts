@@ -1,6 +1,9 @@
 import type { IncomingHttpHeaders } from "node:http";
 
-/** Returns "http" or "https". A proxy that ends TLS says so in a header. Of several proxies, the first one talks to the client. */
+/**
+ * Returns "http" or "https". A proxy that terminates TLS says so in a header. Of several proxies, the first one talks
+ * to the client.
+ */
 export function protocolOf(
   { headers, socket }: { readonly headers: IncomingHttpHeaders; readonly socket?: object },
   trustsProxy = true,

@@ -1,7 +1,7 @@
 import type { Clock } from "../../core/async/clock.ts";
 import type { LogFields, Logger } from "../../core/log.ts";
 
-/** Of each level, so that a flood of warnings leaves room for errors. */
+/** The limit applies to each log level separately, so that a flood of warnings leaves room for errors. */
 const LINES_PER_MINUTE = 60;
 const MINUTE_MS = 60_000;
 const TEXT_MAX_CHARS = 500;

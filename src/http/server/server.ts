@@ -18,16 +18,16 @@ const STOP_LOOK_EVERY_MS = 50;
 export interface ServerOptions {
   readonly handler: RequestListener;
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to listen on, or 0 for any free one. */
   readonly port: number;
   /** Where the port was set, for error messages. */
   readonly portSetting?: string;
   readonly tls: { readonly cert: string; readonly key: string } | undefined;
-  /** Time for the headers. The time for a body is limited where it is read. */
+  /** The timeout for request headers. A body's timeout is applied where it is read. */
   readonly headTimeoutMs: number;
   /** Set to answer GET requests for small blobs at the socket. */
   readonly fastPath?: Pick<FastPathOptions, "blobs" | "stallMs"> | undefined;
-  /** Must end the responses that would never end themselves. */
+  /** Called when the server stops. It must end long-lived responses, such as event streams. */
   readonly onStop?: () => void;
   readonly clock: Clock;
 }
@@ -35,7 +35,7 @@ export interface ServerOptions {
 /** Proxies reuse connections for up to two minutes (Caddy), and fail if a node has closed one. */
 const KEEP_ALIVE_MS = 130_000;
 const LINGER_MS = 1_000;
-/** Same texts as Node.js. */
+/** The statuses that Node.js itself sends for these parser errors. */
 const STATUS_OF_PARSER_ERROR: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: "431 Request Header Fields Too Large",
   HPE_CHUNK_EXTENSIONS_OVERFLOW: "413 Payload Too Large",
@@ -103,7 +103,10 @@ export class HttpServer {
     this.acceptors.adopt(socket);
   }
 
-  /** Discards the rest for a moment: a reset would reach the client before the response. */
+  /**
+   * Answers a malformed request, and keeps discarding its bytes for a moment. Closing at once would cause a TCP reset,
+   * which could reach the client before the response.
+   */
   private refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     if (!socket.writable) {
       socket.destroy();
@@ -116,7 +119,7 @@ export class HttpServer {
     socket.once("close", cancel).on("error", () => socket.destroy());
   }
 
-  /** Applies to new connections. Throws if the certificate and key don't match. */
+  /** Replaces the TLS certificate for new connections. Throws if the certificate and key don't match. */
   renew(tls: { readonly cert: string; readonly key: string }): void {
     if (this.server instanceof TlsServer) this.server.setSecureContext(tls);
   }
@@ -160,7 +163,7 @@ function originForm(target: string): string {
   return target.replace(/^https?:\/\/[^/?]*/i, "").replace(/^(?=\?|$)/, "/");
 }
 
-/** Asks for the body when the request is read. So a client never sends one that is refused. */
+/** Sends `100 Continue` only when a handler reads the body, so that a client never sends a body that is refused. */
 function continueWhenRead(request: IncomingMessage, response: ServerResponse): void {
   const onListener = (event: string | symbol) => {
     if (event !== "data" && event !== "readable") return;

@@ -4,7 +4,7 @@ export const CORS_METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 export const RULES_MAX_COUNT = 100;
 export const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 
-/** All nodes keep the rules. */
+/** Limits the size of a bucket's CORS rules, because every node stores them. */
 const RULES_MAX_CHARS = 65_536;
 
 /** Returns why a bucket can't have these rules, or null. */

@@ -1,17 +1,19 @@
-/** The methods of Date give the same texts, but would take an eighth of the time of a list. */
+/**
+ * Dates are formatted by hand. The methods of Date give the same texts, but would take an eighth of a listing's time.
+ */
 
 const DAYS = "Sun Mon Tue Wed Thu Fri Sat".split(" ");
 const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
 const TWO_DIGITS = Array.from({ length: 60 }, (_, i) => String(i).padStart(2, "0"));
 
-/** For headers, in the years 1000 to 9999. */
+/** Formats a date for headers, in the years 1000 to 9999. */
 export function httpDate(ms: number): string {
   const at = new Date(ms);
   const day = `${TWO_DIGITS[at.getUTCDate()]} ${MONTHS[at.getUTCMonth()]} ${at.getUTCFullYear()}`;
   return `${DAYS[at.getUTCDay()]}, ${day} ${timeOf(at)} GMT`;
 }
 
-/** With whole seconds, like `httpDate`: programs that sync compare the two. */
+/** Formats an ISO date in whole seconds, like `httpDate`, because sync tools compare the two. */
 export function isoDate(ms: number): string {
   const at = new Date(ms);
   return `${at.getUTCFullYear()}-${TWO_DIGITS[at.getUTCMonth() + 1]}-${TWO_DIGITS[at.getUTCDate()]}T${timeOf(at)}.000Z`;

@@ -8,9 +8,12 @@ import { endsWhereAHeadEnds, PLAIN_HEAD_MAX_BYTES, simpleGet } from "./simple-ge
 
 export interface FastPathSource {
   getCached(key: Key): Buffer | null;
-  /** Null: node:http must answer, because more than one disk read is needed. Never rejects. */
+  /**
+   * Reads a small blob. Resolves with null if that needs more than one disk read, so that node:http answers. Never
+   * rejects.
+   */
   read(key: Key): Promise<Buffer | null>;
-  /** `status`: of the response, or "cut". */
+  /** Records a response for the metrics. `status` is its HTTP status, or "cut" if the client disconnected first. */
   answered(status: string, seconds: number): void;
 }
 
@@ -45,7 +48,7 @@ export class FastPath {
     this.options = options;
   }
 
-  /** Applies to a connection after its first GET request for a blob, which node:http answers. */
+  /** Attaches the fast path to a connection after its first GET request for a blob, which node:http answers. */
   begun(req: IncomingMessage, res: ServerResponse): void {
     const { socket } = req;
     let connection = this.connections.get(socket);
@@ -94,7 +97,7 @@ export class FastPath {
     this.unsent.add(ended);
   }
 
-  /** `status`: "cut" if the client closed the connection before it got the response. */
+  /** Records a finished request. `status` is "cut" if the client closed the connection before it got the response. */
   answered({ begunMs }: Fetch, status: string): void {
     const { blobs, clock } = this.options;
     blobs.answered(status, (clock.nowMs() - begunMs) / 1000);
@@ -139,7 +142,7 @@ class FastPathConnection {
   private isAtStart = false;
   private waiting: Received | null = null;
 
-  /** `parse`: the `data` listener of node:http, which now gets its bytes from here. */
+  /** `parse` is the `data` listener of node:http, which now gets its bytes from here. */
   constructor(socket: Socket, parse: (chunk: Buffer) => void, fastPath: FastPath) {
     this.socket = socket;
     this.parse = parse;

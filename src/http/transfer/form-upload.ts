@@ -14,10 +14,10 @@ import { contentLength, type ReadTiming, readChunks, receivedChunks } from "./re
 
 const busboy = late<typeof import("@fastify/busboy")>("@fastify/busboy");
 
-/** Parts of a multipart body (one file, and fields that are ignored). */
+/** The most parts in a form. One is the file, and the other fields are ignored. */
 const MULTIPART_PARTS_MAX_COUNT = 100;
 
-/** Boundaries and headers of a usual form are shorter. */
+/** An allowance for a form's boundaries and part headers, which are usually shorter. */
 const FORM_HEAD_MAX_BYTES = 4_096;
 
 const FIELDS_MAX_BYTES = 2 ** 20;
@@ -47,10 +47,10 @@ export async function formUpload(req: IncomingMessage, timing: ReadTiming): Prom
 export interface Form {
   readonly fields: ReadonlyMap<string, string>;
   readonly filename: string;
-  /** As the client names it. */
+  /** The file's content type, as the client declared it. */
   readonly type: string;
   readonly upload: Upload;
-  /** Must be called, also if nobody has read the file. Resolves when the rest can be discarded. */
+  /** Releases the form, and must be called even if the file was not read. Resolves when the rest can be discarded. */
   readonly close: () => Promise<void>;
 }
 
@@ -59,7 +59,7 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   const fields = new Map<string, string>();
   const note = (given: string, value: string) => {
     const name = given.toLowerCase();
-    const before = name.startsWith("x-amz-meta-") ? fields.get(name) : undefined; // as repeated headers
+    const before = name.startsWith("x-amz-meta-") ? fields.get(name) : undefined; // Repeated metadata fields are joined, as repeated headers are.
     fields.set(name, before === undefined ? value : `${before},${value}`);
   };
   // The signature is among the fields, so anybody can send this much. The parser reports a long field only at its end.
@@ -78,7 +78,7 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   return { fields, upload, ...file };
 }
 
-/** `into`: where the file goes if it fits. */
+/** Reads the file of a small form, into the buffer `into` if it fits. */
 async function wholeFile(
   req: IncomingMessage,
   length: number,
@@ -95,7 +95,10 @@ async function wholeFile(
   return writer.seal();
 }
 
-/** For a form that has arrived as a whole: a pipeline would take longer than the rest of the upload. */
+/**
+ * Extracts the file from a form that is already in memory. A stream pipeline would take longer than the rest of the
+ * upload.
+ */
 function fileIn(body: readonly Uint8Array[], headers: IncomingHttpHeaders): Promise<Uint8Array[]> {
   return new Promise((resolve, reject) => {
     let chunks: Uint8Array[] | undefined;

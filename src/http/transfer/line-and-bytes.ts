@@ -1,6 +1,6 @@
 import { CaskError } from "../../core/errors.ts";
 
-/** The names, headers and parts of one file are shorter. */
+/** The first line has room for the key, headers and part list of any object. */
 const LINE_MAX_BYTES = 2 ** 20;
 
 const LINE_END = 10;

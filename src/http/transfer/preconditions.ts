@@ -14,9 +14,8 @@ interface Name {
 }
 
 /**
- * Returns what a change expects of a name, as `NewObject.expected` has it. Rejects with
- * PRECONDITION_FAILED. ETags may lack their quotes, as clients of S3 send them. `more`: a condition
- * for a file that exists.
+ * Turns the conditional headers of a write into `NewObject.expected`, or rejects with PRECONDITION_FAILED. ETags may
+ * lack their quotes, as S3 clients send them. `more` is a further condition on an existing object.
  */
 export async function expectedBy(
   objects: Objects,
@@ -67,7 +66,7 @@ function excludedEtagsOf(conditions: Conditions): string[] | undefined {
   return etags.includes("*") || etags.length > EXCLUDED_ETAGS_MAX_COUNT ? undefined : etags;
 }
 
-/** For requests that change the name later or never. Rejects as `expectedBy` does. */
+/** Checks the conditions once, for requests that change the object later or never. Rejects as `expectedBy` does. */
 export async function checkNow(objects: Objects, name: Name, conditions: Conditions): Promise<void> {
   await expectedBy(objects, name, { ...conditions, expect: "100-continue" });
 }
@@ -82,11 +81,11 @@ function simpleCondition({ "if-match": match, "if-none-match": noneMatch, "if-un
   return noneMatch === "*" ? "absent" : null;
 }
 
-/** A file or blob, as conditions see it. */
+/** An object or blob, as conditions see it. */
 export interface Shown {
-  /** Without quotes. */
+  /** The ETag without its quotes. */
   readonly etag: string;
-  /** NaN if it never changes. */
+  /** The modification time, or NaN for immutable content. */
   readonly modifiedMs: number;
 }
 
@@ -95,8 +94,8 @@ export function shownBy(version: ObjectVersion): Shown {
 }
 
 /**
- * Decides about a download. Returns false if the client has the content already. Throws
- * PRECONDITION_FAILED if it wants another one. Dates after `nowMs` come from wrong clocks.
+ * Evaluates the conditional headers of a download. Returns false if the client has the content already. Throws
+ * PRECONDITION_FAILED if it wants another one. Dates after `nowMs` come from clock skew.
  */
 export function isWanted(
   asked: Conditions & Pick<IncomingHttpHeaders, "if-modified-since">,
@@ -123,7 +122,7 @@ function isNewer(shown: Shown, since: string | undefined): boolean {
   return since !== undefined && wholeSeconds(shown) > parseDate(since);
 }
 
-/** As dates in headers have them. */
+/** Returns the modification time at the resolution of HTTP dates. */
 function wholeSeconds({ modifiedMs }: Shown): number {
   return Math.floor(modifiedMs / 1_000) * 1_000;
 }

@@ -22,7 +22,7 @@ export async function readBody(req: IncomingMessage, timing: ReadTiming): Promis
   return (await readBytes(req, SMALL_BODY_MAX_BYTES, timing)).toString("utf8");
 }
 
-/** Undefined if the body has chunked encoding. */
+/** Returns the declared body size, or undefined if the body has chunked encoding. */
 export function contentLength(req: IncomingMessage): number | undefined {
   const header = req.headers["content-length"];
   return header === undefined ? undefined : Number(header);

@@ -6,7 +6,7 @@ import type { Logger } from "../../core/log.ts";
 import { PATH } from "../../peer/protocol.ts";
 import { methodsOf, pathOf, routeAt } from "../../protocol/routes.ts";
 
-/** For all APIs except that of S3, which has its own codes and statuses. */
+/** The HTTP status of each error code, for all APIs except that of S3, which has its own codes and statuses. */
 export const STATUS_OF_CODE: Record<ErrorCode, number> = {
   BAD_KEY: 400,
   BAD_REQUEST: 400,
@@ -80,7 +80,7 @@ export function sendError(
   const { type, body } = bodyOf(req, error, options.page);
   res.setHeader("x-content-type-options", "nosniff");
   res.setHeader("x-cask-error", error.code); // responses to HEAD have no body
-  res.removeHeader("content-disposition"); // it would name a file
+  res.removeHeader("content-disposition"); // a browser would save the error as a file
   // otherwise a cache would hide a blob that is stored a moment later
   res.setHeader("cache-control", "no-store");
   res.writeHead(status, { "content-type": `${type}; charset=utf-8`, "content-length": Buffer.byteLength(body) });
@@ -130,7 +130,7 @@ function expected(req: IncomingMessage, thrown: unknown, log: Logger): CaskError
   return new CaskError("INTERNAL", "unexpected error; see the log of this node", thrown);
 }
 
-/** Without the path and keys, so that the log counts lines with the same reason. */
+/** Logs why clients get 503. Paths and hashes are left out, so that the log can count repeats of one reason. */
 export function logUnavailable(log: Logger, why: string): void {
   log.warn({}, `clients get 503: ${why.replaceAll(/sha1:[0-9a-f]{40}/g, "a blob")}`);
 }
@@ -155,7 +155,7 @@ export function sendJson(res: ServerResponse, status: number, value: unknown): v
 export async function sendLines(
   res: ServerResponse,
   values: Iterable<unknown> | AsyncIterable<unknown>,
-  /** Short lines wait until they have so many together. */
+  /** Short lines are buffered until they total this many characters. */
   minChars = 0,
 ): Promise<void> {
   res.writeHead(200, { "content-type": "application/x-ndjson" });
@@ -171,7 +171,10 @@ export async function sendLines(
   res.end(text);
 }
 
-/** Removes its listeners, because a slow client causes thousands of these waits. */
+/**
+ * Waits until the response can take more bytes, or is closed. It removes its listeners, because a slow client causes
+ * thousands of these waits.
+ */
 export function drainedOrClosed(res: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

@@ -8,7 +8,7 @@ import { parseRange } from "./byte-range.ts";
 import { isWanted, type Shown } from "./preconditions.ts";
 import { drainedOrClosed } from "./responses.ts";
 
-/** What a response sends: a blob or a file. */
+/** What a response sends: a blob or an object. */
 export interface Content {
   /** Returns the verified bytes if they are in memory. */
   getCached?(): Opened | null;
@@ -19,9 +19,9 @@ export interface Content {
 
 export interface ServeOptions {
   readonly content: Content;
-  /** Of all responses about it, with `etag`, and perhaps `last-modified`. */
+  /** The headers of every response for this content. They include `etag`, and perhaps `last-modified`. */
   readonly headers: Headers;
-  /** See `isWanted`. */
+  /** The current time, by which `isWanted` recognizes dates in the future. */
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
@@ -48,8 +48,8 @@ export function serveBlob(
 type RequestHead = Pick<IncomingMessage, "method" | "headers">;
 
 /**
- * Rejects if nothing was sent yet. Later errors close the connection, so that no client gets a
- * complete but wrong body.
+ * Answers GET and HEAD, with conditions and ranges. An error rejects if nothing was sent yet. Later, it closes the
+ * connection, so that no client gets a complete but wrong body.
  */
 export async function serveContent(req: RequestHead, res: ServerResponse, options: ServeOptions): Promise<void> {
   const { content, stallMs } = options;
@@ -115,7 +115,7 @@ interface Sending {
   readonly stallMs: number;
 }
 
-/** Closes `opened`. An error after the headers closes the connection. */
+/** Sends `opened` and closes it. An error after the headers closes the connection. */
 export async function send(res: ServerResponse, { opened, status, headers, stallMs }: Sending): Promise<void> {
   if (opened.kind === "whole") {
     assertNotReleased(opened.bytes);
@@ -175,5 +175,5 @@ export function rangeApplies(req: RequestHead, { etag, "last-modified": modified
   return ifRange === undefined || ifRange === etag || ifRange === modified;
 }
 
-/** For a file that may have been replaced or deleted (CASK_STALE_READS). No cache may pass it on. */
+/** The headers for an object that may have been replaced or deleted (CASK_STALE_READS). No cache may pass it on. */
 export const STALE = { "x-cask-stale": "true", "cache-control": "no-store" } as const;

@@ -1,6 +1,6 @@
 import type { Key } from "../../core/key.ts";
 
-/** Longer than any request with only these headers; node:http handles longer ones. */
+/** The fast path leaves longer requests to node:http. Those with only harmless headers are shorter. */
 export const PLAIN_HEAD_MAX_BYTES = 2048;
 
 /** Headers that affect neither the response nor where the request ends. */
@@ -24,12 +24,12 @@ const HARMLESS = [
 const VALUE = "[\\x20-\\x7e]*\\r\\n";
 const OTHERS = `(?:(?:connection: ?keep-alive\\r\\n)|(?:${HARMLESS}): ${VALUE})*`;
 
-/** Case-sensitive, as methods and paths are. */
+/** The pattern is case-sensitive, as methods and paths are. */
 const REQUEST_LINE = /^GET \/file\/(sha1:[0-9a-f]{40})\/? HTTP\/1\.1\r\n/;
-/** Exactly one `host`, and nothing after the empty line. */
+/** Matches headers with exactly one `host`, and nothing after the empty line. */
 const HEADERS = new RegExp(`${OTHERS}host: ${VALUE}${OTHERS}\\r\\n$`, "iy");
 
-/** Returns the key if the text is exactly one unconditional GET request for a whole blob. */
+/** Returns the blob hash if the text is exactly one unconditional GET request for a whole blob. */
 export function simpleGet(request: string): Key | null {
   const line = REQUEST_LINE.exec(request);
   if (!line) return null;

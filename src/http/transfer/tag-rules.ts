@@ -1,4 +1,4 @@
-/** As in S3. */
+/** The tag limits are those of S3. */
 export const OBJECT_TAGS_MAX_COUNT = 10;
 export const BUCKET_TAGS_MAX_COUNT = 50;
 export const KEY_MAX_CHARS = 128;

@@ -12,10 +12,10 @@ import { isSmall } from "../../replica/verify.ts";
 import { formUpload, type UploadOfUnknownKey } from "./form-upload.ts";
 import { contentLength, type ReadTiming, readBytes, readInto, receivedChunks } from "./read-body.ts";
 
-/** CR, LF and NUL. */
+/** The bytes that `curl -d` strips from a file: CR, LF and NUL. */
 const REMOVED_BYTES = [13, 10, 0];
 
-/** The part `file` of a multipart body, or the raw body. `named`: the key in the path. */
+/** Returns the field `file` of a multipart form, or else the raw body. `named` is the blob hash in the path. */
 export async function uploadOf(req: IncomingMessage, timing: ReadTiming, named?: Key): Promise<Upload> {
   assertWhole(req);
   const expected = named ?? expectedKey(req);
@@ -58,7 +58,7 @@ function expectedKey(req: IncomingMessage): Key | undefined {
   return keyOfHex(text.startsWith("sha1:") ? text.slice(5) : text);
 }
 
-/** `curl -C` resumes an upload that way. The part must not replace the file. */
+/** Rejects a partial upload, with which `curl -C` resumes. The fragment would otherwise replace the whole object. */
 function assertWhole({ headers }: IncomingMessage): void {
   if (headers["content-range"] === undefined) return;
   throw new CaskError("BAD_REQUEST", "Content-Range is not supported: send the whole file");
@@ -117,7 +117,7 @@ function endedEarly(received: number, length: number): CaskError {
   return new CaskError("BAD_REQUEST", `the body ended after ${received} of ${length} bytes`);
 }
 
-/** The parser does not always reject a body that ends early. */
+/** Checks the length of the body, because the parser does not always reject one that ends early. */
 async function* counted(chunks: AsyncIterable<Uint8Array>, length: number | undefined): AsyncGenerator<Uint8Array> {
   let received = 0;
   for await (const chunk of chunks) {

@@ -1,9 +1,12 @@
 import type { GrantedRight } from "../../core/grants.ts";
 
 interface Group {
-  /** `configure` is `write`, but `admin` in a space of the build cache. */
+  /** The permission that grants these actions. `configure` means `write`, or `admin` in a build cache space. */
   readonly right: GrantedRight | "configure";
-  /** `part`: the action is on a bucket, but a permission for one of its prefixes is enough. */
+  /**
+   * What the actions apply to. `file` is an object. `part` is a bucket, but a permission for one of its prefixes is
+   * enough.
+   */
   readonly on: "file" | "part" | "bucket";
   readonly actions: readonly string[];
 }

@@ -5,7 +5,7 @@ import { denyAll, readPolicy } from "./document.ts";
 import type { Statement } from "./evaluate.ts";
 import { Pattern } from "./pattern.ts";
 
-/** A download can name the current version by its id. Old versions are never public. */
+/** A download can name the current version by its id. Noncurrent versions are never public. */
 const DOWNLOADS = new Set<Action>(["s3:GetObject", "s3:GetObjectVersion"]);
 
 /** The object ACL `private` overrides a public Allow of these actions. */
@@ -24,14 +24,17 @@ const FOR_EVERYBODY = new Set<Action>([
   "s3:DeleteObjectTagging",
 ]);
 
-/** The two lists are for cask before 0.4. Only a *plain* policy, which just makes prefixes public, has them. */
+/**
+ * A bucket policy as it is stored. Its two prefix lists are for releases before 0.4, and only a *plain* policy, which
+ * just makes prefixes public, has them.
+ */
 export interface StoredPolicy {
   readonly policy: string | null;
   readonly publicPrefixes: readonly string[];
   readonly publicLists?: readonly string[] | undefined;
 }
 
-/** Throws BAD_REQUEST. */
+/** Parses a bucket policy. Throws BAD_REQUEST if it is invalid or unsupported. */
 export function readBucketPolicy(text: string, bucket: string): Statement[] {
   const ofBucket = (statement: Statement, named: readonly string[]) => {
     const { resources, denies } = statement;
@@ -95,7 +98,10 @@ function listedBy({ actions, isLiteral, conditions: [condition, ...more] = [] }:
   return condition.values.every(({ cost }) => cost === 0) ? condition.values.map(({ head }) => head) : null;
 }
 
-/** Settings are read again after a change of any record, which must not mean parsing every policy again. */
+/**
+ * Caches parsed policies. Settings are read again after a change of any record, which must not mean parsing every
+ * policy again.
+ */
 const parsed = new LRUCache<string, readonly Statement[]>({
   maxSize: 2 ** 21,
   sizeCalculation: (_, key) => key.length,

@@ -50,14 +50,20 @@ const STRING_CONDITION_KEYS = new Map<string, Pick<Condition, "conditionKey" | "
 type Fields = Readonly<Record<string, unknown>>;
 
 export interface PolicyOptions {
-  /** Makes it a bucket policy. `named` are the actions that the statement names without a wildcard. */
+  /**
+   * Adapts each statement of a bucket policy, and is omitted for a user policy. `named` are the actions that the
+   * statement names without a wildcard.
+   */
   readonly ofBucket?: (statement: Statement, named: readonly string[]) => Statement;
   readonly variables?: Variables;
-  /** Default: whether a user policy has `MINIO_ID`. */
+  /** Whether the policy has MinIO's meaning. By default, a user policy has it if its `Id` is `MINIO_ID`. */
   readonly isForMinio?: boolean;
 }
 
-/** Throws BAD_REQUEST, naming what is not understood. `source` is for labels: "the policy x". */
+/**
+ * Parses a policy, or throws BAD_REQUEST with what is not understood. `source` labels its statements, as in "the policy
+ * x".
+ */
 export function readPolicy(text: string, source: string, options: PolicyOptions = {}): Statement[] {
   if (Buffer.byteLength(text.replace(`"Id":"${MINIO_ID}",`, "")) > POLICY_MAX_BYTES)
     throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);

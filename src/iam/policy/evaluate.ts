@@ -9,7 +9,7 @@ const TEXT_MAX_CHARS = 1_100;
 const SETTING_ACLS: ReadonlySet<Action> = new Set(["s3:PutBucketAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl"]);
 
 export interface Client {
-  /** Undefined if it is unknown. */
+  /** The client's IP address, or undefined if it is unknown. */
   readonly address: string | undefined;
   readonly headers: IncomingHttpHeaders;
 }
@@ -17,9 +17,11 @@ export interface Client {
 /** A request's values for the supported condition keys. */
 export interface ConditionValues {
   readonly isSecure?: boolean | undefined;
-  /** Without it, conditions on the sender decide against the request. With `some`, they decide for it. */
+  /**
+   * The sender. If it is omitted, conditions on the sender decide against the request. With `some`, they decide for it.
+   */
   readonly client?: Client | "some" | undefined;
-  /** Only in the S3 API, because the others ignore these headers. */
+  /** The request headers. Only the S3 API passes them, because the other APIs ignore S3's headers. */
   readonly s3Headers?: IncomingHttpHeaders;
   readonly prefix?: string | undefined;
   readonly delimiter?: string | undefined;
@@ -31,10 +33,12 @@ export interface ConditionValues {
 }
 
 export interface Condition {
-  /** As the policy spells it, for comparing two policies. */
+  /** The condition as the policy spells it, for comparing two policies. */
   readonly text: string;
   readonly conditionKey: Exclude<keyof ConditionValues, "isContinued">;
-  /** For `client` and `s3Headers`. Without it, the client's address is tested. */
+  /**
+   * The header to test, for the condition keys `client` and `s3Headers`. By default, the client's address is tested.
+   */
   readonly header?: string | undefined;
   /** The condition also holds if the request lacks the value. */
   readonly ifExists?: boolean;
@@ -53,10 +57,10 @@ export interface Statement {
   readonly isLiteral?: boolean;
   /** As on MinIO, the permission to set the bucket policy also governs public ACLs. */
   readonly tiesAclsToPolicy?: boolean;
-  /** It stands in for a corrupt policy. */
+  /** The statement stands in for a corrupt policy. */
   readonly isUnknown?: boolean;
   readonly actions: ReadonlySet<Action>;
-  /** Matched against `BUCKET` and `BUCKET/KEY`. */
+  /** The resource patterns, which are matched against `BUCKET` and `BUCKET/KEY`. */
   readonly resources: readonly Pattern[];
   readonly conditions?: readonly Condition[];
   /** Allows and lists only object keys with this prefix. This field and those below are extensions to IAM. */
@@ -71,7 +75,7 @@ export interface Statement {
 
 export interface Question {
   readonly action: Action;
-  /** Null if the request is not about a single bucket. */
+  /** The bucket, or null if the request is not about a single bucket. */
   readonly bucket: string | null;
   readonly scope?: Scope;
   /** The handler promises to overwrite nothing, unless it asks again without this flag. */

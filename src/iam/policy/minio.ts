@@ -13,7 +13,7 @@ export const MINIO_ID = "cask:written-for-minio";
 
 const ALSO_ALLOWS: Partial<Record<Action, Action>> = { "s3:ListBucket": "s3:ListBucketVersions" };
 
-/** `text` must be a JSON object. */
+/** Gives a policy `MINIO_ID`. `text` must be a JSON object. */
 export function markedForMinio(text: string): string {
   const { Id, ...fields } = JSON.parse(text);
   return JSON.stringify({ Id: MINIO_ID, ...(Id !== MINIO_ID && { ID: Id }), ...fields });

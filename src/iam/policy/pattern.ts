@@ -1,7 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Variables } from "./variables.ts";
 
-/** Tokens are code points, or one of these wildcards. */
+/** Tokens are code points, or negative numbers for the wildcards `*` and `?`. */
 const ANY_TEXT = -1;
 const ANY_CHAR = -2;
 
@@ -32,7 +32,10 @@ export class Pattern {
     return new Pattern(text, [ANY_TEXT]);
   }
 
-  /** Knows the three escapes of IAM. The value of a variable has no wildcards. Throws BAD_REQUEST for an unknown one. */
+  /**
+   * Parses a pattern with IAM's three escapes. Wildcards in a variable's value are literal. Throws BAD_REQUEST for an
+   * unknown variable.
+   */
   static read(text: string, hasWildcards = true, variables?: Variables): Pattern {
     let head = "";
     const rest: number[] = [];
@@ -107,7 +110,7 @@ function automatonOf(tokens: readonly number[], wordCount: number): Automaton {
   return { masks, loops, lastBit: bit };
 }
 
-/** All patterns of a policy are tried on the same text. */
+/** Caches the last decoded text, because all patterns of a policy are tried on the same one. */
 let decoded = { text: "", codes: new Int32Array(), carries: new Uint8Array() };
 
 /** Computes one word of the state at a time. `start` counts code points. */

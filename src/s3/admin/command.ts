@@ -6,7 +6,7 @@ export interface Command {
   readonly isEncrypted?: true;
   /** Clients insist on 204 for some commands. Default: 200. */
   readonly status?: 204;
-  /** Users may send it too, so `run` must check whom it concerns. */
+  /** Ordinary users may send this command too, so `run` must check whom it concerns. */
   readonly isForUsers?: true;
   /** `given` returns a query parameter, with commas between repeated ones, or "". The result is sent as JSON. */
   readonly run: (
@@ -17,5 +17,5 @@ export interface Command {
   ) => Promise<unknown>;
 }
 
-/** By method and path. */
+/** The admin commands, by method and path. */
 export type Commands = Readonly<Record<string, Command | undefined>>;

@@ -61,7 +61,7 @@ export const COMMANDS: Commands = {
   },
   "POST idp/builtin/policy/attach": attaching("attach", "policiesAttached"),
   "POST idp/builtin/policy/detach": attaching("detach", "policiesDetached"),
-  // `mc admin policy set` of older clients
+  // This route serves `mc admin policy set` of older clients
   "PUT set-user-or-group-policy": {
     run(context, given) {
       if (given("isGroup") === "true") throw noGroups();

@@ -1,4 +1,4 @@
-/** `mc admin info` and `mc quota`. */
+/** Answers `mc admin info` and `mc quota`. */
 import * as v from "valibot";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { count, parserOf } from "../../core/json.ts";

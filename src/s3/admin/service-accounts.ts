@@ -1,4 +1,4 @@
-/** `mc admin user svcacct` and `mc admin accesskey`. */
+/** Answers `mc admin user svcacct` and `mc admin accesskey`. */
 
 import * as v from "valibot";
 import { EXPIRY_MAX_MS } from "../../buckets/settings.ts";
@@ -16,7 +16,7 @@ import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts
 import { S3Error } from "../errors.ts";
 import type { Commands } from "./command.ts";
 
-/** So that one user can't use up the access keys of the cluster. */
+/** Limits the service accounts that a user creates, so that one user can't use up the cluster's access keys. */
 const SELF_MADE_MAX_COUNT = 100;
 const ID_BYTES = 10;
 
@@ -107,7 +107,10 @@ export const ACCOUNT_COMMANDS: Commands = {
   },
 };
 
-/** As on MinIO, a user needs no Allow for that. A Deny of any of the actions prevents all of them. */
+/**
+ * As on MinIO, a user needs no Allow to manage their own service accounts. A Deny of any of the actions prevents all of
+ * them.
+ */
 export async function mayManageOwnAccounts({ policies }: S3Context, key: AccessKey): Promise<boolean> {
   if (!key.isUser || key.account) return false;
   const texts = await policies.list();
@@ -135,7 +138,7 @@ function accountIn(rows: readonly StoredKey[], name: string, caller: AccessKey) 
 
 function accountsOf(rows: readonly StoredKey[], user: string) {
   const summaries = rows.filter(({ account }) => account?.parent === user).map(summaryOf);
-  return summaries.map((each) => ({ ...each, expiration: each.expiration ?? NEVER })); // mc crashes without one
+  return summaries.map((each) => ({ ...each, expiration: each.expiration ?? NEVER })); // mc crashes without an expiration
 }
 
 function summaryOf({ name, account, isDisabled, endsMs }: StoredKey) {

@@ -7,7 +7,7 @@ import type { S3Exchange } from "../context.ts";
 import { checkAccess } from "./check-access.ts";
 
 interface Read extends Pick<ObjectVersion, "bucket" | "name"> {
-  /** Not its variant for versions. */
+  /** The action for the current version, even if the request has a version id. */
   readonly action: Action;
   readonly versionId: string | undefined;
 }

@@ -42,7 +42,7 @@ export function authenticate(
   };
   const secretOf = (accessKey: string) => {
     const secret = token ? secretInToken(accessKey) : secretFor(access)(accessKey);
-    noteForAudit(http, { claimedKey: accessKey }); // only a known one: people mix up the name and the secret
+    noteForAudit(http, { claimedKey: accessKey }); // logged only if the access key exists: people mix up the name and the secret
     return secret;
   };
   // Without access keys every credential is valid, and its secret is unknown.

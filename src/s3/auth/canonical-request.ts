@@ -11,7 +11,7 @@ export interface Spelling {
   readonly host?: string;
   /** MinIO's clients don't sort the values of a repeated parameter. */
   readonly keepsOrder?: boolean;
-  /** False if the signed headers that did not arrive were empty. */
+  /** Whether signed headers that did not arrive get their `impliedValue`. If false, they count as empty. */
   readonly implies?: boolean;
 }
 

@@ -10,7 +10,7 @@ export interface Signed {
   readonly region: string;
   readonly headers: readonly string[];
   readonly signature: string;
-  /** Null unless the URL is presigned. */
+  /** How long a presigned URL is valid, or null for any other request. */
   readonly expiresSeconds: number | null;
 }
 
@@ -44,7 +44,7 @@ export function signedInHeader({ http }: S3Request, service = "s3"): Signed | nu
   return { accessKey, region, date, headers: headers.split(";"), signature, expiresSeconds: null };
 }
 
-/** Accepts any order and spacing, and says what is missing. */
+/** Splits the `Authorization` header into its components, in any order and spacing. Its error names a missing one. */
 function componentsIn(header: string): string[] {
   const [scheme, ...rest] = header.split(" ");
   if (scheme !== SCHEME) throw invalidArgument(`Authorization must begin with ${SCHEME}`);
@@ -73,7 +73,7 @@ export function signedInUrl({ query }: S3Request): Signed | null {
   };
 }
 
-/** `mc admin` signs with an empty region. */
+/** Parses the credential scope. The region may be empty, because `mc admin` signs that way. */
 export function parseCredential(text: string, date: string, malformed: (what: string) => S3Error, service = "s3") {
   const [, accessKey, day, region, named] = /^(.+)\/(\d{8})\/([^/]*)\/(\w+)\/aws4_request$/.exec(text) ?? [];
   if (accessKey === undefined || region === undefined || named !== service) {

@@ -97,7 +97,7 @@ function parsed(text: string): { expiration: string; conditions: readonly unknow
   throw malformed("expiration or conditions are missing");
 }
 
-/** Policies have two more escapes than JSON. */
+/** Converts a POST policy to JSON. Policies allow two escape sequences that JSON lacks. */
 function asJson(text: string): string {
   return text.replaceAll(/\\./g, (pair) => (pair === "\\$" ? "$" : pair === "\\v" ? "\\u000b" : pair));
 }

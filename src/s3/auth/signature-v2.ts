@@ -23,7 +23,7 @@ export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => s
   return { accessKey, signature: signature.replaceAll(" ", "+"), ...signV2(request, expires, secretOf(accessKey)) };
 }
 
-/** `time` is `Expires` of a presigned URL, or the `Date` header. */
+/** Computes a SigV2 signature. `time` is `Expires` of a presigned URL, or the `Date` header. */
 export function signV2(request: S3Request, time: string, secret: string) {
   const { query, http, method } = request;
   const headers = { ...http.headers, ...Object.fromEntries(headersInUrl(query)) };

@@ -15,7 +15,7 @@ import { SigningKeys } from "./signing-key.ts";
 
 const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
 const PRESIGNED_MAX_SECONDS = 604_800;
-/** Proxies and SDKs add these after a request is signed. They change no data and no permission. */
+/** Proxies and SDKs add these headers after a request is signed. They change no data and no permission. */
 const MAY_BE_UNSIGNED = namesOf([...HINTS, STORAGE_CLASS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
 const KEYS = new SigningKeys();
 
@@ -44,7 +44,7 @@ export function verifySignature(
 ): Signature | null {
   const old = signUrlV2(request, secretOf, nowMs);
   const hasHeaderV2 = request.http.headers.authorization?.startsWith("AWS ");
-  if ((old || hasHeaderV2) && isForced(request)) throw notSigned(FORCE_DELETE); // SigV2 can't sign it
+  if ((old || hasHeaderV2) && isForced(request)) throw notSigned(FORCE_DELETE); // SigV2 can't sign that header
   if (old) {
     const { accessKey, expected, signature, text } = old;
     if (isEqualSignature(expected, signature)) return { accessKey, chunks: null };
@@ -122,7 +122,7 @@ function timeOf(date: string): number {
   throw new S3Error(403, "AccessDenied", "the date of the signature does not exist");
 }
 
-/** An unsigned header could be added by anybody who sees the request. */
+/** Rejects headers that must be signed but are not, because anybody who sees the request could have added them. */
 function checkHeaders(request: S3Request, { headers }: Signed): void {
   const { http, query } = request;
   const unsigned = Object.keys(http.headers).filter((name) => {

@@ -64,7 +64,7 @@ export const createBucket: Answer = async (exchange) => {
     throw invalidArgument(`x-amz-object-ownership: expected one of ${OWNERSHIPS.join(", ")}`);
   }
   checkOwnership(ownership, acl);
-  const hasBody = Number(http.headers["content-length"] ?? 0) > 0; // names a region, which may be any
+  const hasBody = Number(http.headers["content-length"] ?? 0) > 0; // The body only names a region, and any region is accepted.
   const body = hasBody ? await bodyXml(exchange, "CreateBucketConfiguration") : {};
   checkElements(body, ["LocationConstraint", "Tags"]);
   const tags = body["Tags"] === undefined ? null : tagsInXml({ TagSet: body["Tags"] });

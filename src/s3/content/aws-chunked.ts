@@ -11,14 +11,14 @@ const TRAILER_SIGNATURE = "x-amz-trailer-signature";
 const LF = 0x0a;
 
 export interface ChunkedOptions {
-  /** Null: chunks have no signatures, or these are not checked. */
+  /** Verifies the chunk signatures. It is null if there are none, or if they are not checked. */
   readonly signer: ChunkSigner | null;
   readonly isSigned: boolean;
   /** The decoded content length that the client declared. */
   readonly sizeBytes: number;
   /** The declared trailer names, in lower case. */
   readonly announced: readonly string[];
-  /** Filled with the trailers as they are read. */
+  /** The decoder adds the trailers to this map as it reads them. */
   readonly trailers: Map<string, string>;
 }
 
@@ -42,13 +42,13 @@ export function decodeChunked(
   return chain ? chain.verified(decoded(), sizeBytes) : decoded();
 }
 
-/** Synchronous, because promises for each line would cost more than copying the bytes. */
+/** The decoder is synchronous, because promises for each line would cost more than copying the bytes. */
 class Decoder {
   private readonly chain: ChunkSignatures | null;
   private readonly options: ChunkedOptions;
   private nextLine: "head" | "empty" | "trailer" | "none" = "head";
   private partialLine = "";
-  /** Data that comes before the next line. */
+  /** The number of data bytes that come before the next line. */
   private remainingBytes = 0;
   private decodedBytes = 0;
   private previousChunkBytes = CHUNK_MIN_BYTES;

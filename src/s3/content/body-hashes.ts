@@ -5,7 +5,7 @@ import { alsoReadBy } from "../../replica/upload-buffers.ts";
 
 export interface HashedBody {
   readonly body: UploadBody;
-  /** In hexadecimal. Must be called after the body was read. */
+  /** Returns the body's digest in hexadecimal. Call it only after the body was read. */
   readonly digestOf: (algorithm: string) => Promise<string>;
 }
 
@@ -23,7 +23,7 @@ export function hashedBody(
     try {
       yield* alsoReadBy(update, chunks);
     } finally {
-      // Also for a body that broke off, so that the threads forget it.
+      // Finish the digests even if the body broke off, so that the hash threads release their state.
       for (const digest of end().values()) digest.catch(() => undefined);
     }
   }

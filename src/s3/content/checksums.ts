@@ -22,7 +22,7 @@ export async function checksumOf(hasher: Hasher): Promise<string> {
   return Buffer.from(await hasher.digest()).toString("base64");
 }
 
-/** Case-insensitive. Throws InvalidRequest for an unknown algorithm. */
+/** Parses the name of a checksum algorithm, in any case. Throws InvalidRequest for an unknown one. */
 export function checkAlgorithm(text: string, header: string): string {
   const name = text.toLowerCase();
   if (Object.hasOwn(ALGORITHMS, name)) return name;
@@ -128,7 +128,7 @@ export async function combined({ algorithm, type }: ChecksumMode, parts: readonl
   return { [header]: `${await checksumOf(hasher)}-${parts.length}`, [TYPE]: type };
 }
 
-/** For lists and results in XML: `ChecksumCRC32` and `ChecksumType`. */
+/** Returns checksums as XML elements, such as `ChecksumCRC32` and `ChecksumType`. */
 export function checksumElements(checksums: Checksums = {}): Record<string, string> {
   return Object.fromEntries(
     Object.entries(checksums).map(([header, value]) => [header === TYPE ? "ChecksumType" : elementOf(header), value]),

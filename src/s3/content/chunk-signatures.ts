@@ -28,7 +28,9 @@ export class ChunkSignatures {
     this.previous = signer.signature;
   }
 
-  /** Call it before the chunk's bytes are passed on. `end`: the decoded length with this chunk. */
+  /**
+   * Registers a chunk's signature, before its bytes are passed on. `end` is the decoded length including this chunk.
+   */
   expectChunk(end: number, signature: string): void {
     this.unchecked.push({ end, signature });
   }

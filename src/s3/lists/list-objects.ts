@@ -26,7 +26,7 @@ interface Asked {
   readonly prefix: string;
   readonly delimiter: string;
   readonly maxKeys: number;
-  /** Applied to all object keys and prefixes in the response. */
+  /** Encodes each object key and prefix in the response. */
   readonly encode: (name: string) => string;
   readonly isEncoded: boolean;
   /** Further elements of each object. */
@@ -77,7 +77,7 @@ export const listVersions: Answer = async (exchange) => {
   const below = isWithin ? { name: marker, id } : undefined;
   const versions = (some: ListQuery) => context.objects.history.list(bucket, { ...some, below });
   const all = async (some: ListQuery) => {
-    const listing = await versions(some); // the settings are current after that
+    const listing = await versions(some); // this also brings the bucket settings up to date
     if (!context.objects.buckets.hasVersioning(bucket)) return listing;
     // Permission to list a bucket anonymously does not extend to noncurrent versions.
     const question = { action: exchange.action, bucket, ...PAST };

@@ -22,6 +22,7 @@ import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
 
 /** An archive is held in memory, because nothing may be stored before its signature and checksums are verified. */
 const ARCHIVE_MAX_BYTES = 64 * 2 ** 20;
+/** Limits how many archives are in memory at once. */
 const ARCHIVES_MAX_COUNT = 4;
 const STEP_COUNT = 8;
 

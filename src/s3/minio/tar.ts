@@ -20,9 +20,9 @@ const PARSER_OPTIONS: object = { allowUnknownFormat: true };
 export interface TarEntry {
   readonly path: string;
   readonly isFolder: boolean;
-  /** A view of the archive. */
+  /** The entry's content, as a view of the archive. */
   readonly bytes: Buffer;
-  /** Its pax records. */
+  /** The entry's pax records. */
   readonly records: ReadonlyMap<string, string>;
 }
 

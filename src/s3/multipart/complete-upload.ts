@@ -41,7 +41,7 @@ async function complete(exchange: S3Exchange): Promise<void> {
   const finished = await finishedBefore(exchange);
   if (finished) return sendResult(exchange, finished);
   const version = await completeNow(exchange).catch(async (error: unknown) => {
-    const meanwhile = await finishedBefore(exchange); // by a request to another node
+    const meanwhile = await finishedBefore(exchange); // a request to another node may have completed it
     if (meanwhile) return meanwhile;
     throw error;
   });

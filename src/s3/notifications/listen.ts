@@ -15,7 +15,7 @@ const PING_SECONDS = 10;
 const PING_MAX_SECONDS = 60;
 const PING = '{"Records":null}\n';
 
-/** `mc mirror --watch` asks for these too. They are accepted beside other types, but never sent. */
+/** `mc mirror --watch` asks for these event types too. They are accepted beside other types, but never sent. */
 const OF_BUCKETS = /^s3:Bucket(Created|Removed):\*$/;
 
 /** The most events buffered for one listener. */

@@ -25,7 +25,10 @@ type Elements = Readonly<Record<string, unknown>>;
 const TTL_ID = "expiration";
 
 const ID_MAX_CHARS = 255;
-/** Amazon S3 allows 100, but MinIO has no limit, and its rules must be taken over. */
+/**
+ * The limit for `NewerNoncurrentVersions`. Amazon S3 allows 100, but MinIO has no limit, and its rules must be taken
+ * over.
+ */
 const KEPT_MAX_COUNT = 2 ** 31 - 1;
 
 const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
@@ -94,7 +97,7 @@ export const putLifecycle: Answer = async (exchange) => {
   if (given.length === 0) throw malformed();
   const ofTtl = ruleOfTtl(await currentSettings(exchange));
   const mayBeOwn = given.filter((rule) => ofTtl === null || rule["ID"] !== ofTtl.id);
-  checkCount(mayBeOwn, RULES_MAX_COUNT, "rules"); // before the work for each of them
+  checkCount(mayBeOwn, RULES_MAX_COUNT, "rules"); // before any rule is parsed
   const all = given.map(lifecycleRuleIn);
   if (new Set(all.map(({ id }) => id)).size < all.length) throw invalidArgument("Rule ID must be unique");
   const rules = all.filter((rule) => !isWrittenBack(rule, ofTtl));

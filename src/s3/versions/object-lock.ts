@@ -81,7 +81,7 @@ async function lockable(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
   checkLockable(await currentSettings(exchange));
   const version = await findVersion(exchange, { bucket, name }, query.get("versionId"));
-  if (version.isStale) await exchange.context.objects.findLatest(bucket, name); // rejects while that is so
+  if (version.isStale) await exchange.context.objects.findLatest(bucket, name); // rejects while the metadata is stale
   setVersionHeader(exchange, version);
   return version;
 }

@@ -5,10 +5,10 @@ import { asCaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import type { Services } from "../../core/services.ts";
 
-/** Lines that wait for the disk. Further ones are dropped. */
+/** Limits the lines that wait for the disk. Further ones are dropped. */
 const WAITING_MAX_CHARS = 4 * MIB;
 
-/** The lines of this time share one write. */
+/** Lines are collected for this long, so that they share one write. */
 const GATHER_MS = 20;
 
 const RETRY_MS = 1_000;
@@ -18,7 +18,7 @@ const STOP_WAIT_MS = 2_000;
 const FLAGS = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 
 export interface AuditStatus {
-  /** Lines, since the start of the node. */
+  /** The number of lines dropped since the node started. */
   readonly dropped: number;
   /** Why the last write has failed. */
   readonly error: string | null;
@@ -43,14 +43,14 @@ export class AuditFile {
     this.services = services;
   }
 
-  /** Rejects with BAD_CONFIG: a node must not serve without the log that its operator expects. */
+  /** Opens the file, or rejects with BAD_CONFIG: a node must not serve without the log that its operator expects. */
   async start(): Promise<void> {
     await this.opened().catch((error: unknown) => {
       throw asCaskError(error, "BAD_CONFIG", "CASK_AUDIT_LOG can't be written");
     });
   }
 
-  /** For a file that was renamed. Later lines go to a new one. */
+  /** Reopens the path after log rotation, so that later lines go to a new file. */
   reopen(): void {
     this.mustReopen = true;
   }

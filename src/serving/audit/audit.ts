@@ -7,30 +7,30 @@ import { needOf, pathOf, routeAt } from "../../protocol/routes.ts";
 import type { PageContext, S3Context } from "../context.ts";
 import type { AuditFile } from "./audit-file.ts";
 
-/** Of a text that a client chooses. No name is longer. */
+/** Limits each text that a client controls. No valid object key is longer. */
 const TEXT_MAX_CHARS = 1_024;
 
 /** What a handler knows better than the request and its verdict. */
 export interface AuditNote {
   readonly key?: string | undefined;
-  /** A key whose signature is not verified. */
+  /** The access key that the request claims, before its signature is verified. */
   readonly claimedKey?: string | undefined;
   readonly verdict?: Verdict | undefined;
-  /** It counts if the evaluator was not asked. */
+  /** The action to log if the policy evaluator was not asked. */
   readonly action?: Action;
-  /** Its name in S3. */
+  /** The name of the S3 operation. */
   readonly operation?: string;
   readonly bucket?: string;
   readonly name?: string;
   readonly version?: string | undefined;
-  /** The bucket and the name from which it copies. */
+  /** The bucket and object key of a copy's source. */
   readonly source?: string | undefined;
-  /** The key, policy or node that an operator names. */
+  /** The access key, policy or node that an operator names. */
   readonly subject?: unknown;
   readonly error?: string;
 }
 
-/** One of the names of a request. */
+/** One object of a request that concerns several. */
 export interface AuditItem extends AuditNote {
   readonly status: number;
 }
@@ -46,13 +46,13 @@ export function isAudited(req: IncomingMessage): boolean {
   return trails.has(req);
 }
 
-/** Like `auditItem`, it does nothing without CASK_AUDIT_LOG. */
+/** Adds details to the request's audit line. Does nothing without CASK_AUDIT_LOG. */
 export function noteForAudit(req: IncomingMessage, note: AuditNote): void {
   const trail = trails.get(req);
   if (trail) Object.assign(trail.note, note);
 }
 
-/** Writes a further line at once. */
+/** Writes a separate audit line for one object at once. */
 export function auditItem(req: IncomingMessage, item: AuditItem): void {
   trails.get(req)?.write(item);
 }

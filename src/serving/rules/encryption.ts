@@ -7,7 +7,7 @@ type Context = Pick<S3Context, "objects" | "hasEncryptedDisks">;
 
 export const ALGORITHM = "AES256";
 
-/** Its key id names a master key, as with MinIO's static key. */
+/** The algorithm name of SSE-KMS. Its key id names a master key, as with MinIO's static key. */
 export const KMS = "aws:kms";
 
 /** Returns whether cask must encrypt. Without encryption keys, CASK_ENCRYPTED_DISKS leaves that to the disks. */

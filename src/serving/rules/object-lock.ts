@@ -5,7 +5,7 @@ import type { DefaultRetention } from "../../metadata/store/versions/versioning.
 import type { BaseContext } from "../context.ts";
 import { invalidArgument, S3Error } from "./s3-error.ts";
 
-/** As in S3. */
+/** S3's limit for a retention period. */
 const YEARS_MAX_COUNT = 100;
 
 export function retentionPeriod(mode: Retention["mode"], count: number, unit: "days" | "years"): DefaultRetention {
@@ -22,7 +22,7 @@ export function checkLockable({ objectLock }: BucketSettings): void {
   if (!objectLock) throw new S3Error(400, "InvalidRequest", "Bucket is missing Object Lock Configuration");
 }
 
-/** `wrong` makes the error for a malformed value. */
+/** Parses a retention mode and date. `wrong` makes the error for a malformed value. */
 export function retentionOf(context: BaseContext, given: unknown, until: string, wrong = invalidArgument): Retention {
   const mode = RETENTION_MODES.find((each) => each === given);
   if (!mode) throw wrong("Unknown wormMode directive");

@@ -1,23 +1,23 @@
-/** What the answer needs to know about a node. */
+/** What `impactOf` needs to know about a node. */
 export interface NodeState {
   readonly uuid: string;
-  /** Empty if it has none. */
+  /** The node's zone, or "" if it has none. */
   readonly zone: string;
   /** See `failureDomainOf`. */
   readonly domain: string;
-  /** It has just responded. */
+  /** The node has just responded. */
   readonly isUp: boolean;
   readonly acceptsBlobs: boolean;
-  /** Its drive refuses all writes. It still serves what it has. */
+  /** The node's drive refuses all writes. It still serves what it has. */
   readonly isFailing: boolean;
   readonly isRebuilding: boolean;
   readonly hasMetadata: boolean;
   readonly isLearner: boolean;
   readonly isDraining: boolean;
   readonly isDrained: boolean;
-  /** The owners have all blobs that it had when the cluster last changed. */
+  /** The owners have all blobs that this node had when the cluster last changed. */
   readonly isCaughtUp: boolean;
-  /** Some owners have no room for its blobs, which may thus lack replicas although it has caught up. */
+  /** Some owners have no room for this node's blobs, which may thus lack replicas although it has caught up. */
   readonly waitsForSpace?: boolean | undefined;
   /** See `NodeInfo.spread`. Undefined if it is unknown. */
   readonly spread: number | undefined;
@@ -29,15 +29,15 @@ export interface ClusterState {
   readonly writeQuorum: number;
   /** Every acknowledged blob has at least so many replicas. */
   readonly leastReplicas: number;
-  /** Includes voters that have resigned or were removed, as long as they are counted. */
+  /** The voters, including those that have resigned or were removed but are still counted. */
   readonly voters: readonly string[];
-  /** The voters that must confirm a metadata change. */
+  /** The number of voters that must confirm a metadata change. */
   readonly quorum: number;
   /** Every acknowledged metadata change is on at least so many voters. */
   readonly leastQuorum: number;
-  /** CASK_NAMES_QUORUM=majority. */
+  /** Whether CASK_NAMES_QUORUM is `majority`. */
   readonly needsMajority: boolean;
-  /** CASK_STALE_READS. */
+  /** The value of CASK_STALE_READS. */
   readonly staleReads: "always" | "auto" | "never";
   readonly areVotersChanging: boolean;
 }
@@ -75,7 +75,7 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   };
 }
 
-/** Counts as `Freshness` and `Settling` do. */
+/** Returns which metadata operations the remaining nodes can serve. It must count as `Freshness` and `Settling` do. */
 function metadataOn(left: readonly NodeState[], cluster: ClusterState) {
   const { nodes, voters, quorum, leastQuorum, needsMajority, staleReads } = cluster;
   const responding = left.filter(({ uuid }) => voters.includes(uuid));
@@ -99,7 +99,7 @@ function metadataOn(left: readonly NodeState[], cluster: ClusterState) {
   };
 }
 
-/** Counts as `blobs/replicate.ts` does. */
+/** Whether the remaining nodes can acknowledge a blob. It must count as `blobs/replicate.ts` does. */
 function canStoreBlobs(left: readonly NodeState[], cluster: ClusterState): boolean {
   const zonesOf = (nodes: readonly NodeState[]) => new Set(nodes.map(({ zone, uuid }) => zone || uuid)).size;
   const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);

@@ -23,7 +23,7 @@ export function machinesOf(nodes: readonly Located[]): Machine[] {
   }));
 }
 
-/** `name`: a machine id, a host name, or the URL of one of its nodes. Throws BAD_REQUEST. */
+/** Finds a machine by its id, its host name or the URL of one of its nodes. Throws BAD_REQUEST. */
 export function findMachine(machines: readonly Machine[], name: string): Machine {
   const isNamed = (url: string) =>
     url === baseUrlOf(name) || [hostOf(url), new URL(url).host].includes(name.toLowerCase());

@@ -31,7 +31,10 @@ export function describe({ uploads, lists, conditionalWrites, blobs, mayLoseData
   ].join(". ");
 }
 
-/** Not with a quorum of 1, or with fewer than three zones: uploads that succeed now would fail. */
+/**
+ * Whether to recommend a majority quorum. With a quorum of 1 or fewer than three zones, it would fail uploads that
+ * succeed now.
+ */
 function wouldMajorityHelp({ nodes, needsMajority, writeQuorum, leastQuorum }: ClusterState): boolean {
   const sizes = [...Map.groupBy(nodes, ({ domain }) => domain).values()].map(({ length }) => length);
   return !needsMajority && writeQuorum > 1 && sizes.length >= 3 && Math.max(...sizes) >= leastQuorum;

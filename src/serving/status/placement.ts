@@ -3,7 +3,7 @@ import { idOf, movesBetween, type PlacementTable, uuidsIn } from "../../placemen
 import type { LocalPeer } from "../../replica/local-peer.ts";
 import type { OperatorContext } from "../context.ts";
 
-/** Replicas whose sizes are read for an estimate. */
+/** The number of replicas whose sizes are read for an estimate. */
 const SAMPLE_COUNT = 100;
 
 /**
@@ -44,7 +44,9 @@ function copiesOf<T>(table: PlacementTable, groupOf: (uuid: string) => T): Map<T
   return counts;
 }
 
-/** Estimates the bytes of a partition on a node from its first keys. Hashes are random. */
+/**
+ * Estimates the bytes of a partition on a node from its first blobs, which are a fair sample because hashes are random.
+ */
 async function bytesPerReplica(
   { antiEntropy, localPeer }: OperatorContext,
   ownPartitions: number,

@@ -19,7 +19,7 @@ function isCutOff({ cluster, replicator }: StatusContext): boolean {
   return 2 * unreachable.length > voters.length;
 }
 
-/** Says how downloads of named files suffer. Null if they don't. */
+/** Describes how uncertain metadata affects object downloads, or returns null if it doesn't. */
 export function doubtAboutNames({ serves_stale, cut_off }: Status["names"]): string | null {
   if (serves_stale) return "has served objects that may be out of date, because too few nodes respond";
   return cut_off ? "can't confirm that its metadata is current, because too few nodes respond" : null;

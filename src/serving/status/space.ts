@@ -9,7 +9,7 @@ export interface ObjectSizes {
   readonly currentBytes: number;
   /** Noncurrent versions, and deleted or overwritten objects that are still kept. */
   readonly historyBytes: number;
-  /** Of both kinds. */
+  /** The number of versions, both current and in the history. */
   readonly versionsCount: number;
 }
 
@@ -38,7 +38,7 @@ export function ownSpace({ writes, antiEntropy }: StatusContext): NodeSpace {
   };
 }
 
-/** An estimate, because a node counts its replicas but samples their sizes. */
+/** Estimates the size of a node's extra replicas. The node counts them, but only samples their sizes. */
 export function extraReplicaBytesOf({ replicas, extraReplicas, storedBytes }: NodeSpace): number {
   return replicas && storedBytes ? Math.round((storedBytes * extraReplicas) / replicas) : 0;
 }

@@ -8,7 +8,7 @@ import type { ClusterState, NodeState } from "./impact.ts";
 import { type Machine, machinesOf } from "./machines.ts";
 import { ownReport } from "./report.ts";
 
-/** A node that takes longer counts as down. */
+/** A node that takes longer to report counts as down. */
 const ASK_TIMEOUT_MS = 1_000;
 
 /** A node that has announced no spread this long after its start may have no room for it in its gossip metadata. */
@@ -17,9 +17,9 @@ const SPREAD_WAIT_MS = 60_000;
 /** The state of the cluster, as all live nodes have just reported it. */
 export interface Survey extends ClusterState {
   readonly machines: readonly Machine[];
-  /** By UUID. Older versions send none. */
+  /** The nodes' reports by UUID. Older releases send none. */
   readonly reports: ReadonlyMap<string, NodeReport>;
-  /** Of the other nodes that responded, by UUID. */
+  /** The overviews of the other nodes that responded, by UUID. */
   readonly overviews: ReadonlyMap<string, NodeOverview>;
 }
 
@@ -62,7 +62,7 @@ function votingOf(own: NodeReport, reports: ReadonlyMap<string, NodeReport>) {
   return { voters, quorum, leastQuorum, areVotersChanging };
 }
 
-/** For a node that is down or has an older version. */
+/** Returns the state to assume for a node that is down or has an older version. */
 function assumedState(
   { cluster }: StatusContext,
   info: NodeInfo,
