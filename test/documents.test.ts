@@ -12,7 +12,7 @@ import { sourceFiles } from "./support/rules/source-files.ts";
 const pages = ["src/storage", "src/gossip", "src/metadata", "src/repair", "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
-  ...["src/gossip/protocol.md", "test/api/files/cockatiel.md", "test/s3/public-suites.md"],
+  ...["src/gossip/protocol.md", "test/api/objects/cockatiel.md", "test/s3/public-suites.md"],
   ...pages.map((folder) => `${folder}/README.md`),
   ...readdirSync("docs", { recursive: true }).map((name) => `docs/${name}`),
 ].filter((name) => name.endsWith(".md"));
@@ -70,7 +70,7 @@ test("each long check and measurement has a command, and each short command has 
 });
 
 test("every test that the list of Cockatiel's behaviours names exists", () => {
-  const text = readFileSync("test/api/files/cockatiel.md", "utf8");
+  const text = readFileSync("test/api/objects/cockatiel.md", "utf8");
   const files = [...text.matchAll(/`(test\/\S+\.test\.ts)`/g)].map((match) => readFileSync(match[1] as string, "utf8"));
   const names = rowsOf(text.slice(text.indexOf("| Test |")), /^\| [^-T]/).map((row) => row.split("|")[2]?.trim() ?? "");
   expect(names.length).toBeGreaterThan(10);

@@ -26,11 +26,11 @@ import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerCo
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
-import { answerCache, cacheError } from "./files/cache.ts";
-import { answerFiles, answerPublic } from "./files/files.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
 import { guard, putLocal } from "./nodes/routes.ts";
+import { answerCache, cacheError } from "./objects/cache.ts";
+import { answerObjects, answerPublic } from "./objects/objects.ts";
 
 type Answer<Context = MainPortContexts> = (
   context: Context,
@@ -39,8 +39,8 @@ type Answer<Context = MainPortContexts> = (
   key: Key,
 ) => Promise<void>;
 
-const NAMED: Readonly<Record<string, Answer | undefined>> = {
-  files: ({ files }, req, res) => answerFiles(files, req, res),
+const OBJECT_APIS: Readonly<Record<string, Answer | undefined>> = {
+  files: ({ files }, req, res) => answerObjects(files, req, res),
   cache: ({ files }, req, res) => answerCache(files, req, res),
 };
 
@@ -90,14 +90,14 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
       if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
       context.access.checkRoute(req, found);
     } catch (refusal) {
-      if (leadsToFiles(context, req)) return redirect(res, pathTo("buckets"));
+      if (redirectsToBuckets(context, req)) return redirect(res, pathTo("buckets"));
       if (route !== "files") return fail(refusal);
       if (!doubt) return void answerPublic(context, req, res, refusal).catch(fail);
     }
     if (doubt) return fail(doubt);
     if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
     const posted = req.method === "POST" ? POSTS[url] : undefined;
-    const answer = NAMED[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
+    const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
     if (!answer) return app(req, res);
     answer(contexts, req, res, key as Key).catch(fail);
   };
@@ -139,7 +139,7 @@ function answerOtherMethod(
  * Whether a browser opened the dashboard with a scoped access key. It is then sent to its buckets instead of being
  * refused.
  */
-function leadsToFiles({ access }: BaseContext, req: IncomingMessage): boolean {
+function redirectsToBuckets({ access }: BaseContext, req: IncomingMessage): boolean {
   const key = access.keyFor(req);
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
@@ -148,7 +148,7 @@ function leadsToFiles({ access }: BaseContext, req: IncomingMessage): boolean {
  * Returns the bytes that the fast path may send. For blobs that `getBlob` may refuse, null hands the request over to
  * it.
  */
-function shown({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+function servableBytes({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;
   if (opened) closeOpened(opened);
   return null;
@@ -162,13 +162,13 @@ export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   if (!access.isPublic) return undefined;
   const isPublic = () => access.isPublic && access.closedBecause === null;
   const source: FastPathSource = {
-    getCached: (key) => (isPublic() ? shown(context, key, get.getCached(key)) : null),
+    getCached: (key) => (isPublic() ? servableBytes(context, key, get.getCached(key)) : null),
     async read(key) {
       if (!isPublic()) return null;
       const ended = foreground.begin();
       const opened = await get.tryOpenSmall(key);
       ended();
-      return shown(context, key, opened);
+      return servableBytes(context, key, opened);
     },
     answered(status, seconds) {
       metrics.requests.observe({ ...FETCH, status }, seconds);

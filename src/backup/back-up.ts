@@ -12,22 +12,29 @@ import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
-import { type ClusterFacts, clusterFacts } from "./cluster-facts.ts";
+import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists } from "./cluster-lists.ts";
 import { Contents, isUnreadable } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
-import { type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
-import { type Saved, type SavedFile, type SavedOld, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import { type ListedObject, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
+import {
+  type Saved,
+  type SavedNoncurrent,
+  type SavedObject,
+  snapshotName,
+  snapshotPath,
+  writeSnapshot,
+} from "./snapshot.ts";
 import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { Totals } from "./snapshots/comparison.ts";
-import { FormerParts } from "./snapshots/former-parts.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
+import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
-const FILES_CONCURRENCY = 32;
+const OBJECTS_CONCURRENCY = 32;
 /** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
 const BLOBS_CONCURRENCY = 8;
 /** Limits the concurrent part transfers of one object. */
@@ -69,9 +76,9 @@ export interface BackupResult {
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const { cask, target } = options;
-  const facts = await clusterFacts(cask, options.clock ?? new SystemClock());
-  const { clock } = facts;
-  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, facts));
+  const cluster = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
+  const { clock } = cluster;
+  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, cluster));
   for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
     try {
       return await Lock.hold(target, "backup", clock, announced);
@@ -83,7 +90,7 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
   }
 }
 
-function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFacts): Promise<BackupResult> {
+function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {
   const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalog(target, onNote);
@@ -94,8 +101,15 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
     }
     if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
     const own = clusterWith(volumes, catalog) ?? "";
-    const former = new FormerParts(target, catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name);
-    const backup = new Backup(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), former);
+    const previousParts = new PreviousPartHashes(
+      target,
+      catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name,
+    );
+    const backup = new Backup(
+      options,
+      new Contents(target, new RateLimit(options.bytesPerSecond, clock)),
+      previousParts,
+    );
     await backup.contents.load();
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
@@ -105,7 +119,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterFac
       unverified = reason;
     });
     const { count: lost } = await lists.lost();
-    const lines = await lists.copy(backup.saved(await lists.names(), blobs));
+    const lines = await lists.copy(backup.saveAll(await lists.metadata(), blobs));
     const isAccepted = options.acceptsLoss === true && unverified === undefined;
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
@@ -148,14 +162,18 @@ class Backup {
   readonly contents: Contents;
   readonly totals = new Totals();
   private readonly options: BackupOptions;
-  private readonly former: FormerParts;
-  private readonly large = new Semaphore("large parts", LARGE_CONCURRENCY, FILES_CONCURRENCY * PARTS_CONCURRENCY);
+  private readonly previousParts: PreviousPartHashes;
+  private readonly largeTransfers = new Semaphore(
+    "large parts",
+    LARGE_CONCURRENCY,
+    OBJECTS_CONCURRENCY * PARTS_CONCURRENCY,
+  );
   private problems = 0;
 
-  constructor(options: BackupOptions, contents: Contents, former: FormerParts) {
+  constructor(options: BackupOptions, contents: Contents, previousParts: PreviousPartHashes) {
     this.options = options;
     this.contents = contents;
-    this.former = former;
+    this.previousParts = previousParts;
   }
 
   result() {
@@ -171,7 +189,7 @@ class Backup {
   }
 
   /** Yields the lines of the snapshot, each only after the target has stored its contents. */
-  async *saved(names: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
+  async *saveAll(metadata: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
     const versioned = new Set<string>();
     const work = async (line: BackupLine): Promise<Saved | null> => {
       if ("accessKey" in line || "accessPolicy" in line) return line;
@@ -179,9 +197,9 @@ class Backup {
         if (line.settings.versioning) versioned.add(line.bucket);
         return { bucket: line.bucket, settings: line.settings, ...(line.isFromMinio && { isFromMinio: true }) };
       }
-      if ("old" in line) return this.saveOld(line.old, blobs);
+      if ("old" in line) return this.saveNoncurrent(line.old, blobs);
       if (!("file" in line)) return null;
-      const saved = await this.saveFile(line.file, blobs);
+      const saved = await this.saveObject(line.file, blobs);
       const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
       return saved && hasVersion ? { ...saved, version: savedVersionOf(line.file) } : saved;
     };
@@ -189,7 +207,7 @@ class Backup {
       if ("file" in line) return weightOfSize(line.file.sizeBytes);
       return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
     };
-    for await (const saved of inOrder(names, FILES_CONCURRENCY, work, weightOf)) {
+    for await (const saved of inOrder(metadata, OBJECTS_CONCURRENCY, work, weightOf)) {
       this.options.signal?.throwIfAborted();
       if (saved) {
         this.totals.add(saved);
@@ -206,34 +224,34 @@ class Backup {
     }
   }
 
-  private async saveOld(listed: ListedFile, blobs: KeyTable): Promise<SavedOld | null> {
+  private async saveNoncurrent(listed: ListedObject, blobs: KeyTable): Promise<SavedNoncurrent | null> {
     const { id, bucket, name } = listed;
     const version = savedVersionOf(listed);
     if (kindOfSize(listed.sizeBytes) === "deleteMarker") return { old: { bucket, name }, id, contents: [], version };
-    const saved = await this.saveFile(listed, blobs, ` (version ${id})`);
+    const saved = await this.saveObject(listed, blobs, ` (version ${id})`);
     return saved && { old: saved.file, id, contents: saved.contents, version };
   }
 
   /** Returns null if the bytes can't be read. Removes the blobs of the object from `blobs`. */
-  private async saveFile(file: ListedFile, blobs: KeyTable, detail = ""): Promise<SavedFile | null> {
-    const { id, bucket, name, details } = file;
+  private async saveObject(object: ListedObject, blobs: KeyTable, detail = ""): Promise<SavedObject | null> {
+    const { id, bucket, name, details } = object;
     for (const { key } of details.parts) blobs.delete(key);
     try {
-      const hashes = details.sha1 === "" ? await this.former.hashesOf(file) : [details.sha1];
+      const hashes = details.sha1 === "" ? await this.previousParts.hashesOf(object) : [details.sha1];
       const save = ([i, part]: [number, ObjectPart]) => {
         const work = () => this.savePart(part, hashes?.[i]);
-        return weightOfSize(part.sizeBytes) > 1 ? this.large.run(work) : work();
+        return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
       };
-      const contents: SavedFile["contents"][number][] = [];
+      const contents: SavedObject["contents"][number][] = [];
       for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
-      return { file: savedFormOf(file), id, contents };
+      return { file: savedFormOf(object), id, contents };
     } catch (error) {
-      this.note(`${bucket}/${name}${detail}`, error);
+      this.reportUnreadable(`${bucket}/${name}${detail}`, error);
       return null;
     }
   }
 
-  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedFile["contents"][number]> {
+  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedObject["contents"][number]> {
     const sha1 = known ?? (await this.hashOf(part));
     await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
     return [sha1, part.sizeBytes];
@@ -268,13 +286,13 @@ class Backup {
       await this.contents.add(hexOf(key), sizeBytes, async () => bodyOf(response));
       return key;
     } catch (error) {
-      this.note(key, error);
+      this.reportUnreadable(key, error);
       return null;
     }
   }
 
   /** Throws the error unless it concerns only this object. */
-  private note(what: string, error: unknown): void {
+  private reportUnreadable(what: string, error: unknown): void {
     if (!isUnreadable(error)) throw error;
     this.problems++;
     this.options.onProblem(`${what}: ${(error as CaskError).message}`);

@@ -71,13 +71,13 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
       return null;
     }
   };
-  async function* named() {
+  async function* referencedContents() {
     for await (const path of target.list(CONTENTS)) {
       const key = contentAt(path);
       if (key && unproven.has(key)) yield key;
     }
   }
-  for await (const key of inOrder(named(), CONCURRENCY, check)) {
+  for await (const key of inOrder(referencedContents(), CONCURRENCY, check)) {
     if (key) unproven.delete(key);
     onProgress?.(bytes);
   }
@@ -86,7 +86,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
     const report = (saved: Saved) => {
       for (const sha1 of hashesIn(saved)) {
         if (!unproven.delete(keyOfHex(sha1))) continue;
-        note(`${shown(saved)} in ${name}: ${contentPath(sha1)} is damaged or missing`);
+        note(`${describeLine(saved)} in ${name}: ${contentPath(sha1)} is damaged or missing`);
       }
     };
     await eachLine(target, name, report).catch(() => undefined); // its damage is known
@@ -98,7 +98,7 @@ async function eachLine(target: Target, name: string, use: (saved: Saved) => voi
   for await (const saved of readSnapshot(target, name)) use(saved);
 }
 
-function shown(saved: Saved): string {
+function describeLine(saved: Saved): string {
   if ("old" in saved) return `${saved.old.bucket}/${saved.old.name} (version ${saved.id})`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "a blob";
 }

@@ -48,8 +48,8 @@ export class ClusterLists {
   }
 
   /** Returns access keys, the settings of all buckets, then all versions in order. They can be read several times. */
-  names(): Promise<AsyncIterable<BackupLine>> {
-    return this.repeated(() =>
+  metadata(): Promise<AsyncIterable<BackupLine>> {
+    return this.withRetries(() =>
       this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions&encrypted&rewritten`)),
     );
   }
@@ -71,7 +71,7 @@ export class ClusterLists {
    * Calls `onUnverified` if nodes that do not respond may have more.
    */
   blobs(onUnverified?: (reason: string) => void): Promise<KeyTable> {
-    return this.repeated(async (isLastAttempt) => {
+    return this.withRetries(async (isLastAttempt) => {
       const keys = new KeyTable();
       for await (const line of requestList<BackupLine>(this.cask, `${pathTo("backup")}?blobs`)) {
         if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
@@ -87,11 +87,11 @@ export class ClusterLists {
 
   /** Returns the objects whose bytes can't be read. A node of version 0.2 knows of none. */
   lost(): Promise<LostVersions> {
-    return this.repeated(async () => {
+    return this.withRetries(async () => {
       const keyOf = (id: string) => keyOfBytes(Buffer.from(id));
       const ids = new KeyTable();
       try {
-        for await (const { id } of lostFiles(this.cask)) ids.insert(keyOf(id));
+        for await (const { id } of lostObjects(this.cask)) ids.insert(keyOf(id));
       } catch (error) {
         if (!hasCode(error, "NOT_BUILT")) throw error;
       }
@@ -99,7 +99,7 @@ export class ClusterLists {
     });
   }
 
-  private async repeated<T>(work: (isLastAttempt: boolean) => Promise<T>): Promise<T> {
+  private async withRetries<T>(work: (isLastAttempt: boolean) => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await work(attempt === ATTEMPTS);
@@ -120,7 +120,7 @@ export interface LostVersions {
 }
 
 /** Lets a node search for objects whose bytes can't be read. */
-export async function* lostFiles(cask: Cask): AsyncGenerator<LostFile> {
+export async function* lostObjects(cask: Cask): AsyncGenerator<LostFile> {
   for await (const line of requestList<LostLine>(cask, pathTo("files-lost"))) if ("state" in line) yield line;
 }
 
@@ -135,7 +135,7 @@ export async function* requestList<Line extends object>(
   try {
     const response = await requests.send(path, { method, signal: idle.signal });
     if (!response?.body) throw new CaskError("NOT_BUILT", `a node has no ${path}: upgrade all nodes`);
-    for await (const text of linesOf(watched(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
+    for await (const text of linesOf(withIdleTimeout(Readable.fromWeb(response.body), idle), LINE_MAX_BYTES)) {
       const line = JSON.parse(text) as Line;
       if ("error" in line) throw new CaskError("DONT_KNOW", String(line.error));
       if ("done" in line) return;
@@ -150,7 +150,7 @@ export async function* requestList<Line extends object>(
 }
 
 /** Runs the idle timeout only while waiting for the node, so that a slow consumer does not trigger it. */
-async function* watched(chunks: AsyncIterable<Buffer>, idle: IdleTimeout): AsyncGenerator<Buffer> {
+async function* withIdleTimeout(chunks: AsyncIterable<Buffer>, idle: IdleTimeout): AsyncGenerator<Buffer> {
   for await (const chunk of chunks) {
     idle.pause();
     yield chunk;

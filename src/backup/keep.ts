@@ -5,7 +5,7 @@ import { KeyTable } from "../storage/key-table.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
 import { Lock } from "./lock.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
-import { type Entry, hasOwnName, readCatalog, sinceAccepted } from "./snapshots/catalog.ts";
+import { type CatalogEntry, hasGeneratedName, readCatalog, sinceAccepted } from "./snapshots/catalog.ts";
 import { compare, Totals } from "./snapshots/comparison.ts";
 import type { Target } from "./target.ts";
 
@@ -15,7 +15,7 @@ const DAY_MS = 86_400_000;
  * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the
  * same day replaces the last good one.
  */
-const YOUNG_MS = 2 * DAY_MS;
+const MIN_AGE_MS = 2 * DAY_MS;
 
 /** 1970 began on a Thursday, and weeks begin on Mondays. */
 const DAYS_BEFORE_1970 = 3;
@@ -123,7 +123,7 @@ export function removeOld(
 }
 
 /** Rejects if any snapshot can't be read, because its contents would otherwise look unused and be deleted. */
-async function contentsReferencedBy(target: Target, snapshots: readonly Entry[]): Promise<KeyTable> {
+async function contentsReferencedBy(target: Target, snapshots: readonly CatalogEntry[]): Promise<KeyTable> {
   const referenced = new KeyTable();
   for (const { name } of snapshots) {
     for await (const saved of readSnapshot(target, name)) {
@@ -136,7 +136,7 @@ async function contentsReferencedBy(target: Target, snapshots: readonly Entry[])
 /** Returns the snapshots that may be removed: no rule keeps them, and no recovery from a loss needs them. */
 async function oldSnapshots(
   target: Target,
-  catalog: readonly Entry[],
+  catalog: readonly CatalogEntry[],
   rules: readonly KeepRule[],
   { after, onNote }: RemovalOptions,
 ): Promise<string[]> {
@@ -145,8 +145,8 @@ async function oldSnapshots(
   if (!last) return [];
   if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many objects of ${last.previous}`);
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
-  const made = catalog.slice(0, at + 1).filter((entry) => hasOwnName(entry) && !entry.error);
-  const own = made.filter(({ cluster }) => cluster === last.cluster);
+  const readable = catalog.slice(0, at + 1).filter((entry) => hasGeneratedName(entry) && !entry.error);
+  const own = readable.filter(({ cluster }) => cluster === last.cluster);
   const losses = unacceptedLosses(own);
   const needed = neededForRecovery(own, last, losses);
   const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
@@ -154,13 +154,13 @@ async function oldSnapshots(
   if (losses.length > 0) {
     onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
   }
-  if (own.length < made.length) {
+  if (own.length < readable.length) {
     onNote?.(
       'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
     );
   }
   const earlier = sinceAccepted(last, own).filter(({ name }) => old.includes(name));
-  const larger = await muchLarger(target, earlier, last);
+  const larger = await muchLargerSnapshots(target, earlier, last);
   if (larger.length > 0) {
     onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
   }
@@ -168,13 +168,17 @@ async function oldSnapshots(
 }
 
 /** Returns the snapshots that have shrunk since the operator last accepted a loss. */
-function unacceptedLosses(snapshots: readonly Entry[]): Entry[] {
+function unacceptedLosses(snapshots: readonly CatalogEntry[]): CatalogEntry[] {
   const acceptedAt = snapshots.findLastIndex(({ accepted }) => accepted);
   return snapshots.slice(acceptedAt + 1).filter(({ shrunk }) => shrunk);
 }
 
 /** Returns the names that stay whatever the rules say: the last snapshot, each loss, and their predecessors. */
-function neededForRecovery(snapshots: readonly Entry[], last: Entry, losses: readonly Entry[]): Set<string> {
+function neededForRecovery(
+  snapshots: readonly CatalogEntry[],
+  last: CatalogEntry,
+  losses: readonly CatalogEntry[],
+): Set<string> {
   const needed = new Set<string>();
   for (const { name, previous } of [last, ...losses]) {
     needed.add(name);
@@ -192,15 +196,15 @@ function neededForRecovery(snapshots: readonly Entry[], last: Entry, losses: rea
  * Returns the names that no rule keeps, and that are old enough to go. A snapshot that is dated after `last` means
  * clock skew in one of the two. It stays, but does not represent a period.
  */
-function expiredByRules(snapshots: readonly Entry[], last: Entry, rules: readonly KeepRule[]): string[] {
+function expiredByRules(snapshots: readonly CatalogEntry[], last: CatalogEntry, rules: readonly KeepRule[]): string[] {
   const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
   const eligible = snapshots.filter(({ name, shrunk }) => !shrunk && ageMs(name) >= 0);
   const kept = keptByRules(eligible, rules);
-  return snapshots.map(({ name }) => name).filter((name) => !kept.has(name) && ageMs(name) >= YOUNG_MS);
+  return snapshots.map(({ name }) => name).filter((name) => !kept.has(name) && ageMs(name) >= MIN_AGE_MS);
 }
 
 /** A partial snapshot may stay beside the complete ones, but never takes the place of one. */
-function keptByRules(entries: readonly Entry[], rules: readonly KeepRule[]): Set<string> {
+function keptByRules(entries: readonly CatalogEntry[], rules: readonly KeepRule[]): Set<string> {
   const all = entries.map(({ name }) => name);
   const complete = entries.flatMap(({ name, partial }) => (partial ? [] : name));
   return new Set([...snapshotsToKeep(all, rules), ...snapshotsToKeep(complete, rules)]);
@@ -213,7 +217,11 @@ function keptByRules(entries: readonly Entry[], rules: readonly KeepRule[]): Set
  * snapshots are compared with the newest before they are removed. Only those with more than twice its totals count,
  * because ordinary turnover also replaces most object keys over time.
  */
-async function muchLarger(target: Target, entries: readonly Entry[], last: Entry): Promise<string[]> {
+async function muchLargerSnapshots(
+  target: Target,
+  entries: readonly CatalogEntry[],
+  last: CatalogEntry,
+): Promise<string[]> {
   const units = ["files", "bytes", "blobs"] as const;
   const doubles = entries.filter((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));
   if (doubles.length === 0) return [];

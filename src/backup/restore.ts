@@ -11,30 +11,30 @@ import { etagOf } from "../metadata/object-version.ts";
 import type { RestoreLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
-import { clusterFacts } from "./cluster-facts.ts";
+import { fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
 import { readContent } from "./contents.ts";
 import { hashesIn } from "./keep.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
 import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
-import { CurrentFiles, type ListedFile, savedFormOf, savedVersionOf } from "./restoring/current-files.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
+import { type ListedObject, ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
 import {
-  byName,
-  type ListedName,
-  listedNames,
+  groupedByObject,
+  type ListedHistory,
+  listedHistories,
   type Outcome,
   PresentVersions,
   restoredFormOf,
   restoreVersions,
-  type SavedName,
+  type SavedHistory,
 } from "./restoring/versions.ts";
 import {
   readSnapshot,
   type Saved,
   type SavedBucket,
-  type SavedFile,
   type SavedKey,
+  type SavedObject,
   type SavedPolicy,
   sizeOf,
 } from "./snapshot.ts";
@@ -94,7 +94,7 @@ interface Step {
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   const { cask, target, snapshot: wanted = "", onNote = () => undefined } = options;
-  const { clock, volumes } = await clusterFacts(cask, options.clock ?? new SystemClock());
+  const { clock, volumes } = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
   let damaged = 0;
   const onDamaged = (problem: string) => {
     // Falling back to an earlier snapshot would overwrite objects with older data than the operator expects.
@@ -105,13 +105,13 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   return ClusterLists.use(cask, async (lists) => {
     const read = (name: string) => lists.copy(readSnapshot(target, name));
     const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
-    const names = await lists.names();
-    const settings = await CurrentSettings.read(names);
+    const metadata = await lists.metadata();
+    const settings = await CurrentSettings.read(metadata);
     const blobs = await lists.blobs();
     const lost = await lists.lost();
     const cluster = {
-      files: new CurrentFiles(names),
-      names: new CurrentFiles(listedNames(names)),
+      files: new ListingCursor(metadata),
+      names: new ListingCursor(listedHistories(metadata)),
       settings,
       blobs,
       lost,
@@ -122,9 +122,9 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
 }
 
 /** What the cluster has before the restore. */
-interface Current {
-  readonly files: CurrentFiles;
-  readonly names: CurrentFiles<ListedName>;
+interface ClusterContents {
+  readonly files: ListingCursor;
+  readonly names: ListingCursor<ListedHistory>;
   readonly settings: CurrentSettings;
   readonly blobs: KeyTable;
   readonly lost: LostVersions;
@@ -133,10 +133,10 @@ interface Current {
 /** One restore, which walks through the snapshot and the cluster's listing side by side. */
 export class Restore {
   private readonly options: RestoreOptions;
-  private readonly current: CurrentFiles;
-  private readonly names: CurrentFiles<ListedName>;
+  private readonly current: ListingCursor;
+  private readonly histories: ListingCursor<ListedHistory>;
   /** The buckets that were reported to lack the versioning or object lock that their saved versions need. */
-  private readonly unfit = new Set<string>();
+  private readonly bucketsLackingSettings = new Set<string>();
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly lost: LostVersions;
@@ -157,10 +157,10 @@ export class Restore {
   };
   private bytes = 0;
 
-  constructor(options: RestoreOptions, { files, names, settings, blobs, lost }: Current) {
+  constructor(options: RestoreOptions, { files, names, settings, blobs, lost }: ClusterContents) {
     this.options = options;
     this.current = files;
-    this.names = names;
+    this.histories = names;
     this.lost = lost;
     this.settings = settings;
     this.blobs = blobs;
@@ -193,8 +193,8 @@ export class Restore {
     const { place = "", exact } = this.options;
     const prefix = place === "" || place.includes("/") ? place : `${place}/`;
     let enclosing: SavedBucket | undefined;
-    for await (const saved of byName(snapshot)) {
-      const path = placeOf(saved);
+    for await (const saved of groupedByObject(snapshot)) {
+      const path = pathOf(saved);
       // The restore of a prefix needs its bucket's restrictions, but only once an object is found under it.
       if ("settings" in saved && prefix.startsWith(path) && prefix !== path) enclosing = saved;
       const isSelected = exact ? path === place : path.startsWith(prefix);
@@ -210,39 +210,39 @@ export class Restore {
       } else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
       else if ("lines" in saved) yield await this.stepOf(saved);
       else {
-        const current = await this.shown(saved.file);
-        yield { run: () => this.restoreFile(saved, current), sizeBytes: sizeOf(saved) };
+        const current = await this.currentVersion(saved.file);
+        yield { run: () => this.restoreObject(saved, current), sizeBytes: sizeOf(saved) };
       }
     }
   }
 
-  private async shown(place: Pick<ListedFile, "bucket" | "name">): Promise<ListedFile | null> {
-    const current = await this.current.find(place);
+  private async currentVersion(location: Pick<ListedObject, "bucket" | "name">): Promise<ListedObject | null> {
+    const current = await this.current.find(location);
     return current && !this.isExpired({ ...current, modifiedMs: current.details.modifiedMs }) ? current : null;
   }
 
-  private async stepOf(saved: SavedName): Promise<Step> {
-    const current = await this.shown(saved);
-    const listed = await this.names.find(saved);
+  private async stepOf(saved: SavedHistory): Promise<Step> {
+    const current = await this.currentVersion(saved);
+    const listed = await this.histories.find(saved);
     const restoring = {
       present: new PresentVersions(listed?.versions),
       settings: this.settings.get(saved.bucket),
       mayHide: current === null || this.options.replace === true,
-      isExpired: (file: SavedFile) => this.isDue(file),
-      isLost: (id: string) => this.meetsLost(id),
-      onUnfit: (setting: string) => this.noteUnfit(saved.bucket, setting),
-      restoreCurrent: (file: SavedFile, isPlaced = false) => this.restoreFile(file, current, isPlaced),
+      isExpired: (object: SavedObject) => this.isDue(object),
+      isLost: (id: string) => this.noteIfLost(id),
+      onUnfit: (setting: string) => this.noteMissingSetting(saved.bucket, setting),
+      restoreCurrent: (object: SavedObject, isPlaced = false) => this.restoreObject(object, current, isPlaced),
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
-        this.sendProtected(`${placeOf(saved)} (version ${id})`, line, hashes),
+        this.sendProtected(`${pathOf(saved)} (version ${id})`, line, hashes),
       sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.send(line),
     };
     const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, sizeOf(line)), 0);
     return { run: () => restoreVersions(saved, restoring), sizeBytes };
   }
 
-  private noteUnfit(bucket: string, setting: string): void {
-    if (this.unfit.has(bucket)) return;
-    this.unfit.add(bucket);
+  private noteMissingSetting(bucket: string, setting: string): void {
+    if (this.bucketsLackingSettings.has(bucket)) return;
+    this.bucketsLackingSettings.add(bucket);
     this.counts.problems++;
     this.options.onProblem(
       `${bucket} has no ${setting}, so versions or locks are left out: enable it, and repeat this`,
@@ -331,12 +331,12 @@ export class Restore {
    * Restores the current version of an object, unless the cluster has the same or a newer one. `isPlaced` says that
    * this restore has just made the saved version the latest one, with its original time.
    */
-  private async restoreFile(saved: SavedFile, current: ListedFile | null, isPlaced = false): Promise<Outcome> {
+  private async restoreObject(saved: SavedObject, current: ListedObject | null, isPlaced = false): Promise<Outcome> {
     const { replace, expired, onNote, onProblem } = this.options;
-    const isLost = current !== null && this.meetsLost(current.id);
+    const isLost = current !== null && this.noteIfLost(current.id);
     if (isLost && !replace) {
       const repair = repairLineFor(saved, current);
-      if (repair) return this.attempt(placeOf(saved), () => this.send(repair, hashesIn(saved)));
+      if (repair) return this.attempt(pathOf(saved), () => this.send(repair, hashesIn(saved)));
     }
 
     const isThere = current !== null && !isLost && isSame(saved, current);
@@ -348,46 +348,46 @@ export class Restore {
     if (hasNewer && !replace) {
       if (!isLost) return "newer";
       onProblem(
-        `${placeOf(saved)}: it is lost or unavailable, and the snapshot has an older version; --replace restores that`,
+        `${pathOf(saved)}: it is lost or unavailable, and the snapshot has an older version; --replace restores that`,
       );
       return "problems";
     }
     if (isExpired && !expired) {
-      onNote?.(`would expire at once: ${placeOf(saved)}`);
+      onNote?.(`would expire at once: ${pathOf(saved)}`);
       return "expired";
     }
-    const file = isExpired ? { ...saved.file, expiresMs: null, modifiedMs: this.clock.wallMs() } : saved.file;
-    if (isExpired && this.isDue({ ...saved, file })) {
+    const object = isExpired ? { ...saved.file, expiresMs: null, modifiedMs: this.clock.wallMs() } : saved.file;
+    if (isExpired && this.isDue({ ...saved, file: object })) {
       onProblem(
-        `${placeOf(saved)}: a lifecycle rule with a date would delete it again; remove the rule, and repeat this`,
+        `${pathOf(saved)}: a lifecycle rule with a date would delete it again; remove the rule, and repeat this`,
       );
       return "problems";
     }
-    return this.makeCurrent({ ...saved, file }, current, isPlaced);
+    return this.makeCurrent({ ...saved, file: object }, current, isPlaced);
   }
 
   /** Without `replace`, the write is conditional, because an object that was uploaded since the listing is newer too. */
-  private async makeCurrent(saved: SavedFile, current: ListedFile | null, isPlaced: boolean): Promise<Outcome> {
+  private async makeCurrent(saved: SavedObject, current: ListedObject | null, isPlaced: boolean): Promise<Outcome> {
     const exists = current !== null;
-    if (this.options.replace) return this.sendFile(saved, undefined, exists);
+    if (this.options.replace) return this.sendObject(saved, undefined, exists);
     if (isPlaced) {
       // The placed version stays current until a worker applies the lifecycle rule, so expect its ETag first.
-      const outcome = await this.sendFile(saved, saved.file.etag ?? saved.file.sha1);
+      const outcome = await this.sendObject(saved, saved.file.etag ?? saved.file.sha1);
       if (outcome !== "newer") return outcome;
     }
-    return this.sendFile(saved, exists ? etagOf(current) : "absent", exists);
+    return this.sendObject(saved, exists ? etagOf(current) : "absent", exists);
   }
 
   /** Returns whether the bytes of a version are lost, and counts it. */
-  private meetsLost(id: string): boolean {
+  private noteIfLost(id: string): boolean {
     if (this.lost.has(id)) this.lostSeen.add(id);
     return this.lostSeen.has(id);
   }
 
-  private sendFile(saved: SavedFile, expected: string | undefined, exists = false): Promise<Outcome> {
+  private sendObject(saved: SavedObject, expected: string | undefined, exists = false): Promise<Outcome> {
     const line = { file: restoredFormOf(saved), expected };
     const hashes = hashesIn(saved);
-    return this.sendProtected(placeOf(saved), line, hashes, exists ? ", in place of the current object" : "");
+    return this.sendProtected(pathOf(saved), line, hashes, exists ? ", in place of the current object" : "");
   }
 
   private async sendProtected(
@@ -405,12 +405,12 @@ export class Restore {
     }
   }
 
-  private isExpired(file: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {
-    return this.settings.expiryOf(file) <= this.clock.wallMs();
+  private isExpired(object: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {
+    return this.settings.expiryOf(object) <= this.clock.wallMs();
   }
 
   /** Whether its own expiry, a `ttl` or a lifecycle rule would delete the object at once. */
-  private isDue(saved: SavedFile): boolean {
+  private isDue(saved: SavedObject): boolean {
     return this.settings.endOf(saved) <= this.clock.wallMs();
   }
 
@@ -432,8 +432,8 @@ export class Restore {
       return "restored";
     } catch (error) {
       if (hasCode(error, "PRECONDITION_FAILED")) return "newer";
-      const isOfFile = error instanceof CaskError && !error.retry;
-      if (!isOfFile || hasCode(error, "FORBIDDEN") || hasCode(error, "UNAUTHORIZED")) throw error;
+      const concernsOneItem = error instanceof CaskError && !error.retry;
+      if (!concernsOneItem || hasCode(error, "FORBIDDEN") || hasCode(error, "UNAUTHORIZED")) throw error;
       this.options.onProblem(`${what}: ${messageOf(error)}`);
       return "problems";
     }
@@ -488,16 +488,16 @@ export class Restore {
 }
 
 /** Returns the request that gives a lost version its data back, or null if the snapshot has different data. */
-function repairLineFor(saved: SavedFile, lost: ListedFile): RestoreLine | null {
+function repairLineFor(saved: SavedObject, lost: ListedObject): RestoreLine | null {
   if (isReencrypted(saved, lost)) return { lost: lost.id, saved: restoredFormOf(saved) };
   if (!hasSameBytes(saved, lost)) return null;
   // Keep the cluster's attributes, because tags, the ACL and the lock may have changed since the backup.
-  const file = restoredFormOf({ ...saved, file: savedFormOf(lost), version: savedVersionOf(lost) });
-  return { file, expected: etagOf(lost) };
+  const object = restoredFormOf({ ...saved, file: savedFormOf(lost), version: savedVersionOf(lost) });
+  return { file: object, expected: etagOf(lost) };
 }
 
 /** Returns `bucket/key` for an object, `bucket/` for bucket settings, and "" for all other lines. */
-function placeOf(saved: Saved | SavedName): string {
+function pathOf(saved: Saved | SavedHistory): string {
   if ("lines" in saved) return `${saved.bucket}/${saved.name}`;
   if ("settings" in saved) return `${saved.bucket}/`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";

@@ -76,7 +76,7 @@ export class S3Target implements Target {
     }
     const body = Readable.from(read(), { objectMode: false });
     const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX_COUNT));
-    const params = { ...this.place(path), Body: body };
+    const params = { ...this.locationOf(path), Body: body };
     const upload = new Upload({ client: this.uploader(), params, partSize, queueSize: 2 });
     try {
       await upload.done();
@@ -102,11 +102,11 @@ export class S3Target implements Target {
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
-    const found = await this.find(() => this.client.send(new GetObjectCommand(this.place(path))));
+    const found = await this.find(() => this.client.send(new GetObjectCommand(this.locationOf(path))));
     if (!found) return null;
     const reopen = async (offset: number) => {
       if (offset === found.ContentLength) return Readable.from([]);
-      const rest = new GetObjectCommand({ ...this.place(path), Range: `bytes=${offset}-`, IfMatch: found.ETag });
+      const rest = new GetObjectCommand({ ...this.locationOf(path), Range: `bytes=${offset}-`, IfMatch: found.ETag });
       return (await this.client.send(rest).catch((error: unknown) => Promise.reject(this.failed(error))))
         .Body as Readable;
     };
@@ -126,14 +126,14 @@ export class S3Target implements Target {
   }
 
   async delete(path: string): Promise<void> {
-    await this.find(() => this.client.send(new DeleteObjectCommand(this.place(path))));
+    await this.find(() => this.client.send(new DeleteObjectCommand(this.locationOf(path))));
   }
 
   async exists(path: string): Promise<boolean> {
-    return (await this.find(() => this.client.send(new HeadObjectCommand(this.place(path))))) !== null;
+    return (await this.find(() => this.client.send(new HeadObjectCommand(this.locationOf(path))))) !== null;
   }
 
-  private place(path: string) {
+  private locationOf(path: string) {
     return { Bucket: this.bucket, Key: this.prefix + path };
   }
 

@@ -33,7 +33,7 @@ export interface SavedBucket {
   readonly isFromMinio?: true;
 }
 
-export interface SavedFile {
+export interface SavedObject {
   readonly file: Omit<RestoredObject, "partBytes" | keyof Lock>;
   /** The id that the version had in the cluster. */
   readonly id: string;
@@ -44,8 +44,8 @@ export interface SavedFile {
 }
 
 /** An noncurrent version, or a delete marker. A marker has only its bucket and name, and no contents. */
-export interface SavedOld extends Required<Omit<SavedFile, "file">> {
-  readonly old: SavedFile["file"] | RestoredMarker;
+export interface SavedNoncurrent extends Required<Omit<SavedObject, "file">> {
+  readonly old: SavedObject["file"] | RestoredMarker;
 }
 
 /** A standalone blob, which was stored by its hash and has no object key. */
@@ -61,7 +61,7 @@ export interface SavedPolicy {
   readonly accessPolicy: SealedPolicy;
 }
 
-export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedFile | SavedOld | SavedBlob;
+export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedObject | SavedNoncurrent | SavedBlob;
 
 /** The first line of a snapshot. Those of version 0.2 have none of these fields. */
 export interface Header {
@@ -93,7 +93,7 @@ export interface Header {
   readonly encryptionKeys?: readonly string[] | undefined;
 }
 
-export function sizeOf({ contents }: Pick<SavedFile, "contents">): number {
+export function sizeOf({ contents }: Pick<SavedObject, "contents">): number {
   return contents.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 

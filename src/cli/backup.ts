@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
 import { checkBackup } from "../backup/check.ts";
-import { clusterFacts } from "../backup/cluster-facts.ts";
+import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { parseKeep, type RemovalResult, removeOld } from "../backup/keep.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
@@ -100,7 +100,7 @@ async function saveAndRemove(
   if (rules && (problems > 0 || unverified))
     terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
-    const { clock } = await clusterFacts(cask, new SystemClock());
+    const { clock } = await fetchClusterInfo(cask, new SystemClock());
     await removeSnapshots(terminal, () =>
       removeOld(target, rules, { after: snapshot, clock, signal, ...notesTo(terminal) }),
     );

@@ -1,4 +1,4 @@
-import { lostFiles } from "../backup/cluster-lists.ts";
+import { lostObjects } from "../backup/cluster-lists.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { formatCount } from "../core/format.ts";
 import type { Terminal } from "./terminal.ts";
@@ -6,7 +6,7 @@ import type { Terminal } from "./terminal.ts";
 /** Prints the files whose bytes no node has. The exit code is 1 if there are any. */
 export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
   const counts = { lost: 0, unavailable: 0 };
-  for await (const file of lostFiles(cask)) {
+  for await (const file of lostObjects(cask)) {
     counts[file.state]++;
     await terminal.result(file, `${file.state.padEnd("unavailable".length)}  ${file.bucket}/${file.name}`);
   }

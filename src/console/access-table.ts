@@ -1,7 +1,7 @@
 import { type BucketAccess, combined, OPERATIONS, type Reach } from "../access/effective-access.ts";
 import { type Html, html } from "../http/html.ts";
 
-const WORDS: Readonly<Record<Reach, string>> = { yes: "Yes", no: "No", depends: "Depends", unknown: "Unknown" };
+const REACH_LABELS: Readonly<Record<Reach, string>> = { yes: "Yes", no: "No", depends: "Depends", unknown: "Unknown" };
 const COLUMNS = ["Read", "List", "Create", "Overwrite", "Delete", "Configure"];
 
 /** The effective access by bucket name. Null stands for all other buckets. */
@@ -12,7 +12,7 @@ export function accessTable(all: AccessByBucket): Html {
   const rows = [...all].flatMap(([bucket, { areas, configure }]) =>
     areas.map((area, i) => {
       const cells = [...OPERATIONS.map((operation) => area[operation]), i === 0 && configure].map((reach, at) =>
-        reach ? html`<td data-label="${COLUMNS[at]}" class="${reach}">${WORDS[reach]}</td>` : html`<td></td>`,
+        reach ? html`<td data-label="${COLUMNS[at]}" class="${reach}">${REACH_LABELS[reach]}</td>` : html`<td></td>`,
       );
       const resource = bucket === null ? others : html`<code>${bucket}/${area.prefix}${!area.isExact && "*"}</code>`;
       return html`<tr><th scope="row" class="wide">${resource}</th>${cells}</tr>`;

@@ -62,10 +62,10 @@ export function input(label: string, name: string, fields: URLSearchParams, attr
 /** Renders the text area for a policy. If `problem` is a syntax error, it also quotes the text before the error. */
 export function policyEditor(label: string, text: string | null, problem?: string): Html {
   const at = Number(/JSON at position (\d+)/.exec(problem ?? "")?.[1]);
-  const place =
+  const errorContext =
     at > 0 && html`<p><small>The error follows <code>${text?.slice(Math.max(0, at - 40), at)}</code></small></p>`;
   return html`<label>${label} <textarea name="policy" class="mono" rows="${text ? 12 : 4}" spellcheck="false" ${problem !== undefined && INVALID}>
-${text}</textarea></label>${place}`;
+${text}</textarea></label>${errorContext}`;
 }
 
 /** Indents a policy, unless it would be too large to save again. Browsers send line ends as two bytes. */

@@ -231,13 +231,13 @@ export function sendPage(context: PageContext, res: ServerResponse, content: Con
 function pageText(context: PageContext, req: IncomingMessage, content: Content): string {
   const { access, cluster, version } = context;
   const key = access.keyFor(req);
-  const rights = {
+  const permissions = {
     mayInspect: access.may(access.callerOf(req), { action: "cask:Inspect", bucket: null }),
     isAdministrator: key !== null && administersAll(key),
   };
   return layout({
     ...content,
-    ...rights,
+    ...permissions,
     isSingleServer: isSingleServer(context),
     user: userOf(context, req),
     name: nameOf(cluster.uuid),

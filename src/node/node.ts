@@ -39,7 +39,7 @@ import type { Condition, Supervisable } from "./supervised.ts";
 
 /** A lone node often needs only the S3 API, so it loads the others at their first request. */
 const loadMainApi = () => import("../api/request-handler.ts");
-const loadCockatielApi = () => import("../api/files/cockatiel.ts");
+const loadCockatielApi = () => import("../api/objects/cockatiel.ts");
 
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };

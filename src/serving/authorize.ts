@@ -8,7 +8,7 @@ import type { Api, ObjectVersion } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
-import type { BaseContext, FileExchange, OperatorContext } from "./context.ts";
+import type { BaseContext, ObjectExchange, OperatorContext } from "./context.ts";
 
 /**
  * Admits operators: with an access key for administrators, or with the cluster secret, which is
@@ -72,7 +72,7 @@ function lacksPermission(refusal: unknown): boolean {
 
 /** An expiry is a delayed deletion, so a Deny of DeleteObject refuses an upload that has one. */
 export function checkExpiring(
-  { context: { access }, req }: Omit<FileExchange, "res">,
+  { context: { access }, req }: Omit<ObjectExchange, "res">,
   { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
 ): void {
   access.check(req, { action: "s3:DeleteObject", bucket, scope: name, unlessDenied: true });
@@ -80,7 +80,7 @@ export function checkExpiring(
 
 /** Returns what one list on the main port may show. Throws if that is nothing. */
 export function admitList(
-  { context: { access }, req }: Omit<FileExchange, "res">,
+  { context: { access }, req }: Omit<ObjectExchange, "res">,
   bucket: string,
   kind: "current" | "past",
   list: Pick<ConditionValues, "prefix" | "delimiter">,

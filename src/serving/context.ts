@@ -55,8 +55,8 @@ import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
 
 /** One request for objects on the main port or the Cockatiel port. */
-export interface FileExchange {
-  readonly context: FilesContext;
+export interface ObjectExchange {
+  readonly context: ObjectApiContext;
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
 }
@@ -143,7 +143,7 @@ export interface PageContext extends BaseContext {
 }
 
 /** `/files/` and its pages, the build caches, and Cockatiel's API. */
-export interface FilesContext extends PageContext, Pick<S3Context, "targets" | "hasEncryptedDisks" | "s3Origins"> {
+export interface ObjectApiContext extends PageContext, Pick<S3Context, "targets" | "hasEncryptedDisks" | "s3Origins"> {
   readonly get: Get;
   readonly multipart: MultipartUploads;
   readonly accessTimes: AccessTimes;
@@ -228,7 +228,7 @@ export interface StatusContext extends BaseContext {
 /** The APIs that share the main port. Only its router sees all of them. */
 export interface MainPortContexts {
   readonly blobs: BlobContext;
-  readonly files: FilesContext;
+  readonly files: ObjectApiContext;
   readonly pages: ConsoleContext;
   readonly peers: PeerContext;
   readonly operators: OperatorContext;

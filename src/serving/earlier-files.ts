@@ -12,11 +12,11 @@ import type { ChosenPart } from "../objects/multipart/multipart-uploads.ts";
 import type { NewObject } from "../objects/new-object.ts";
 import type { StoredObject } from "../objects/uploads.ts";
 import { AS_OF } from "../protocol/files.ts";
-import type { FileExchange, FilesContext } from "./context.ts";
+import type { ObjectApiContext, ObjectExchange } from "./context.ts";
 
 /** Throws unless the request may read the object's earlier versions and overwrite it. */
 export function checkRestoring(
-  { context: { access }, req }: Omit<FileExchange, "res">,
+  { context: { access }, req }: Omit<ObjectExchange, "res">,
   { bucket, name: scope }: Pick<ObjectVersion, "bucket" | "name">,
 ): void {
   access.check(req, { action: "s3:PutObject", bucket, scope });
@@ -31,7 +31,7 @@ export function ofDeletedBucket(): CaskError {
 
 /** Returns what may be restored of a version. If its bucket was deleted, that bucket's restrictions return first. */
 export async function admitRestoring(
-  exchange: Omit<FileExchange, "res">,
+  exchange: Omit<ObjectExchange, "res">,
   version: ObjectVersion,
 ): Promise<ObjectVersion> {
   const { req } = exchange;
@@ -51,7 +51,7 @@ export async function admitRestoring(
 
 /** Stores an earlier version again. */
 export async function restoreEarlier(
-  { context, req, res }: FileExchange,
+  { context, req, res }: ObjectExchange,
   place: Pick<ObjectVersion, "bucket" | "name">,
   id: string,
 ): Promise<Pick<StoredObject, "version" | "isNew">> {
@@ -81,7 +81,7 @@ export function timeIn(query: URLSearchParams): number {
 }
 
 /** Whether an object can be copied in one piece. An SSE-C object is copied as ciphertext, and must keep its parts. */
-export function isCopiedWhole({ maxUploadBytes }: FilesContext, source: ObjectVersion): boolean {
+export function isCopiedWhole({ maxUploadBytes }: ObjectApiContext, source: ObjectVersion): boolean {
   return hasCustomerKey(source) ? !etagOf(source).includes("-") : source.sizeBytes <= maxUploadBytes;
 }
 
@@ -90,7 +90,7 @@ export function isCopiedWhole({ maxUploadBytes }: FilesContext, source: ObjectVe
  * key.
  */
 export async function restoreInParts(
-  { objects, multipart, maxUploadBytes }: FilesContext,
+  { objects, multipart, maxUploadBytes }: ObjectApiContext,
   source: ObjectVersion,
   signal: AbortSignal,
   { expected, copyOf, uploader }: Pick<NewObject, "expected" | "copyOf" | "uploader"> = { expected: "absent" },

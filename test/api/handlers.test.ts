@@ -1,21 +1,21 @@
 import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { getBlob } from "../../src/api/blobs/blobs.ts";
-import { blobsOf } from "../../src/api/files/action-result.ts";
-import { cacheError } from "../../src/api/files/cache.ts";
-import { cockatielHandler } from "../../src/api/files/cockatiel.ts";
-import { answerShare, checkLink } from "../../src/api/files/share.ts";
 import { getLocal } from "../../src/api/nodes/get-replica.ts";
-import { answerFound } from "../../src/api/operators/found-files.ts";
+import { blobsOf } from "../../src/api/objects/action-result.ts";
+import { cacheError } from "../../src/api/objects/cache.ts";
+import { cockatielHandler } from "../../src/api/objects/cockatiel.ts";
+import { answerShare, checkLink } from "../../src/api/objects/share.ts";
 import { examplesFor } from "../../src/api/operators/key-examples.ts";
-import { type List, pageByName, sortedPage } from "../../src/console/files/long-lists.ts";
+import { answerOrphans } from "../../src/api/operators/orphans.ts";
+import { type ListPage, pageByName, sortedPage } from "../../src/console/objects/long-lists.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { LineAndBytes } from "../../src/http/transfer/line-and-bytes.ts";
 import { secretFor, verifySignature } from "../../src/s3/auth/signature.ts";
 import { decodeChunked } from "../../src/s3/content/aws-chunked.ts";
 import { parseRequest } from "../../src/s3/request.ts";
-import type { FilesContext } from "../../src/serving/context.ts";
+import type { ObjectApiContext } from "../../src/serving/context.ts";
 import { restoreInParts } from "../../src/serving/earlier-files.ts";
 import { listOf } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -214,7 +214,7 @@ test.each([
     decide: () => ({ isAllowed: true }),
     check: () => undefined,
   };
-  const context = stub<FilesContext>({
+  const context = stub<ObjectApiContext>({
     clock,
     access,
     objects: { find: async () => file, buckets: { isPublic: () => false } },
@@ -327,7 +327,7 @@ test.each([
 
 describe("a long list", () => {
   const file = (name: string, sizeBytes: number, modifiedMs: number) => ({ name, sizeBytes, details: { modifiedMs } });
-  const list: List = async ({ from }) =>
+  const list: ListPage = async ({ from }) =>
     stub(
       from === ""
         ? { files: [file("a", 2, 3), file("b", 1, 1)], folders: [], next: "c", last: "b" }
@@ -373,7 +373,7 @@ test("a search for lost names reports its progress once a second", async () => {
     }
   }
   const objects = { buckets: { minioOrigin: { isOnDrive: false } } };
-  await answerFound(stub({ clock, objects, orphans: { askAll: jest.fn(), scan } }), stub(res), {
+  await answerOrphans(stub({ clock, objects, orphans: { askAll: jest.fn(), scan } }), stub(res), {
     restore: true,
     bucket: null,
   });

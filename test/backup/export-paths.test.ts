@@ -1,10 +1,10 @@
 import fc from "fast-check";
-import { Paths } from "../../src/backup/exporting/paths.ts";
-import { Scratch } from "../../src/backup/exporting/scratch.ts";
+import { ExportDatabase } from "../../src/backup/exporting/export-database.ts";
+import { ExportPaths } from "../../src/backup/exporting/paths.ts";
 
 function pathsOf(keys: readonly string[], hasWindowsNames = false): string[] {
-  const scratch = new Scratch();
-  const paths = new Paths(scratch.claim, { pathMaxBytes: 600, hasWindowsNames });
+  const scratch = new ExportDatabase();
+  const paths = new ExportPaths(scratch.claim, { pathMaxBytes: 600, hasWindowsNames });
   for (const key of keys) paths.foldersOf("docs", key);
   const all = keys.map((key) => paths.of("docs", key).join("/"));
   scratch.close();

@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { lostFiles } from "../../src/backup/cluster-lists.ts";
+import { lostObjects } from "../../src/backup/cluster-lists.ts";
 import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
@@ -107,9 +107,9 @@ test("a file on a node that is down is unavailable, not lost", async () => {
   try {
     const admin = new Cask({ nodes: first.url, headers: { "x-cask-cluster-secret": SECRET } });
     await Promise.all(Array.from({ length: 30 }, (_, i) => admin.bucket("docs").put(String(i), "text")));
-    expect(await listOf(lostFiles(admin))).toEqual([]);
+    expect(await listOf(lostObjects(admin))).toEqual([]);
     await second.stop();
-    expect(new Set((await listOf(lostFiles(admin))).map(({ state }) => state))).toEqual(new Set(["unavailable"]));
+    expect(new Set((await listOf(lostObjects(admin))).map(({ state }) => state))).toEqual(new Set(["unavailable"]));
   } finally {
     await first.stop();
   }

@@ -4,9 +4,9 @@ import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { parseKeep, removeOld, snapshotsToKeep } from "../../src/backup/keep.ts";
 import { Lock } from "../../src/backup/lock.ts";
-import { CurrentFiles } from "../../src/backup/restoring/current-files.ts";
+import { ListingCursor } from "../../src/backup/restoring/listed-objects.ts";
 import { listSnapshots, readSnapshot, type Saved, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
-import { FormerParts } from "../../src/backup/snapshots/former-parts.ts";
+import { PreviousPartHashes } from "../../src/backup/snapshots/previous-part-hashes.ts";
 import { jsonLines } from "../../src/backup/streams/json-lines.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
@@ -260,7 +260,7 @@ test("the lock of a killed removal counts for 15 minutes", async () => {
 
 test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
   const line = stub<Saved>({ id: "1", file: { sha1: "", etag: "e" }, contents: [["a", 1]] });
-  const hashes = (etag = "e") => new FormerParts(target, NAME).hashesOf(stub({ id: "1", details: { etag } }));
+  const hashes = (etag = "e") => new PreviousPartHashes(target, NAME).hashesOf(stub({ id: "1", details: { etag } }));
   await writeSnapshot(target, NAME, each([line, ...BLOBS]));
   expect(await hashes()).toEqual(["a"]);
   expect(await hashes("after re-encryption")).toBeNull();
@@ -277,7 +277,7 @@ test("a long list is written in batches, each line once", async () => {
 
 test("current files are found in the order of buckets and names", async () => {
   const place = ([bucket = "", name = ""]: string) => ({ bucket, name });
-  const current = new CurrentFiles(each(["ab", "az", "ba"].map((text) => stub<BackupLine>({ file: place(text) }))));
+  const current = new ListingCursor(each(["ab", "az", "ba"].map((text) => stub<BackupLine>({ file: place(text) }))));
   const found = [];
   for (const text of ["aa", "ab", "ba", "ca"]) found.push(await current.find(place(text)));
   expect(found).toEqual([null, place("ab"), place("ba"), null]);

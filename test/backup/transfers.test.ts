@@ -148,7 +148,7 @@ describe("a backup", () => {
       .mockReturnValueOnce(new Response(textOf([{ keys: [keyOf("a")] }])));
     const names = await ClusterLists.use(stub({ requests: { send, clock: new JumpingClock() } }), async (lists) => {
       expect((await lists.blobs()).count).toBe(0);
-      const lines = await lists.names();
+      const lines = await lists.metadata();
       expect(readdirSync(await made.mock.results[0]?.value)).toEqual([]);
       return lines;
     });

@@ -1,8 +1,8 @@
 import type { BucketAccess, Reach } from "../../src/access/effective-access.ts";
 import { DEFAULTS } from "../../src/buckets/settings.ts";
 import { bucketsPage } from "../../src/console/buckets/buckets-page.ts";
-import { fileTable } from "../../src/console/buckets/file-table.ts";
-import { blobPage, type FilesPage, filesPage, searchPage } from "../../src/console/buckets/files-page.ts";
+import { objectTable } from "../../src/console/buckets/object-table.ts";
+import { blobPage, type ObjectsPage, objectsPage, searchPage } from "../../src/console/buckets/objects-page.ts";
 import { settingsPage } from "../../src/console/buckets/settings-page.ts";
 import type { SettingsPage } from "../../src/console/buckets/settings-section.ts";
 import { healthSection } from "../../src/console/dashboard/health-section.ts";
@@ -89,17 +89,17 @@ test.each<[string, Partial<SettingsPage>]>([
   expect(textOf(settingsPage({ ...SETTINGS, ...more }))).toMatchSnapshot();
 });
 
-const FILE = { name: "a/b/c.txt", file: { sizeBytes: 5, modifiedMs: Date.parse(TIME), type: null } };
-const FOLDER = { name: "a/b/d/", file: null };
+const FILE = { name: "a/b/c.txt", object: { sizeBytes: 5, modifiedMs: Date.parse(TIME), type: null } };
+const FOLDER = { name: "a/b/d/", object: null };
 
-test.each<[string, Partial<FilesPage>]>([
+test.each<[string, Partial<ObjectsPage>]>([
   ["a folder", { prefix: "a/b/", entries: [FOLDER, FILE], next: "?next", mayInspect: true }],
   ["no changes to a reader", { mayWrite: false, order: "-size", entries: [FOLDER] }],
   ["deleted files", { isDeleted: true, order: "time", mayInspect: true }],
   ["deleted files to a reader", { isDeleted: true, mayWrite: false }],
   ["that there are none", { entries: [], mayWrite: false }],
 ])("the page of files shows %s", async (_what, more) => {
-  const page: FilesPage = {
+  const page: ObjectsPage = {
     bucket: "docs",
     entries: [FILE],
     mayWrite: true,
@@ -112,7 +112,7 @@ test.each<[string, Partial<FilesPage>]>([
     summary: SUMMARY,
     mayInspect: false,
   };
-  expect(textOf(await filesPage({ ...page, ...more }))).toMatchSnapshot();
+  expect(textOf(await objectsPage({ ...page, ...more }))).toMatchSnapshot();
 });
 
 const amount = (count: number) => ({ count, bytes: 10 * count });
@@ -391,7 +391,7 @@ test("the progress of repair includes what waits and what is retried", () => {
 });
 
 test("a table has its files in groups of 50", async () => {
-  const { text } = await fileTable({ bucket: "docs", entries: Array(100).fill(FILE), mayWrite: false });
+  const { text } = await objectTable({ bucket: "docs", entries: Array(100).fill(FILE), mayWrite: false });
   expect(text.match(/<tbody>.*?<\/tbody>/gs)?.map((group) => group.match(/<tr/g)?.length)).toEqual([50, 50]);
 });
 

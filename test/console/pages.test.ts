@@ -1,5 +1,5 @@
 import { ListFilter } from "../../src/access/list-filter.ts";
-import { answerArchive } from "../../src/console/files/archive.ts";
+import { answerArchive } from "../../src/console/objects/archive.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { FakeResponse } from "../support/fakes/fake-response.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";

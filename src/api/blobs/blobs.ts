@@ -52,27 +52,27 @@ function publicContent({ get, objects }: BlobContext, key: Key, isRange: boolean
     },
     async open(signal) {
       await objects.deletedBlobs.assertAllowed(key);
-      return refuseFile(key, await get.open(key, signal));
+      return refuseObjectData(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
       await objects.deletedBlobs.assertAllowed(key);
-      return refuseFile(key, await get.openRange(key, sizeBytes, range, signal));
+      return refuseObjectData(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
       await objects.deletedBlobs.assertAllowed(key);
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
-      const opened = await refuseFile(key, await get.open(key, signal));
+      const opened = await refuseObjectData(key, await get.open(key, signal));
       closeOpened(opened);
       return opened.sizeBytes;
     },
   };
 }
 
-async function refuseFile(key: Key, opened: Opened): Promise<Opened> {
+async function refuseObjectData(key: Key, opened: Opened): Promise<Opened> {
   try {
-    const isOfFile = opened.kind === "stream" ? await opened.isOfFile?.() : endsWithFooter(opened.bytes);
-    if (!isOfFile) return opened;
+    const belongsToObject = opened.kind === "stream" ? await opened.isOfFile?.() : endsWithFooter(opened.bytes);
+    if (!belongsToObject) return opened;
     throw new CaskError("NOT_FOUND", `${key} is part of an object, which is read by its key`);
   } catch (error) {
     closeOpened(opened);

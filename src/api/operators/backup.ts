@@ -39,8 +39,9 @@ export function backupRoutes(context: OperatorContext): Router {
   router.get(expressPath("backup"), async (req, res) => {
     authorize(context, req, {});
     const signal = closeSignal(res);
-    const lines = req.query["blobs"] === undefined ? await names(context, req.query) : blobs(context, signal);
-    await sendLines(res, toTheEnd(context, lines), WRITE_MIN_CHARS);
+    const lines =
+      req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
+    await sendLines(res, withFinalLine(context, lines), WRITE_MIN_CHARS);
   });
   router.post(expressPath("backup"), (req, res) => restore(context, req, res));
   router.get(expressPath("backup-state"), (req, res) => {
@@ -57,7 +58,10 @@ function clusterState({ cluster, backend, objects }: OperatorContext): ClusterSt
   return { time_ms: objects.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
-async function* toTheEnd({ log, clock }: OperatorContext, lines: Iterable<BackupLine> | AsyncIterable<BackupLine>) {
+async function* withFinalLine(
+  { log, clock }: OperatorContext,
+  lines: Iterable<BackupLine> | AsyncIterable<BackupLine>,
+) {
   try {
     let mustPause = beginSlice(clock);
     for await (const line of lines) {
@@ -73,7 +77,7 @@ async function* toTheEnd({ log, clock }: OperatorContext, lines: Iterable<Backup
   }
 }
 
-async function names(
+async function metadataLines(
   { objects, storedKeys, policies, backupSeals }: OperatorContext,
   query: object,
 ): Promise<Iterable<BackupLine>> {
@@ -99,14 +103,14 @@ async function names(
       if (details.encryption && !(needed in query)) {
         throw new CaskError("NOT_BUILT", "the cluster has encrypted objects: upgrade the cask command");
       }
-      const file = asStored(row);
-      yield version.isOld ? { old: file } : { file };
+      const object = asStored(row);
+      yield version.isOld ? { old: object } : { file: object };
     }
   }
   return lines();
 }
 
-async function* blobs({ cluster, objects }: OperatorContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
+async function* blobLines({ cluster, objects }: OperatorContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
   let doubt: CaskError | undefined;
   try {
     for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
@@ -177,13 +181,13 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
       const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
       const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
       const restoring = { objects, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
-      const file = fileIn(given["file"]);
-      if (!file.encryption && objects.keyring.isEmpty && objects.buckets.encrypts(file.bucket)) {
+      const object = fileIn(given["file"]);
+      if (!object.encryption && objects.keyring.isEmpty && objects.buckets.encrypts(object.bucket)) {
         const advice = "set CASK_ENCRYPTION_KEYS to any key on all nodes, and repeat the restore";
         throw new CaskError("BAD_REQUEST", `its bucket has default encryption: ${advice}`);
       }
-      if (given["version"] === undefined) await restoreObject(file, body, restoring);
-      else await restoreVersion(file, versionIn(given["version"]), body, restoring);
+      if (given["version"] === undefined) await restoreObject(object, body, restoring);
+      else await restoreVersion(object, versionIn(given["version"]), body, restoring);
     }
     sendJson(res, 200, { restored: true });
   } finally {

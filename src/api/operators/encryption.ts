@@ -28,17 +28,17 @@ export async function answerEncryption(context: OperatorContext, req: Request, r
   if (!key) throw new CaskError("BAD_REQUEST", "this node has no key: set CASK_ENCRYPTION_KEYS on all nodes");
   await keySelector.assertShared({ key });
   await reencryption.assertSupported();
-  const place = String(req.query["place"] ?? "");
-  const [bucket = "", ...folders] = place.split("/");
-  if (place !== "") {
+  const bucketAndPrefix = String(req.query["place"] ?? "");
+  const [bucket = "", ...folders] = bucketAndPrefix.split("/");
+  if (bucketAndPrefix !== "") {
     checkBucket(bucket);
     if (!(await bucketRequests.exists(bucket))) throw new CaskError("BAD_REQUEST", `there is no bucket ${bucket}`);
   }
-  const buckets = place === "" ? await bucketRequests.list() : [bucket];
-  await sendLines(res, new Pass(context, key, closeSignal(res)).run(buckets, folders.join("/")));
+  const buckets = bucketAndPrefix === "" ? await bucketRequests.list() : [bucket];
+  await sendLines(res, new EncryptionPass(context, key, closeSignal(res)).run(buckets, folders.join("/")));
 }
 
-class Pass {
+class EncryptionPass {
   private readonly context: OperatorContext;
   private readonly signal: AbortSignal;
   private readonly progress: EncryptionProgress;

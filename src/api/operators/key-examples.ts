@@ -12,7 +12,7 @@ export function examplesFor(
   const { name, secret } = key;
   const [first] = grantsOf(key);
   const bucket = first?.bucket ? `${first.bucket}/` : "";
-  const place = bucket + (first?.prefix ?? "");
+  const bucketAndPrefix = bucket + (first?.prefix ?? "");
   const credentials = key.isUser
     ? `-u ${quoted(`${name}:${secret}`)}`
     : `-H ${quoted(`Authorization: Bearer ${secret}`)}`;
@@ -21,10 +21,10 @@ export function examplesFor(
   if (endpoint === null) return { curl };
   return {
     "aws-cli": `export AWS_ACCESS_KEY_ID=${name} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1
-aws --endpoint-url ${endpoint} s3 ls ${quoted(`s3://${place}`)}`,
+aws --endpoint-url ${endpoint} s3 ls ${quoted(`s3://${bucketAndPrefix}`)}`,
     rclone: `rclone config create ${name} s3 provider=Other endpoint=${endpoint} \\
   access_key_id=${name} secret_access_key=${quoted(secret)}
-rclone lsf ${quoted(`${name}:${place}`)}`,
+rclone lsf ${quoted(`${name}:${bucketAndPrefix}`)}`,
     "AWS SDK for JavaScript": `const client = new S3Client({
   endpoint: "${endpoint}",
   region: "us-east-1",

@@ -22,7 +22,7 @@ import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts";
-import { secondsIn } from "../files/share.ts";
+import { secondsIn } from "../objects/share.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
 
@@ -44,7 +44,7 @@ async function list(context: OperatorContext, req: Request, res: Response): Prom
     if (access.isOpen) return sendKeysPage(context, res, noKeysPage());
   }
   authorize(context, req, {});
-  const keys = (await storedKeys.list()).map(shown).map((key) => {
+  const keys = (await storedKeys.list()).map(keyJson).map((key) => {
     const missing = key.policies?.find((name) => !policies.has(name));
     return missing ? { ...key, problem: `its policy ${missing} is missing, so it allows nothing` } : key;
   });
@@ -78,7 +78,7 @@ async function showKey(context: OperatorContext, res: Response, keys: KeyList["k
   sendKeysPage(context, res, page, `Access key ${name}`);
 }
 
-function shown({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
+function keyJson({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
   return { ...withEnd(key), created: createdMs === null ? null : new Date(createdMs).toISOString() };
 }
 
@@ -123,8 +123,8 @@ function withChoices(entered: Record<string, unknown>): Record<string, unknown> 
   const buckets = checked("bucket:");
   return {
     ...given,
-    buckets: [...(buckets.includes("*") ? ["*"] : buckets), ...placesIn(given)],
-    policies: [...checked("policy:"), ...namesIn(given)].join(),
+    buckets: [...(buckets.includes("*") ? ["*"] : buckets), ...grantsIn(given)],
+    policies: [...checked("policy:"), ...policyNamesIn(given)].join(),
   };
 }
 
@@ -183,15 +183,15 @@ function keyIn(given: Record<string, unknown>): NewKey {
   assertKnown("field", Object.keys(given), ["name", "right", "buckets", "policies", "for", "key_secret", "secret"]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
   if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
-  const grants = [...new Set(placesIn(given))].map((place) => readGrant(place, right));
-  const policies = namesIn(given);
+  const grants = [...new Set(grantsIn(given))].map((grant) => readGrant(grant, right));
+  const policies = policyNamesIn(given);
   return { name: textIn(given, "name"), ...rightsFrom(grants), ...(policies.length > 0 && { policies }) };
 }
 
 /** Returns the grants in the field `buckets`. Prefixes may contain spaces and commas only if that is a JSON array. */
-function placesIn(given: Record<string, unknown>): readonly string[] {
+function grantsIn(given: Record<string, unknown>): readonly string[] {
   const { buckets } = given;
-  if (Array.isArray(buckets) && buckets.every((place) => typeof place === "string")) return buckets;
+  if (Array.isArray(buckets) && buckets.every((grant) => typeof grant === "string")) return buckets;
   return textIn(given, "buckets").match(/[^\s,]+/g) ?? [];
 }
 
@@ -206,7 +206,7 @@ async function remove(context: OperatorContext, req: Request, res: Response): Pr
 }
 
 /** The field `policies`, with commas or spaces between the names. */
-export function namesIn(given: Record<string, unknown>): string[] {
+export function policyNamesIn(given: Record<string, unknown>): string[] {
   return [...new Set(textIn({ policies: "", ...given }, "policies").match(/[^\s,]+/g))].sort();
 }
 

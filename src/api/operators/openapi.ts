@@ -41,7 +41,7 @@ const inHeader = (name: string, description: string) => ({ name, in: "header", d
 const uploadId = inQuery("upload", "The id of a multipart upload");
 const flag = (name: string, description: string) => ({ ...inQuery(name, description), allowEmptyValue: true });
 
-const file: Readonly<Record<string, object>> = {
+const object: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
   get: operation(
     "Fetch an object",
@@ -151,11 +151,11 @@ const blob: Readonly<Record<string, object>> = {
   delete: operation("Delete a blob on all nodes, for legal requests", { 200: "Deleted" }),
 };
 
-const state = {
+const jsonResponse = {
   200: { description: "The state", content: { "application/json": { schema: { type: "object" } } } },
 } as const;
-const words = { 200: { description: "What was done", content: { "text/plain": { schema: text } } } } as const;
-const lines = {
+const textResponse = { 200: { description: "What was done", content: { "text/plain": { schema: text } } } } as const;
+const linesResponse = {
   200: { description: "One object on each line", content: { "application/x-ndjson": { schema: { type: "object" } } } },
 } as const;
 const secret = { secret: text };
@@ -163,7 +163,7 @@ const placementChange = { ...secret, table: { type: "object", description: "`tab
 
 const backupPaths = {
   [openApiPath("backup")]: {
-    get: operation("List all objects and settings, or with `blobs` all blob hashes, for `cask backup`", lines, {
+    get: operation("List all objects and settings, or with `blobs` all blob hashes, for `cask backup`", linesResponse, {
       parameters: [
         { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
         {
@@ -172,7 +172,7 @@ const backupPaths = {
         },
       ],
     }),
-    post: operation("Restore an object or the settings of a bucket, for `cask restore`", state, upload),
+    post: operation("Restore an object or the settings of a bucket, for `cask restore`", jsonResponse, upload),
   },
   [openApiPath("backup-content")]: {
     parameters: [
@@ -184,15 +184,17 @@ const backupPaths = {
       200: { description: "The bytes without the footer", content: bytes },
     }),
   },
-  [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", lines) },
+  [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", linesResponse) },
   [openApiPath("verify")]: {
-    get: operation("Read all versions and list the damaged ones, for `cask verify`", lines),
-    post: operation("Verify all versions, and recover blobs from quarantine", lines),
+    get: operation("Read all versions and list the damaged ones, for `cask verify`", linesResponse),
+    post: operation("Verify all versions, and recover blobs from quarantine", linesResponse),
   },
-  [openApiPath("encryption")]: { post: operation("Give objects the newest master key, for `cask encrypt`", lines) },
+  [openApiPath("encryption")]: {
+    post: operation("Give objects the newest master key, for `cask encrypt`", linesResponse),
+  },
   [openApiPath("backup-state")]: {
-    get: operation("Show the time and the volumes of the cluster, for `cask backup`", state),
-    post: operation("Note that a backup runs or has ended, for `cask backup`", state, upload),
+    get: operation("Show the time and the volumes of the cluster, for `cask backup`", jsonResponse),
+    post: operation("Note that a backup runs or has ended, for `cask backup`", jsonResponse, upload),
   },
 };
 
@@ -210,18 +212,18 @@ const newKey = {
 };
 const keyPaths = {
   [openApiPath("keys")]: {
-    get: operation("List access keys, without their secrets", state),
+    get: operation("List access keys, without their secrets", jsonResponse),
     post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
   },
   [openApiPath("change-key")]: {
     post: operation(
       "Change the policies or the status of an access key",
-      state,
+      jsonResponse,
       form({ ...secret, name: text, change: { enum: ["attach", "detach", "enable", "disable"] }, policies: text }),
     ),
   },
   [openApiPath("key-can")]: {
-    get: operation("Show which statement decides a request", state, {
+    get: operation("Show which statement decides a request", jsonResponse, {
       parameters: [
         inQuery("name", "An access key"),
         inQuery("action", "Such as s3:GetObject"),
@@ -231,21 +233,23 @@ const keyPaths = {
     }),
   },
   [openApiPath("policies")]: {
-    get: operation("List the policies", state),
-    post: operation("Add or replace a policy", state, form({ ...secret, name: text, policy: text })),
+    get: operation("List the policies", jsonResponse),
+    post: operation("Add or replace a policy", jsonResponse, form({ ...secret, name: text, policy: text })),
   },
-  [openApiPath("remove-policy")]: { post: operation("Remove a policy", state, form({ ...secret, name: text })) },
-  [openApiPath("remove-key")]: { post: operation("Remove an access key", state, form({ ...secret, name: text })) },
+  [openApiPath("remove-policy")]: { post: operation("Remove a policy", jsonResponse, form({ ...secret, name: text })) },
+  [openApiPath("remove-key")]: {
+    post: operation("Remove an access key", jsonResponse, form({ ...secret, name: text })),
+  },
 };
 
 const operatorPaths = {
-  [openApiPath("status")]: { get: operation("Show the node and the cluster", state) },
-  [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", words) },
-  [openApiPath("healthz")]: { get: operation("Check that the process runs", words) },
-  [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", words) },
-  [openApiPath("join")]: { post: operation("Join another cluster", words, form({ ...secret, url: text })) },
+  [openApiPath("status")]: { get: operation("Show the node and the cluster", jsonResponse) },
+  [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", textResponse) },
+  [openApiPath("healthz")]: { get: operation("Check that the process runs", textResponse) },
+  [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", textResponse) },
+  [openApiPath("join")]: { post: operation("Join another cluster", textResponse, form({ ...secret, url: text })) },
   [openApiPath("forget")]: {
-    post: operation("Remove a dead node permanently", words, form({ ...secret, uuid: text })),
+    post: operation("Remove a dead node permanently", textResponse, form({ ...secret, uuid: text })),
   },
   [openApiPath("webhooks")]: {
     get: operation("Show the backlog and the last error of each webhook", { 200: "The targets and their queues" }),
@@ -262,20 +266,24 @@ const operatorPaths = {
     ),
   },
   [openApiPath("drain")]: {
-    post: operation("Move all replicas to other nodes", words, form({ ...secret, cancel: text })),
+    post: operation("Move all replicas to other nodes", textResponse, form({ ...secret, cancel: text })),
   },
   [openApiPath("retire")]: {
-    post: operation("Drain or remove all nodes of a machine", words, form({ ...secret, machine: text, force: text })),
+    post: operation(
+      "Drain or remove all nodes of a machine",
+      textResponse,
+      form({ ...secret, machine: text, force: text }),
+    ),
   },
   [openApiPath("placement")]: {
-    get: operation("Show which nodes have which part of the blobs, and what the next table would move", state),
-    post: operation("Make the next placement table, or use a given one", words, {
+    get: operation("Show which nodes have which part of the blobs, and what the next table would move", jsonResponse),
+    post: operation("Make the next placement table, or use a given one", textResponse, {
       requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
     }),
   },
   [openApiPath("workers")]: {
     parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
-    post: operation("Pause or resume background work", words, form(secret)),
+    post: operation("Pause or resume background work", textResponse, form(secret)),
   },
 };
 
@@ -301,7 +309,7 @@ export function openApi(version: string) {
       [openApiPath("file")]: blob,
       [openApiPath("copies")]: {
         parameters: [inPath("key", key)],
-        get: operation("List the replicas of a blob", state),
+        get: operation("List the replicas of a blob", jsonResponse),
       },
       [openApiPath("buckets")]: {
         get: operation("List buckets", {
@@ -315,7 +323,7 @@ export function openApi(version: string) {
         ),
       },
       [openApiPath("bucket")]: bucket,
-      [openApiPath("files")]: file,
+      [openApiPath("files")]: object,
       [openApiPath("cache")]: {
         parameters: [inPath("name")],
         get: operation("Fetch an entry of a build cache", { 200: { description: "The entry", content: bytes } }),
@@ -326,9 +334,9 @@ export function openApi(version: string) {
       ...backupPaths,
       ...keyPaths,
       [openApiPath("files-found")]: {
-        get: operation("List objects whose metadata was lost", words),
-        post: operation("Restore objects whose metadata was lost", words, form({ ...secret, bucket: text })),
-        delete: operation("Discard the interrupted uploads that the parameter ids names", words),
+        get: operation("List objects whose metadata was lost", textResponse),
+        post: operation("Restore objects whose metadata was lost", textResponse, form({ ...secret, bucket: text })),
+        delete: operation("Discard the interrupted uploads that the parameter ids names", textResponse),
       },
     },
     components: {

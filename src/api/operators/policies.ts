@@ -15,10 +15,10 @@ import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
-import { formOf, namesIn, sendKeysPage, textIn } from "./keys.ts";
+import { formOf, policyNamesIn, sendKeysPage, textIn } from "./keys.ts";
 import { operation } from "./operation.ts";
 
-type Given = Record<string, unknown>;
+type RequestFields = Record<string, unknown>;
 
 /** Routes that manage policies and explain their effect on access keys, for `cask key` and the console. */
 export function policyRoutes(context: OperatorContext): Router {
@@ -26,7 +26,11 @@ export function policyRoutes(context: OperatorContext): Router {
   const { policies } = context;
   /** `change` returns what it has done. */
   const changing =
-    (fields: readonly string[], change: (name: string, given: Given) => Promise<string>, form: Form = rejectionPage) =>
+    (
+      fields: readonly string[],
+      change: (name: string, given: RequestFields) => Promise<string>,
+      form: Form = rejectionPage,
+    ) =>
     async (req: Request, res: Response) => {
       const given = await operation(context, req, res);
       assertKnown("field", Object.keys(given), ["name", "secret", ...fields]);
@@ -41,7 +45,7 @@ export function policyRoutes(context: OperatorContext): Router {
     const all = [...(await policies.list())].map(([name, policy]) => ({ name, policy }));
     sendJson(res, 200, { policies: all } satisfies PolicyList);
   });
-  const put = async (name: string, given: Given) => {
+  const put = async (name: string, given: RequestFields) => {
     await policies.put(name, textIn(given, "policy"));
     return `stored the policy ${name}`;
   };
@@ -71,7 +75,7 @@ const rejectionPage: Form = (_fields, problem) =>
   html`${problemNotice(problem)}<p><a href="${pathTo("keys")}">Show all access keys</a></p>`;
 
 /** Returns a rejection handler that answers a browser with its form and the error. */
-function showingAgain(context: OperatorContext, res: Response, given: Given, form: Form) {
+function showingAgain(context: OperatorContext, res: Response, given: RequestFields, form: Form) {
   return (error: unknown): undefined => {
     if (!wantsPage(res.req)) throw error;
     const { status, problem } = correctable(error);
@@ -79,9 +83,13 @@ function showingAgain(context: OperatorContext, res: Response, given: Given, for
   };
 }
 
-async function changeKey({ storedKeys, policies }: OperatorContext, name: string, given: Given): Promise<string> {
+async function changeKey(
+  { storedKeys, policies }: OperatorContext,
+  name: string,
+  given: RequestFields,
+): Promise<string> {
   const { change } = given;
-  const names = namesIn(given);
+  const names = policyNamesIn(given);
   if (change === "enable" || change === "disable") {
     await storedKeys.setDisabled(name, change === "disable");
     return `${change}d the access key ${name}`;
@@ -97,19 +105,19 @@ async function changeKey({ storedKeys, policies }: OperatorContext, name: string
  * Asks the policy evaluator as a request would. The parameter `place` is a bucket, with an optional object key or
  * prefix.
  */
-async function explain({ access, storedKeys, objects }: OperatorContext, given: Given): Promise<KeyDecision> {
+async function explain({ access, storedKeys, objects }: OperatorContext, given: RequestFields): Promise<KeyDecision> {
   assertKnown("parameter", Object.keys(given), ["name", "action", "place", "tls"]);
   const name = textIn(given, "name");
   const wanted = textIn(given, "action").toLowerCase();
-  const place = textIn(given, "place");
+  const resource = textIn(given, "place");
   const action = ACTIONS.find((each) => [wanted, `s3:${wanted}`].includes(each.toLowerCase()));
   if (!action) throw new CaskError("BAD_REQUEST", `action: expected one of ${ACTIONS.join(", ")}`);
-  const answer = (allowed: boolean, reason: string) => ({ name, action, place, allowed, reason });
+  const answer = (allowed: boolean, reason: string) => ({ name, action, place: resource, allowed, reason });
   const listed = (await storedKeys.list()).find((each) => each.name === name);
   const key = access.keyOf(name);
   if (!key && listed) return answer(false, listed.problem ?? "the key is disabled");
   if (!key && name !== ANONYMOUS) throw noSuchAccessKey(name);
-  const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(place) ?? [];
+  const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(resource) ?? [];
   if (bucket !== null) checkBucket(bucket);
   const scope = (groupOf(action).on === "file" && rest) || undefined;
   const current = bucket && scope ? objects.current(bucket, scope) : null;

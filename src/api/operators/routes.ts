@@ -21,11 +21,11 @@ import { statusJson } from "../../serving/status/status.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
 import { backupRoutes } from "./backup.ts";
 import { answerEncryption } from "./encryption.ts";
-import { answerFound } from "./found-files.ts";
 import { keyRoutes } from "./keys.ts";
-import { answerLost } from "./lost-files.ts";
+import { answerLost } from "./lost-objects.ts";
 import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
+import { answerOrphans } from "./orphans.ts";
 import { policyRoutes } from "./policies.ts";
 import { refusalToDrain, retireMachine } from "./retire.ts";
 import { answerVerify } from "./verify.ts";
@@ -193,7 +193,7 @@ async function found(
   if (discard?.some((id) => !/^[0-9a-f]{32}$/.test(id))) {
     throw new CaskError("BAD_REQUEST", "ids: expected ids from GET /files-found/, separated by commas");
   }
-  await answerFound(context, res, { restore: req.method === "POST", discard, bucket: bucket as string | null });
+  await answerOrphans(context, res, { restore: req.method === "POST", discard, bucket: bucket as string | null });
 }
 
 /** A browser is redirected back to its page; other clients get JSON or a line of text. */

@@ -15,11 +15,11 @@ const PROGRESS_EVERY_MS = 1_000;
 /** `GET /verify/?place=BUCKET/PREFIX` reads all versions, until the client disconnects. POST also recovers some. */
 export async function answerVerify(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
-  const place = String(req.query["place"] ?? "");
-  const [bucket = "", ...folders] = place.split("/");
-  if (place !== "") await assertBucketExists(context, bucket);
-  const buckets = place === "" ? await durableBuckets(context) : [bucket];
-  const pass = new Pass(context, { recovers: req.method === "POST", signal: closeSignal(res) });
+  const bucketAndPrefix = String(req.query["place"] ?? "");
+  const [bucket = "", ...folders] = bucketAndPrefix.split("/");
+  if (bucketAndPrefix !== "") await assertBucketExists(context, bucket);
+  const buckets = bucketAndPrefix === "" ? await durableBuckets(context) : [bucket];
+  const pass = new VerifyPass(context, { recovers: req.method === "POST", signal: closeSignal(res) });
   await sendLines(res, pass.run(buckets, folders.join("/")));
 }
 
@@ -35,20 +35,20 @@ async function durableBuckets({ objects, cacheBuckets }: OperatorContext): Promi
   return buckets.filter((bucket) => !cacheBuckets.includes(bucket));
 }
 
-interface PassOptions {
+interface VerifyOptions {
   readonly recovers: boolean;
   readonly signal: AbortSignal;
 }
 
 /** Reads one version at a time, so that it loads the cluster no more than a single client does. */
-class Pass {
+class VerifyPass {
   private readonly context: OperatorContext;
-  private readonly options: PassOptions;
+  private readonly options: VerifyOptions;
   private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
   /** The findings that are not sent yet, which are at most one page. */
   private readonly findings: Finding[] = [];
 
-  constructor(context: OperatorContext, options: PassOptions) {
+  constructor(context: OperatorContext, options: VerifyOptions) {
     this.context = context;
     this.options = options;
   }

@@ -5,13 +5,13 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import type { RestoreOptions } from "../restore.ts";
-import { readSnapshot, type Saved, type SavedBlob, type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
+import { readSnapshot, type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
 import { findSnapshot } from "../snapshots/find-snapshot.ts";
 import { weightOfSize } from "../transfer-weight.ts";
+import { ExportDatabase } from "./export-database.ts";
 import { inTheWay, OutputFolder } from "./output-folder.ts";
-import { Paths } from "./paths.ts";
-import { SavedContent, type Source } from "./saved-content.ts";
-import { Scratch } from "./scratch.ts";
+import { ExportPaths } from "./paths.ts";
+import { type ContentSource, SavedContent } from "./saved-content.ts";
 
 const CONCURRENCY = 32;
 const BLOBS_FOLDER = "_blobs";
@@ -27,8 +27,8 @@ export type ExportResult = { readonly snapshot: string } & Record<Outcome | "esc
 
 type Outcome = "restored" | "unchanged" | "problems";
 
-interface Item {
-  readonly saved: SavedBucket | SavedFile | SavedBlob;
+interface ExportItem {
+  readonly saved: SavedBucket | SavedObject | SavedBlob;
   /** The name to report and to select by, which is `bucket/key` for an object. */
   readonly name: string;
   readonly path: readonly string[];
@@ -38,7 +38,7 @@ interface Item {
 /** Writes the current objects of a snapshot as ordinary files. Needs no node, and may be killed and repeated. */
 export async function exportSnapshot(options: ExportOptions): Promise<ExportResult> {
   const { target, keyring, snapshot: wanted = "", place, onNote = () => undefined } = options;
-  const scratch = new Scratch();
+  const scratch = new ExportDatabase();
   const folder = new OutputFolder(options.to);
   const counts = { restored: 0, unchanged: 0, escaped: 0, problems: 0 };
   const onDamaged = (problem: string) => {
@@ -61,9 +61,10 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
         `${snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
       );
     if (!options.onPlanned) await folder.prepare();
-    const items = itemsIn(scratch, new Paths(scratch.claim, folder.limits), options);
-    const work = async (item: Item) => ({ ...item, outcome: await exportItem(item, folder, source, options) });
-    const weightOf = ({ saved }: Item) => weightOfSize("file" in saved ? sizeOf(saved) : Number.POSITIVE_INFINITY);
+    const items = itemsIn(scratch, new ExportPaths(scratch.claim, folder.limits), options);
+    const work = async (item: ExportItem) => ({ ...item, outcome: await exportItem(item, folder, source, options) });
+    const weightOf = ({ saved }: ExportItem) =>
+      weightOfSize("file" in saved ? sizeOf(saved) : Number.POSITIVE_INFINITY);
     for await (const { saved, name, path, isFolder, outcome } of inOrder(items, CONCURRENCY, work, weightOf)) {
       if (outcome === "problems" || !("settings" in saved)) counts[outcome]++;
       options.onProgress?.(bytes);
@@ -95,7 +96,7 @@ function hasChosen(lines: Iterable<Saved>, options: ExportOptions): boolean {
 }
 
 /** Objects that are not chosen claim their paths too, so that exports of several prefixes fit into one folder. */
-function* itemsIn(scratch: Scratch, paths: Paths, options: ExportOptions): Generator<Item> {
+function* itemsIn(scratch: ExportDatabase, paths: ExportPaths, options: ExportOptions): Generator<ExportItem> {
   for (const saved of scratch.lines()) if ("file" in saved) paths.foldersOf(saved.file.bucket, saved.file.name);
   for (const saved of scratch.lines()) {
     const item = itemOf(saved, paths);
@@ -103,7 +104,7 @@ function* itemsIn(scratch: Scratch, paths: Paths, options: ExportOptions): Gener
   }
 }
 
-function itemOf(saved: Saved, paths: Paths): Item | null {
+function itemOf(saved: Saved, paths: ExportPaths): ExportItem | null {
   const name = nameOf(saved);
   if ("blob" in saved) return { saved, name, path: [BLOBS_FOLDER, saved.blob], isFolder: false };
   if ("settings" in saved) return { saved, name, path: paths.foldersOf(saved.bucket, ""), isFolder: true };
@@ -114,9 +115,9 @@ function itemOf(saved: Saved, paths: Paths): Item | null {
 
 /** Writes one item, or reports why it can't. Rejects only if the whole target fails. */
 async function exportItem(
-  { saved, name, path, isFolder }: Item,
+  { saved, name, path, isFolder }: ExportItem,
   folder: OutputFolder,
-  source: Source,
+  source: ContentSource,
   { onPlanned, onProblem }: ExportOptions,
 ): Promise<Outcome> {
   try {

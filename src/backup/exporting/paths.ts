@@ -12,17 +12,17 @@ export interface FileSystemLimits {
 }
 
 /** Reserves a path for the first owner that asks for it, and returns whether that is `owner`. */
-export type Claim = (place: string, owner: string) => boolean;
+export type ClaimPath = (path: string, owner: string) => boolean;
 
 /**
  * Gives each object key its own path. A name that doesn't fit gets a mark with its hash. So does a name that
  * has such a mark already, which is why no key can take the path of another.
  */
-export class Paths {
-  private readonly claim: Claim;
+export class ExportPaths {
+  private readonly claim: ClaimPath;
   private readonly limits: FileSystemLimits;
 
-  constructor(claim: Claim, limits: FileSystemLimits) {
+  constructor(claim: ClaimPath, limits: FileSystemLimits) {
     this.claim = claim;
     this.limits = limits;
   }

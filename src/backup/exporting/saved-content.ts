@@ -5,11 +5,11 @@ import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { type Cipher, plainSize } from "../../replica/cipher.ts";
 import { contentAt, contentPath, readContent } from "../contents.ts";
-import type { SavedBlob, SavedFile } from "../snapshot.ts";
+import type { SavedBlob, SavedObject } from "../snapshot.ts";
 import { paced, type Rate } from "../streams/paced.ts";
 import type { Target } from "../target.ts";
 
-export interface Source {
+export interface ContentSource {
   readonly target: Target;
   readonly keyring: Keyring;
   readonly rate: Rate;
@@ -24,12 +24,12 @@ interface Part {
 
 /** The plaintext of an object or blob in a backup. */
 export class SavedContent {
-  private readonly source: Source;
+  private readonly source: ContentSource;
   private readonly parts: readonly Part[];
   private readonly cipher: Cipher | undefined;
 
   /** Throws if its encryption key is missing. */
-  constructor(source: Source, saved: SavedFile | SavedBlob) {
+  constructor(source: ContentSource, saved: SavedObject | SavedBlob) {
     this.source = source;
     this.cipher =
       "file" in saved && saved.file.encryption ? cipherOf(saved.file.encryption.key, source.keyring) : undefined;

@@ -1,19 +1,19 @@
 /** Compares a saved object with the cluster's current version. */
-import { type SavedFile, sizeOf } from "../snapshot.ts";
-import type { ListedFile } from "./current-files.ts";
+import { type SavedObject, sizeOf } from "../snapshot.ts";
+import type { ListedObject } from "./listed-objects.ts";
 
 /** Re-encryption keeps the version and its plaintext, but changes the stored size and hashes. */
-export function isReencrypted(saved: SavedFile, { id, details }: ListedFile): boolean {
+export function isReencrypted(saved: SavedObject, { id, details }: ListedObject): boolean {
   return saved.id === id && details.rewrite !== undefined;
 }
 
 /** A multipart object has no SHA-1, so its ETag is compared instead. */
-export function hasSameBytes(saved: SavedFile, { sizeBytes, details }: ListedFile): boolean {
+export function hasSameBytes(saved: SavedObject, { sizeBytes, details }: ListedObject): boolean {
   const { sha1, etag } = saved.file;
   return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
 }
 
-export function isSame(saved: SavedFile, current: ListedFile): boolean {
+export function isSame(saved: SavedObject, current: ListedObject): boolean {
   const { file } = saved;
   const { details, expiresMs } = current;
   const attributesOf = ({ type, modifiedMs, headers, metadata, acl, tags }: typeof file | typeof details) =>

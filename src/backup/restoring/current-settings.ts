@@ -7,11 +7,11 @@ import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
-import { type SavedBucket, type SavedFile, sizeOf } from "../snapshot.ts";
+import { type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
 
 const STRICTER = "gets the stricter of its present and its saved access settings";
 
-interface Bucket {
+interface BucketState {
   settings: BucketSettings;
   readonly hasSettings: boolean;
   bytes: number;
@@ -20,7 +20,7 @@ interface Bucket {
   oldest: { readonly name: string; readonly modifiedMs: number } | null;
 }
 
-export interface Choice {
+export interface SettingsRestoreOptions {
   readonly replace: boolean;
   /** Only a prefix or one object is restored, so the bucket gets only the saved restrictions. */
   readonly isPartial?: boolean;
@@ -35,7 +35,7 @@ export class CurrentSettings {
   readonly policies = new Set<string>();
   /** See `MinioOrigin`. */
   isFromMinio = false;
-  private readonly buckets = new Map<string, Bucket>();
+  private readonly buckets = new Map<string, BucketState>();
 
   static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
     const current = new CurrentSettings();
@@ -66,14 +66,14 @@ export class CurrentSettings {
    * Returns the settings that the bucket must get, or null. They never delete objects of the cluster at once. Throws
    * BAD_REQUEST if the two bucket policies can't be combined.
    */
-  choose(saved: SavedBucket, choice: Choice): BucketSettings | null {
-    const { replace, isPartial, onNote } = choice;
+  choose(saved: SavedBucket, options: SettingsRestoreOptions): BucketSettings | null {
+    const { replace, isPartial, onNote } = options;
     const bucket = this.of(saved.bucket);
     const now = bucket.settings;
     const next = withHistoryOf(now, { ...DEFAULTS, ...saved.settings });
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
     if (isDeepStrictEqual(now, next)) return null;
-    if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, choice);
+    if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, options);
 
     const isRecreated = !bucket.hasSettings || now.createdMs !== next.createdMs;
     const awaitsSettings = !isPartial && isBare(now) && (isRecreated || hasOnlyRestrictionsOf(saved.bucket, now, next));
@@ -82,7 +82,7 @@ export class CurrentSettings {
       const own = bucket.hasVersions ? now : withGrantsOf(next, now);
       const access = strictest(saved.bucket, next, own);
       if (!haveSameAccess(access, next)) onNote(`${saved.bucket} ${STRICTER}; --replace restores the saved ones`);
-      return this.withoutDeletions(saved.bucket, { ...next, ...access }, choice);
+      return this.withoutDeletions(saved.bucket, { ...next, ...access }, options);
     }
     if (!isPartial)
       onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
@@ -110,7 +110,11 @@ export class CurrentSettings {
    * Leaves out a saved `ttl`, size limit or lifecycle rule that could delete what the bucket holds now. Those objects
    * may be in no backup, so the operator must apply such a setting by hand.
    */
-  private withoutDeletions(name: string, wanted: BucketSettings, { nowMs, onNote }: Choice): BucketSettings {
+  private withoutDeletions(
+    name: string,
+    wanted: BucketSettings,
+    { nowMs, onNote }: SettingsRestoreOptions,
+  ): BucketSettings {
     const bucket = this.of(name);
     const next = { ...wanted };
     const { settings: now, oldest } = bucket;
@@ -133,12 +137,16 @@ export class CurrentSettings {
   }
 
   /** Returns when an object expires by its own expiry or the bucket's `ttl`, or infinity if it never does. */
-  expiryOf({ bucket, expiresMs, modifiedMs }: Pick<SavedFile["file"], "bucket" | "expiresMs" | "modifiedMs">): number {
+  expiryOf({
+    bucket,
+    expiresMs,
+    modifiedMs,
+  }: Pick<SavedObject["file"], "bucket" | "expiresMs" | "modifiedMs">): number {
     return expiresMs ?? modifiedMs + 1_000 * (this.of(bucket).settings.ttlSeconds ?? Number.POSITIVE_INFINITY);
   }
 
   /** Like `expiryOf`, but includes lifecycle rules. Under those, an object stays visible until a worker deletes it. */
-  endOf(saved: SavedFile): number {
+  endOf(saved: SavedObject): number {
     const { file } = saved;
     const { etag: _etag, checksums: _checksums, ...kept } = file;
     const details: ObjectDetails = { ...kept, parts: [] };
@@ -147,7 +155,7 @@ export class CurrentSettings {
     return Math.min(this.expiryOf(file), due?.atMs ?? Number.POSITIVE_INFINITY);
   }
 
-  private of(name: string): Bucket {
+  private of(name: string): BucketState {
     const bucket = this.buckets.get(name) ?? { settings: DEFAULTS, hasSettings: false, bytes: 0, oldest: null };
     this.buckets.set(name, bucket);
     return bucket;

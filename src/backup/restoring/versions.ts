@@ -4,88 +4,90 @@ import { compareOrders, stemOf } from "../../metadata/store/order.ts";
 import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
 import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
 import { hashesIn } from "../keep.ts";
-import type { Saved, SavedFile, SavedOld } from "../snapshot.ts";
-import type { ListedFile } from "./current-files.ts";
+import type { Saved, SavedNoncurrent, SavedObject } from "../snapshot.ts";
+import type { ListedObject } from "./listed-objects.ts";
 
 export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
 
-type SavedVersion = Required<SavedFile> | SavedOld;
+type SavedVersion = Required<SavedObject> | SavedNoncurrent;
 
 /** The snapshot's lines for one object key in a versioned bucket, the latest first. */
-export interface SavedName {
+export interface SavedHistory {
   readonly bucket: string;
   readonly name: string;
   readonly lines: SavedVersion[];
 }
 
 /** Groups the lines of each versioned object, and passes all other lines through. */
-export async function* byName(snapshot: AsyncIterable<Saved>): AsyncGenerator<Exclude<Saved, SavedOld> | SavedName> {
-  let open: SavedName | undefined;
+export async function* groupedByObject(
+  snapshot: AsyncIterable<Saved>,
+): AsyncGenerator<Exclude<Saved, SavedNoncurrent> | SavedHistory> {
+  let open: SavedHistory | undefined;
   for await (const saved of snapshot) {
     const line = "version" in saved ? (saved as SavedVersion) : undefined;
-    const place = line && ("old" in line ? line.old : line.file);
-    if (open && (open.bucket !== place?.bucket || open.name !== place.name)) {
+    const location = line && ("old" in line ? line.old : line.file);
+    if (open && (open.bucket !== location?.bucket || open.name !== location.name)) {
       yield open;
       open = undefined;
     }
-    if (line && place) {
-      open ??= { bucket: place.bucket, name: place.name, lines: [] };
+    if (line && location) {
+      open ??= { bucket: location.bucket, name: location.name, lines: [] };
       open.lines.push(line);
-    } else yield saved as Exclude<Saved, SavedOld>;
+    } else yield saved as Exclude<Saved, SavedNoncurrent>;
   }
   if (open) yield open;
 }
 
 /** The cluster's versions of one object key, the latest first. */
-export interface ListedName {
+export interface ListedHistory {
   readonly bucket: string;
   readonly name: string;
-  readonly versions: ListedFile[];
+  readonly versions: ListedObject[];
 }
 
-/** Groups the cluster's listing into one line for each object key, for `CurrentFiles`. */
-export async function* listedNames(lines: AsyncIterable<BackupLine>): AsyncGenerator<{ file: ListedName }> {
-  let file: ListedName | undefined;
+/** Groups the cluster's listing into one line for each object key, for `ListingCursor`. */
+export async function* listedHistories(lines: AsyncIterable<BackupLine>): AsyncGenerator<{ file: ListedHistory }> {
+  let object: ListedHistory | undefined;
   for await (const line of lines) {
     const version = "old" in line ? line.old : "file" in line && line.file;
     if (!version) continue;
-    if (file?.bucket !== version.bucket || file.name !== version.name) {
-      if (file) yield { file };
-      file = { bucket: version.bucket, name: version.name, versions: [] };
+    if (object?.bucket !== version.bucket || object.name !== version.name) {
+      if (object) yield { file: object };
+      object = { bucket: version.bucket, name: version.name, versions: [] };
     }
-    file.versions.push(version);
+    object.versions.push(version);
   }
-  if (file) yield { file };
+  if (object) yield { file: object };
 }
 
 /** The versions that an object has in the cluster before the restore. */
 export class PresentVersions {
   private readonly ids: ReadonlyMap<string, string>;
-  private readonly latest: ListedFile | undefined;
+  private readonly latest: ListedObject | undefined;
   private readonly hasNull: boolean;
 
-  constructor(versions: readonly ListedFile[] = []) {
+  constructor(versions: readonly ListedObject[] = []) {
     this.ids = new Map(versions.map(({ id }) => [stemOf(id), id]));
     this.latest = versions[0];
     this.hasNull = versions.some(({ details }) => !details.isVersioned);
   }
 
   /** Returns the id that a saved version has in the cluster, if it is there. */
-  idOf({ id }: Pick<SavedOld, "id">): string | undefined {
+  idOf({ id }: Pick<SavedNoncurrent, "id">): string | undefined {
     return this.ids.get(stemOf(id));
   }
 
-  isLatest(saved: Pick<SavedOld, "id">): boolean {
+  isLatest(saved: Pick<SavedNoncurrent, "id">): boolean {
     return this.latest !== undefined && this.latest.id === this.idOf(saved);
   }
 
   /** Whether the cluster's null version excludes the saved one. An object can have only one. */
-  supersede({ version }: Pick<SavedOld, "version">): boolean {
+  supersede({ version }: Pick<SavedNoncurrent, "version">): boolean {
     return this.hasNull && !version.isVersioned;
   }
 
   /** Whether the saved version would become the object's latest one. */
-  areBelow({ id, version }: Pick<SavedOld, "id" | "version">): boolean {
+  areBelow({ id, version }: Pick<SavedNoncurrent, "id" | "version">): boolean {
     const { latest } = this;
     if (!latest) return true;
     const saved = { id, publication: decodePublication(id, version) };
@@ -99,7 +101,7 @@ export interface VersionsRestore {
   readonly settings: Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle">;
   /** Whether a delete marker may become the latest version. */
   readonly mayHide: boolean;
-  readonly isExpired: (file: SavedFile) => boolean;
+  readonly isExpired: (object: SavedObject) => boolean;
   /** Whether the bytes of a version are lost. */
   readonly isLost: (id: string) => boolean;
   /** Called with the missing bucket setting if versions or locks must be left out. */
@@ -108,14 +110,14 @@ export interface VersionsRestore {
    * Decides as in an unversioned bucket whether the saved object must become current, and if so adds it as a new
    * version.
    */
-  readonly restoreCurrent: (saved: SavedFile, isPlaced?: boolean) => Promise<Outcome>;
+  readonly restoreCurrent: (saved: SavedObject, isPlaced?: boolean) => Promise<Outcome>;
   readonly send: (line: RestoreLine, hashes: readonly string[], id: string) => Promise<Outcome>;
   /** Sends a line again without counting it. Does nothing in a dry run. */
   readonly sendAgain: (line: RestoreLine) => Promise<unknown>;
 }
 
 /** Restores the latest version first, so that readers never get an overwritten or deleted one meanwhile. */
-export async function restoreVersions({ lines }: SavedName, restoring: VersionsRestore): Promise<Outcome[]> {
+export async function restoreVersions({ lines }: SavedHistory, restoring: VersionsRestore): Promise<Outcome[]> {
   const { present, settings, mayHide, onUnfit, restoreCurrent, send } = restoring;
   const latest = lines[0] as SavedVersion;
   const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
@@ -135,7 +137,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);
-    const hidesFile = "marker" in line && !mayHide && !hasRestoredLater && present.areBelow(saved);
+    const hidesObject = "marker" in line && !mayHide && !hasRestoredLater && present.areBelow(saved);
     const id = present.idOf(saved);
     if (id !== undefined && restoring.isLost(id)) {
       outcomes.push(await send({ lost: id, ...("file" in line && { saved: line.file }) }, hashesIn(saved), saved.id));
@@ -143,7 +145,7 @@ export async function restoreVersions({ lines }: SavedName, restoring: VersionsR
       continue;
     }
     if (id !== undefined) outcomes.push("unchanged");
-    else if (hidesFile || present.supersede(saved)) outcomes.push("newer");
+    else if (hidesObject || present.supersede(saved)) outcomes.push("newer");
     else outcomes.push(await send(cover && "file" in line ? { ...line, cover } : line, hashesIn(saved), saved.id));
     if (saved === latest && "marker" in line && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
     hasRestoredLater ||= outcomes.at(-1) === "restored";
@@ -160,7 +162,7 @@ interface RestoredHistory {
 
 /** Once the history is back, makes the latest saved version take effect where it should. Returns the final outcomes. */
 async function finishLatest(
-  lines: SavedName["lines"],
+  lines: SavedHistory["lines"],
   { outcomes, isRepaired }: RestoredHistory,
   restoring: VersionsRestore,
 ): Promise<Outcome[]> {
@@ -182,7 +184,7 @@ async function finishLatest(
   return [await restoreCurrent(latest, isPlaced), ...others];
 }
 
-export function restoredFormOf({ file, contents, version }: SavedFile): RestoredObject {
+export function restoredFormOf({ file, contents, version }: SavedObject): RestoredObject {
   const { retention, legalHold } = version ?? {};
   return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
 }

@@ -6,7 +6,7 @@ import type { Target } from "../target.ts";
 const CONCURRENCY = 8;
 
 /** A snapshot, as its first lines describe it. */
-export interface Entry extends Partial<Header> {
+export interface CatalogEntry extends Partial<Header> {
   readonly name: string;
   readonly number: number;
   /** The cluster's id. It is empty for snapshots of version 0.2, and for the later ones of their cluster. */
@@ -21,11 +21,11 @@ export interface Entry extends Partial<Header> {
  * Returns all snapshots in the order in which they were made, whatever the clocks said. Leaves out
  * files of other programs, and calls `onForeign` for each.
  */
-export async function readCatalog(target: Target, onForeign?: (text: string) => void): Promise<Entry[]> {
-  const entries: Entry[] = [];
+export async function readCatalog(target: Target, onForeign?: (text: string) => void): Promise<CatalogEntry[]> {
+  const entries: CatalogEntry[] = [];
   for await (const entry of inOrder(await listSnapshots(target), CONCURRENCY, (name) => entryOf(target, name))) {
     if (!entry) continue;
-    if (entry.error?.code === "CORRUPT" && !hasOwnName(entry)) {
+    if (entry.error?.code === "CORRUPT" && !hasGeneratedName(entry)) {
       onForeign?.(`ignored ${snapshotPath(entry.name)}: it is no snapshot`);
     } else if (entry.error) {
       // An unreadable snapshot has no known number, so it stays behind the one that precedes it by name.
@@ -34,28 +34,28 @@ export async function readCatalog(target: Target, onForeign?: (text: string) => 
       entries.push(entry);
     }
   }
-  return entries.sort((a, b) => Number(hasOwnName(a)) - Number(hasOwnName(b)) || a.number - b.number);
+  return entries.sort((a, b) => Number(hasGeneratedName(a)) - Number(hasGeneratedName(b)) || a.number - b.number);
 }
 
 /** False for a snapshot that a person has copied or renamed. */
-export function hasOwnName({ name }: Pick<Entry, "name">): boolean {
+export function hasGeneratedName({ name }: Pick<CatalogEntry, "name">): boolean {
   return Number.isFinite(snapshotMs(name));
 }
 
 /** Returns the `cluster` of the snapshots that were made while it had one of these volumes. */
-export function clusterWith(volumes: readonly string[], entries: readonly Entry[]): string | undefined {
+export function clusterWith(volumes: readonly string[], entries: readonly CatalogEntry[]): string | undefined {
   return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
 }
 
 /** Returns the snapshots of the same cluster before `last`, back to the last one at which a person accepted a loss. */
-export function sinceAccepted(last: Entry, entries: readonly Entry[]): Entry[] {
+export function sinceAccepted(last: CatalogEntry, entries: readonly CatalogEntry[]): CatalogEntry[] {
   const own = entries.slice(0, entries.indexOf(last) + 1).filter((entry) => entry.cluster === last.cluster);
   const acceptedAt = own.findLastIndex(({ accepted }) => accepted);
   return own.slice(Math.max(0, acceptedAt), -1);
 }
 
 /** Returns null if a removal has deleted the snapshot since it was listed. */
-async function entryOf(target: Target, name: string): Promise<Entry | null> {
+async function entryOf(target: Target, name: string): Promise<CatalogEntry | null> {
   const unknown = { number: 0, cluster: "" };
   try {
     return { ...unknown, ...(await readBeginning(target, name)), name };

@@ -3,8 +3,8 @@ import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
-import { CurrentFiles } from "../restoring/current-files.ts";
-import { type Saved, type SavedFile, sizeOf } from "../snapshot.ts";
+import { ListingCursor } from "../restoring/listed-objects.ts";
+import { type Saved, type SavedObject, sizeOf } from "../snapshot.ts";
 
 /** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
@@ -33,8 +33,8 @@ export class Totals {
     if ("old" in saved) this.old++;
     const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
     if (this.old > 0 || isVersioned || retention || legalHold) this.hasVersions = true;
-    const file = "file" in saved ? saved.file : "old" in saved && "sha1" in saved.old ? saved.old : null;
-    if (file?.encryption) this.encryptionKeys.add(file.encryption.key);
+    const object = "file" in saved ? saved.file : "old" in saved && "sha1" in saved.old ? saved.old : null;
+    if (object?.encryption) this.encryptionKeys.add(object.encryption.key);
     if (!("file" in saved)) return;
     this.files++;
     this.bytes += sizeOf(saved);
@@ -61,7 +61,7 @@ export interface Comparison {
 
 /** Compares by object key, so that new objects hide no loss. Objects that have expired or were evicted do not count. */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
-  const current = new CurrentFiles(versionsIn(now.lines));
+  const current = new ListingCursor(versionsIn(now.lines));
   const settings = new Map<string, BucketSettings>();
   const losses = new Losses();
   const changes = new Losses();
@@ -89,7 +89,7 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
 }
 
 /** Whether expiry, cache eviction or a lifecycle rule would explain that an object is missing. */
-function mayBeGoneByDesign(saved: SavedFile, settings: BucketSettings | undefined, now: NewSnapshot): boolean {
+function mayBeGoneByDesign(saved: SavedObject, settings: BucketSettings | undefined, now: NewSnapshot): boolean {
   const { bucket, expiresMs, modifiedMs } = saved.file;
   const { ttlSeconds, maxBytes, lifecycle } = settings ?? {};
   const expiryMs = expiresMs ?? modifiedMs + 1_000 * (ttlSeconds ?? Number.POSITIVE_INFINITY);

@@ -1,11 +1,11 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import type { Target } from "../target.ts";
-import { clusterWith, type Entry, hasOwnName, readCatalog, sinceAccepted } from "./catalog.ts";
+import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, sinceAccepted } from "./catalog.ts";
 
 const SHOWN_COUNT = 20;
 
-export interface Search<T> {
+export interface SnapshotQuery<T> {
   /** The name of the wanted snapshot, or its beginning. The empty text matches all. */
   readonly wanted: string;
   /** The volume ids of the cluster that is restored, which identify its own snapshots. */
@@ -21,25 +21,25 @@ export interface Search<T> {
  * Chooses the snapshot to restore. Rejects with NOT_FOUND or CORRUPT, and with PRECONDITION_FAILED if only
  * a person can choose.
  */
-export async function findSnapshot<T>(target: Target, search: Search<T>): Promise<{ name: string; lines: T }> {
+export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<{ name: string; lines: T }> {
   const catalog = await readCatalog(target);
-  const ownCluster = clusterWith(search.volumes, catalog);
-  let candidates = matchingName(catalog, search.wanted);
+  const ownCluster = clusterWith(query.volumes, catalog);
+  let candidates = matchingName(catalog, query.wanted);
   while (candidates.length > 0) {
     const entry = nextToTry(candidates, ownCluster);
     try {
       if (entry.error) throw entry.error;
-      const lines = await search.read(entry.name);
+      const lines = await query.read(entry.name);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
-        search.onNote("skipped later snapshots without objects; --snapshot names one");
+        query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
-      noteCaveats(entry, catalog, ownCluster, search);
+      noteCaveats(entry, catalog, ownCluster, query);
       return { name: entry.name, lines };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       if (!hasCode(error, "CORRUPT") || candidates.length === 1) throw error;
-      search.onDamaged(error.message);
+      query.onDamaged(error.message);
       candidates = candidates.filter((candidate) => candidate !== entry);
     }
   }
@@ -48,11 +48,11 @@ export async function findSnapshot<T>(target: Target, search: Search<T>): Promis
 }
 
 /** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
-function matchingName(catalog: readonly Entry[], wanted: string): Entry[] {
+function matchingName(catalog: readonly CatalogEntry[], wanted: string): CatalogEntry[] {
   const exact = catalog.filter(({ name }) => name === wanted);
   if (exact.length > 0) return exact;
   const matches = catalog.filter(({ name }) => name.startsWith(wanted));
-  const originals = matches.filter(hasOwnName);
+  const originals = matches.filter(hasGeneratedName);
   return originals.length > 0 ? originals : matches;
 }
 
@@ -60,24 +60,24 @@ function matchingName(catalog: readonly Entry[], wanted: string): Entry[] {
  * Returns the best candidate, unless a later one is unreadable. That one might have been the right choice, so it is
  * returned first: its error must reach the operator before older data is restored.
  */
-function nextToTry(candidates: readonly Entry[], ownCluster: string | undefined): Entry {
-  const newest = candidates.at(-1) as Entry;
+function nextToTry(candidates: readonly CatalogEntry[], ownCluster: string | undefined): CatalogEntry {
+  const newest = candidates.at(-1) as CatalogEntry;
   if (newest.error) return newest;
   const best = chooseAmongNonEmpty(candidates, ownCluster) ?? newest;
   const unreadable = laterThan(best, candidates).findLast(({ error }) => error);
   return unreadable ?? best;
 }
 
-function laterThan(entry: Entry, entries: readonly Entry[]): Entry[] {
+function laterThan(entry: CatalogEntry, entries: readonly CatalogEntry[]): CatalogEntry[] {
   return entries.slice(entries.indexOf(entry) + 1);
 }
 
 /** Tells the operator why the chosen snapshot may not have everything that they expect. */
 function noteCaveats(
-  chosen: Entry,
-  catalog: readonly Entry[],
+  chosen: CatalogEntry,
+  catalog: readonly CatalogEntry[],
   ownCluster: string | undefined,
-  { wanted, volumes, onNote }: Search<unknown>,
+  { wanted, volumes, onNote }: SnapshotQuery<unknown>,
 ): void {
   const areVolumesKnown = Boolean(chosen.volumes?.length) && volumes.length > 0;
   if (areVolumesKnown && chosen.cluster !== ownCluster) {
@@ -94,8 +94,8 @@ function noteCaveats(
 }
 
 /** Returns the snapshot with more objects and blobs. If either has no totals, as in version 0.2, returns `a`. */
-function fuller(a: Entry, b: Entry): Entry {
-  const countOf = ({ files = Number.NaN, blobs = 0 }: Entry) => files + blobs;
+function fuller(a: CatalogEntry, b: CatalogEntry): CatalogEntry {
+  const countOf = ({ files = Number.NaN, blobs = 0 }: CatalogEntry) => files + blobs;
   return countOf(b) > countOf(a) ? b : a;
 }
 
@@ -105,7 +105,10 @@ function fuller(a: Entry, b: Entry): Entry {
  * Scheduled backups keep running after a loss, so the newest snapshot may record the loss rather than the data. Only
  * the operator knows whether a shrunk snapshot or its predecessor is wanted, or which of several clusters.
  */
-function chooseAmongNonEmpty(candidates: readonly Entry[], ownCluster: string | undefined): Entry | undefined {
+function chooseAmongNonEmpty(
+  candidates: readonly CatalogEntry[],
+  ownCluster: string | undefined,
+): CatalogEntry | undefined {
   const nonEmpty = candidates.filter(({ isEmpty, error }) => !isEmpty && !error);
   // A cluster whose snapshots have all shrunk may be the replacement for any of the other clusters.
   const isEstablished = candidates.some(({ cluster, shrunk }) => cluster === ownCluster && !shrunk);
@@ -118,7 +121,7 @@ function chooseAmongNonEmpty(candidates: readonly Entry[], ownCluster: string | 
     beforeLoss.length > 0
       ? "the last snapshot lacks many objects of an earlier one"
       : "several clusters use this target";
-  const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${described(entry, ownCluster)}`);
+  const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${describeSnapshot(entry, ownCluster)}`);
   throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
 }
 
@@ -126,17 +129,17 @@ function chooseAmongNonEmpty(candidates: readonly Entry[], ownCluster: string | 
  * Returns the newest snapshot of the preferred cluster. If that has none, returns the newest of each cluster, except
  * those from which a later cluster was restored.
  */
-function newestByCluster(entries: readonly Entry[], preferredCluster: string | undefined): Entry[] {
+function newestByCluster(entries: readonly CatalogEntry[], preferredCluster: string | undefined): CatalogEntry[] {
   const preferred = entries.findLast(({ cluster }) => cluster === preferredCluster);
   if (preferred) return [preferred];
-  const byCluster = new Map<string, Entry>();
+  const byCluster = new Map<string, CatalogEntry>();
   for (const entry of entries) byCluster.set(entry.cluster, entry);
   const newest = [...byCluster.values()];
   const continued = new Set(newest.map(({ origin }) => origin));
   return newest.filter(({ name }) => !continued.has(name));
 }
 
-function described({ files, bytes = 0, cluster }: Entry, own: string | undefined): string {
+function describeSnapshot({ files, bytes = 0, cluster }: CatalogEntry, own: string | undefined): string {
   if (files === undefined) return "made by version 0.2";
   const whose = cluster === own ? "this cluster" : "another cluster, or lost disks";
   return `${formatCount(files, "file")}, ${formatBytes(bytes)}, from ${whose}`;

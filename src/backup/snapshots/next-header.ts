@@ -2,7 +2,7 @@ import { hasCode } from "../../core/errors.ts";
 import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { clusterWith, type Entry, hasOwnName } from "./catalog.ts";
+import { type CatalogEntry, clusterWith, hasGeneratedName } from "./catalog.ts";
 import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
 
 export interface NextSnapshot extends NewSnapshot {
@@ -16,7 +16,11 @@ export interface NextSnapshot extends NewSnapshot {
  * Finds the cluster and the predecessor of a new snapshot, and whether it has shrunk. The predecessor is
  * the cluster's last snapshot that has not shrunk. New nodes have none, and take that of another cluster.
  */
-export async function nextHeader(target: Target, catalog: readonly Entry[], next: NextSnapshot): Promise<Header> {
+export async function nextHeader(
+  target: Target,
+  catalog: readonly CatalogEntry[],
+  next: NextSnapshot,
+): Promise<Header> {
   const { volumes, totals, isAccepted } = next;
   const known = clusterWith(volumes, catalog);
   const found = await compareWithPredecessor(target, catalog, known, next);
@@ -44,16 +48,16 @@ export async function nextHeader(target: Target, catalog: readonly Entry[], next
 }
 
 interface PredecessorComparison extends Comparison {
-  readonly previous: Entry;
+  readonly previous: CatalogEntry;
 }
 
 function compareWithPredecessor(
   target: Target,
-  catalog: readonly Entry[],
+  catalog: readonly CatalogEntry[],
   ownCluster: string | undefined,
   next: NewSnapshot,
 ): Promise<PredecessorComparison | null> {
-  const usable = catalog.filter((entry) => hasOwnName(entry) && !entry.error && !entry.shrunk);
+  const usable = catalog.filter((entry) => hasGeneratedName(entry) && !entry.error && !entry.shrunk);
   const own = usable.filter(({ cluster }) => cluster === ownCluster);
   if (own.length > 0) return compareWithOwn(target, own, next);
   const nonEmpty = usable.filter(({ isEmpty }) => !isEmpty);
@@ -64,7 +68,7 @@ function compareWithPredecessor(
  * Whether the new snapshot counts as shrunk. The threshold is stricter for a new cluster, and after a loss: a restore
  * may be half done then, and its next run must still find the snapshot from before the loss.
  */
-function showsLoss(comparison: PredecessorComparison, cluster: string, catalog: readonly Entry[]): boolean {
+function showsLoss(comparison: PredecessorComparison, cluster: string, catalog: readonly CatalogEntry[]): boolean {
   const isNewCluster = comparison.previous.cluster !== cluster;
   if (isNewCluster) return comparison.isIncomplete || comparison.isUnlike;
   const lastOwn = catalog.findLast((entry) => entry.cluster === cluster && !entry.error);
@@ -72,7 +76,7 @@ function showsLoss(comparison: PredecessorComparison, cluster: string, catalog: 
 }
 
 /** A partial snapshot can reveal a loss, but must not hide one that the last complete snapshot reveals. */
-async function compareWithOwn(target: Target, own: readonly Entry[], next: NewSnapshot) {
+async function compareWithOwn(target: Target, own: readonly CatalogEntry[], next: NewSnapshot) {
   const last = await compareWithLast(target, own, next);
   if (!last?.previous.partial) return last;
   const completeOnes = own.filter(({ partial }) => !partial);
@@ -83,7 +87,7 @@ async function compareWithOwn(target: Target, own: readonly Entry[], next: NewSn
 }
 
 /** Compares with the newest of the snapshots that is intact. Returns null if none is. */
-async function compareWithLast(target: Target, entries: readonly Entry[], next: NewSnapshot) {
+async function compareWithLast(target: Target, entries: readonly CatalogEntry[], next: NewSnapshot) {
   for (const previous of entries.toReversed()) {
     try {
       for await (const _line of readSnapshot(target, previous.name)); // verifies the checksum before any line is used

@@ -4,7 +4,7 @@ import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { INVALID, problemNotice, type Rejection } from "../controls.ts";
 import { type BucketSummary, bucketBadges } from "./badges.ts";
-import { heading, query } from "./files-page.ts";
+import { heading, query } from "./objects-page.ts";
 
 interface ListedBucket extends BucketTotals {
   /** Null if the viewer may not see the settings. */

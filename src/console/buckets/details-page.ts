@@ -10,21 +10,21 @@ import type { FoundReplicas } from "../../serving/blobs.ts";
 import { objectBadge } from "../access-table.ts";
 import { input, problemNotice, type Rejection, select, tagFields, tagInputs } from "../controls.ts";
 import { time } from "../time.ts";
-import { crumbs, replicaTable } from "./files-page.ts";
 import {
   detailsPath,
-  type FileHistory,
   historySection,
   lockText,
+  type ObjectHistory,
   VERSION_ACTIONS,
   versionForm,
 } from "./history-page.ts";
 import { RETENTION_LABELS } from "./history-settings.ts";
+import { crumbs, replicaTable } from "./objects-page.ts";
 
-export const FILE_ACTIONS = ["public", "private", "copy", "move", "restore", "tags", ...VERSION_ACTIONS] as const;
-export type FileAction = (typeof FILE_ACTIONS)[number];
+export const OBJECT_ACTIONS = ["public", "private", "copy", "move", "restore", "tags", ...VERSION_ACTIONS] as const;
+export type ObjectAction = (typeof OBJECT_ACTIONS)[number];
 
-const DONE: Readonly<Record<FileAction, string>> = {
+const DONE: Readonly<Record<ObjectAction, string>> = {
   public: "Set the ACL to public-read.",
   private: "Set the ACL to private.",
   hold: "Placed a legal hold.",
@@ -38,64 +38,64 @@ const DONE: Readonly<Record<FileAction, string>> = {
 };
 
 export interface DetailsPage {
-  readonly file: ObjectVersion;
-  readonly history: FileHistory;
+  readonly object: ObjectVersion;
+  readonly history: ObjectHistory;
   /** Whether anonymous clients may read the object if it has this ACL. */
   readonly publicRead: (acl: Acl | undefined) => Reach;
   readonly hasObjectLock: boolean;
-  readonly offers: (form: FileAction) => boolean;
+  readonly offers: (form: ObjectAction) => boolean;
   /** Buckets in which the request may add objects. */
   readonly targets: readonly string[];
   /** The replicas of each of the first parts, or why they are unknown. Null if the viewer may not inspect nodes. */
   readonly replicas: ReadonlyArray<FoundReplicas | string> | null;
-  readonly done?: FileAction | undefined;
+  readonly done?: ObjectAction | undefined;
   readonly refused?: Rejection;
 }
 
 /** The details page of an object that has no current version. */
 export function deletedPage(
-  place: Pick<ObjectVersion, "bucket" | "name">,
+  location: Pick<ObjectVersion, "bucket" | "name">,
   { history, offers, refused }: Pick<DetailsPage, "history" | "offers"> & Partial<Pick<DetailsPage, "refused">>,
 ): Html {
-  const folder = place.name.slice(0, place.name.lastIndexOf("/") + 1);
+  const folder = location.name.slice(0, location.name.lastIndexOf("/") + 1);
   return html`
-<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(place.bucket, folder)} / ${place.name.slice(folder.length)}</h1></div>
+<div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(location.bucket, folder)} / ${location.name.slice(folder.length)}</h1></div>
 <p class="notice" data-level="warn">The object was deleted, or has expired.</p>
 ${problemNotice(refused?.problem)}
-${historySection(place, history, { offers, currentId: undefined })}`;
+${historySection(location, history, { offers, currentId: undefined })}`;
 }
 
 export function detailsPage(page: DetailsPage): Html {
-  const { file, done, refused } = page;
-  const { bucket, name } = file;
+  const { object, done, refused } = page;
+  const { bucket, name } = object;
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   const own = name.slice(folder.length);
-  const ownLink = html`<a href="${detailsPath(file)}">${own || "(this folder)"}</a>`;
+  const ownLink = html`<a href="${detailsPath(object)}">${own || "(this folder)"}</a>`;
   const downloadPath = `${pathTo("bucket", bucket)}${encodeURIComponent(name)}`;
-  const contentType = file.details.type ?? typeOf(name);
+  const contentType = object.details.type ?? typeOf(name);
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)} / ${ownLink}</h1>
 <p><button id="share" class="script">Share</button> <a class="button" href="${downloadPath}" download="${own}">Download</a></p></div>
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 ${problemNotice(refused?.problem)}
 <section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${contentType}"><h2>Preview</h2></section>
-<section><table class="facts-table">${facts(file).map(({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
+<section><table class="facts-table">${attributesOf(object).map(({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
 ${accessSection(page)}
 ${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
 ${page.offers("tags") && tagSection(page)}
 ${page.targets.length > 0 && copySection(page)}
-${historySection(file, page.history, { offers: page.offers, currentId: file.id })}
+${historySection(object, page.history, { offers: page.offers, currentId: object.id })}
 ${replicaSection(page)}`;
 }
 
-function facts(file: ObjectVersion): { title: string; value: Html | string }[] {
-  const { name, sizeBytes, expiresMs, details } = file;
+function attributesOf(object: ObjectVersion): { title: string; value: Html | string }[] {
+  const { name, sizeBytes, expiresMs, details } = object;
   const pairs = (values: Readonly<Record<string, string>> = {}) => {
     const lines = Object.entries(values).map(([key, value]) => html`<div>${key}: ${value}</div>`);
     return lines.length > 0 ? html`${lines}` : "none";
   };
   const lock = lockText(details);
-  const encryptionKey = hasCustomerKey(file)
+  const encryptionKey = hasCustomerKey(object)
     ? "a customer-provided key (SSE-C)"
     : `the master key ${details.encryption?.key}`;
   // Headers are bytes, which Node.js shows as characters of Latin-1.
@@ -113,7 +113,7 @@ function facts(file: ObjectVersion): { title: string; value: Html | string }[] {
     { title: "Expires", value: expiresMs === null ? "never" : time(expiresMs) },
     ...(lock ? [{ title: "Lock", value: lock }] : []),
     ...(details.encryption ? [{ title: "Encrypted", value: `with ${encryptionKey}` }] : []),
-    { title: "ETag", value: html`<code>${etagOf(file)}</code>` },
+    { title: "ETag", value: html`<code>${etagOf(object)}</code>` },
     { title: "Tags", value: pairs(details.tags) },
     { title: "Metadata", value: pairs(decoded(details.metadata)) },
     { title: "Headers", value: pairs(decoded(details.headers)) },
@@ -127,12 +127,12 @@ const PUBLIC_READ: Readonly<Record<Reach, string>> = {
   unknown: "This node can't tell who may read the object: the bucket policy is damaged, or not fetched yet.",
 };
 
-function accessSection({ file, publicRead, offers }: DetailsPage): Html {
-  const reach = publicRead(file.details.acl);
+function accessSection({ object, publicRead, offers }: DetailsPage): Html {
+  const reach = publicRead(object.details.acl);
   const changes = (["public", "private"] as const).filter(
     (each) => publicRead(each === "public" ? "public-read" : each) !== reach,
   );
-  const address = html`<p>Public URL: <a id="address" href="${pathOfFile(file)}">${pathOfFile(file)}</a></p>`;
+  const address = html`<p>Public URL: <a id="address" href="${pathOfFile(object)}">${pathOfFile(object)}</a></p>`;
   const buttons = changes
     .filter(offers)
     .map((each) => html`<button name="action" value="${each}">Make ${each}</button> `);
@@ -141,15 +141,15 @@ function accessSection({ file, publicRead, offers }: DetailsPage): Html {
       ? "The bucket's settings keep an ACL from changing that."
       : "No ACL changes that, because CASK_ACCESS_KEYS leaves the bucket open.";
   const fixedNote = changes.length === 0 && reach !== "unknown" && fixed;
-  const keyNote = hasCustomerKey(file) && "Readers need its customer-provided key.";
+  const keyNote = hasCustomerKey(object) && "Readers need its customer-provided key.";
   const mayBePublic = reach === "yes" || reach === "depends";
   const explanation = html`<p>${PUBLIC_READ[reach]} ${fixedNote} ${keyNote}</p>`;
   return html`<section class="topic"><div><h2>Access${objectBadge(reach)}</h2>${explanation}${mayBePublic && address}</div>
-${buttons.length > 0 && html`<form method="post" action="${detailsPath(file)}"><p>${buttons}</p></form>`}</section>`;
+${buttons.length > 0 && html`<form method="post" action="${detailsPath(object)}"><p>${buttons}</p></form>`}</section>`;
 }
 
-function lockSection({ file, offers, refused }: DetailsPage): Html {
-  const { retention, legalHold } = file.details;
+function lockSection({ object, offers, refused }: DetailsPage): Html {
+  const { retention, legalHold } = object.details;
   // Rounded up, so that saving the form does not shorten the retention.
   const stored = retention && {
     mode: retention.mode,
@@ -161,33 +161,33 @@ function lockSection({ file, offers, refused }: DetailsPage): Html {
   const retain = html`${select("Retention mode", "mode", fields, RETENTION_LABELS)}${until}
 <button name="action" value="retention">Save retention…</button>`;
   const explanation = html`<p>A version can't be deleted during a legal hold or its retention period. These forms change the current version.</p>`;
-  return html`<section class="topic"><div><h2>Object lock</h2>${explanation}${offers("hold") && versionForm(file, hold)}</div>
-${offers("retention") && versionForm(file, retain)}</section>`;
+  return html`<section class="topic"><div><h2>Object lock</h2>${explanation}${offers("hold") && versionForm(object, hold)}</div>
+${offers("retention") && versionForm(object, retain)}</section>`;
 }
 
-function tagSection({ file, refused }: DetailsPage): Html {
-  const tags = refused?.fields.has("tag") ? tagFields(refused.fields) : Object.entries(file.details.tags ?? {});
+function tagSection({ object, refused }: DetailsPage): Html {
+  const tags = refused?.fields.has("tag") ? tagFields(refused.fields) : Object.entries(object.details.tags ?? {});
   const rows = tagInputs(tags, OBJECT_TAGS_MAX_COUNT);
   return html`<section class="topic"><div><h2>Tags</h2><p>An object can have ${OBJECT_TAGS_MAX_COUNT} tags. To remove one, clear its key.</p></div>
-<form method="post" action="${detailsPath(file)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button></form></section>`;
+<form method="post" action="${detailsPath(object)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button></form></section>`;
 }
 
-function copySection({ file, targets, offers, refused }: DetailsPage): Html {
-  const bucket = refused?.fields.get("bucket") ?? file.bucket;
-  const name = refused?.fields.get("name") ?? file.name;
+function copySection({ object, targets, offers, refused }: DetailsPage): Html {
+  const bucket = refused?.fields.get("bucket") ?? object.bucket;
+  const name = refused?.fields.get("name") ?? object.name;
   const options = targets.map((each) => html`<option ${each === bucket && "selected"}>${each}</option>`);
   return html`<section class="topic"><div><h2>${offers("move") ? "Rename, move or copy" : "Copy"}</h2>
 <p>No object is replaced. The new object gets the current time, and a large one takes a while.</p></div>
-<form method="post" action="${detailsPath(file)}">
+<form method="post" action="${detailsPath(object)}">
 <label>Bucket <select name="bucket">${options}</select></label>
 <label>New object key <input name="name" value="${name}" required autocomplete="off"></label>
 <p>${offers("move") && html`<button class="primary" name="action" value="move">Rename or move</button> `}<button name="action" value="copy">Copy</button></p>
 </form></section>`;
 }
 
-function replicaSection({ file, replicas }: DetailsPage): Html | null {
+function replicaSection({ object, replicas }: DetailsPage): Html | null {
   if (replicas === null) return null;
-  const count = file.details.parts.length;
+  const count = object.details.parts.length;
   const tables = replicas.map((found, i) => {
     const title = count > 1 ? `Part ${i + 1} of ${formatNumber(count)}. ` : "";
     if (typeof found === "string") return html`<p class="bad">${title}No replica was found: ${found}.</p>`;

@@ -1,7 +1,7 @@
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { html } from "../../http/html.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
-import type { FilesContext } from "../../serving/context.ts";
+import type { ObjectApiContext } from "../../serving/context.ts";
 import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
 import { input, select } from "../controls.ts";
 import { faultIn, type SettingsSection } from "./settings-section.ts";
@@ -29,7 +29,7 @@ ${input("Master key name, for SSE-KMS", "key_id", fields, html`placeholder="the 
 };
 
 export async function defaultEncryptionIn(
-  context: FilesContext,
+  context: ObjectApiContext,
   bucket: string,
   fields: URLSearchParams,
 ): Promise<Partial<BucketSettings>> {

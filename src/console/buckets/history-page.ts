@@ -12,18 +12,18 @@ import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time, utcText } from "../time.ts";
 
-type Place = Pick<ObjectVersion, "bucket" | "name">;
+type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 export const VERSION_ACTIONS = ["hold", "release", "retention", "delete-version"] as const;
 export type VersionAction = (typeof VERSION_ACTIONS)[number];
 
-export interface FileHistory {
+export interface ObjectHistory {
   /** The object's versions, the latest first. */
   readonly versions: readonly ListedVersion[];
   readonly hasMore: boolean;
 }
 
-export function detailsPath({ bucket, name }: Place): string {
+export function detailsPath({ bucket, name }: ObjectLocation): string {
   return `${pathTo("bucket", bucket)}?details=${encodeURIComponent(name)}`;
 }
 
@@ -35,8 +35,8 @@ export function lockText({ retention, legalHold }: Lock): Html | null {
 
 /** Renders the table of an object's versions. `currentId` identifies the current one. */
 export function historySection(
-  place: Place,
-  { versions, hasMore }: FileHistory,
+  location: ObjectLocation,
+  { versions, hasMore }: ObjectHistory,
   {
     offers,
     currentId,
@@ -47,11 +47,11 @@ export function historySection(
     const { id, state, details } = version;
     const sinceMs = version.publication.clockReadingsMs[0] as number;
     const since = utcText(sinceMs);
-    const isFile = !isDeleteMarker(version);
+    const hasContent = !isDeleteMarker(version);
     const lock = lockText(lockOf(version));
     const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
     const restoreButton = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
-    const restore = html`<form method="post" action="${detailsPath(place)}"><input type="hidden" name="action" value="restore">${restoreButton}</form>`;
+    const restore = html`<form method="post" action="${detailsPath(location)}"><input type="hidden" name="action" value="restore">${restoreButton}</form>`;
     const change = (action: VersionAction, text: string, label: string) =>
       state === "live" &&
       offers(action) &&
@@ -66,11 +66,11 @@ export function historySection(
     const deletion = details.isVersioned && state === "live" ? "delete marker" : "deleted";
     const lockBadge = lock && html`<span class="tag warn">${lock}</span>`;
     const versionId = details.isVersioned && html`<small class="mono">${versionIdOf(version)}</small>`;
-    const mayRestore = isFile && offers("restore") && id !== currentId;
+    const mayRestore = hasContent && offers("restore") && id !== currentId;
     return html`<tr><th scope="row">${time(sinceMs)}</th>
-<td class="wide">${isFile ? what : deletion} ${lockBadge} ${versionId}</td>
-<td class="number" data-label="Size">${isFile && formatBytes(version.sizeBytes)}</td>
-<td class="actions wide">${isFile && download(version, `the version of ${since}`)} ${mayRestore && restore}${changes}</td></tr>`;
+<td class="wide">${hasContent ? what : deletion} ${lockBadge} ${versionId}</td>
+<td class="number" data-label="Size">${hasContent && formatBytes(version.sizeBytes)}</td>
+<td class="actions wide">${hasContent && download(version, `the version of ${since}`)} ${mayRestore && restore}${changes}</td></tr>`;
   });
   return html`<section id="history"><h2>History</h2>
 <table class="cards"><thead><tr><th>Since</th><th>Version</th><th class="number">Size</th><th><span class="hidden">Actions</span></th></tr></thead>

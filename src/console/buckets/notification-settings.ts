@@ -4,7 +4,7 @@ import { formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
 import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts";
-import type { FilesContext } from "../../serving/context.ts";
+import type { ObjectApiContext } from "../../serving/context.ts";
 import { checkAddedRules, checkEventRules } from "../../serving/rules/notifications.ts";
 import { choice, input, select } from "../controls.ts";
 import { faultIn, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
@@ -46,7 +46,7 @@ function fieldOf(rule: EventRule): string {
 
 /** A form adds or removes one rule, and leaves the others as they are. */
 export function notificationsIn(
-  context: FilesContext,
+  context: ObjectApiContext,
   bucket: string,
   fields: URLSearchParams,
   { eventRules: former = [] }: BucketSettings,

@@ -3,11 +3,11 @@ import { type Html, html } from "../../http/html.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
-import { bucketTabs, crumbs, MESSAGE, query } from "./files-page.ts";
 import { detailsPath, download } from "./history-page.ts";
+import { bucketTabs, crumbs, MESSAGE, query } from "./objects-page.ts";
 
 /** Changes that followed each other without a pause. */
-export interface Moment {
+export interface ChangeBurst {
   /** The time of the first change. */
   readonly atMs: number;
   readonly names: Set<string>;
@@ -16,7 +16,7 @@ export interface Moment {
 export interface PastEntry {
   readonly name: string;
   /** The object's version. A folder has none. */
-  readonly file?: EarlierObject;
+  readonly object?: EarlierObject;
   readonly change?: ChangedObject["change"] | "changed";
 }
 
@@ -31,7 +31,7 @@ export interface PastPage {
   /** The next page begins after this object key. */
   readonly after: string | undefined;
   /** The recent bursts of changes, the latest first. */
-  readonly moments: readonly Moment[];
+  readonly moments: readonly ChangeBurst[];
   /** Why marks or moments are missing. */
   readonly problem: string | undefined;
   readonly mayWrite: boolean;
@@ -80,21 +80,21 @@ function momentSection({ moments, folder, isPresent, atMs: shownMs }: PastPage):
     const [first = ""] = names;
     const to = query({ prefix: folder, as_of: new Date(atMs - 1).toISOString() });
     return html`<li><a href="${to}" ${shownMs === atMs - 1 && html`aria-current="true"`}>Before ${time(atMs)}</a>
-<small>${shown(first, folder)}${names.size > 1 && ` and ${formatCount(names.size - 1, "other object")}`}</small></li>`;
+<small>${relativeName(first, folder)}${names.size > 1 && ` and ${formatCount(names.size - 1, "other object")}`}</small></li>`;
   });
   return html`<section id="moments"><details ${isPresent && "open"}><summary>The latest changes</summary><ul>${items}</ul></details></section>`;
 }
 
-function row({ name, file, change }: PastEntry, folder: string, chosen: Record<string, string>): Html {
-  const own = shown(name, folder);
+function row({ name, object, change }: PastEntry, folder: string, chosen: Record<string, string>): Html {
+  const own = relativeName(name, folder);
   const mark = change && html` ${MARKS[change]}`;
-  if (!file)
+  if (!object)
     return html`<tr><th scope="row" class="wide"><a href="${query({ prefix: name, ...chosen })}">${own}</a>${mark}</th><td></td><td></td><td></td></tr>`;
-  return html`<tr><th scope="row" class="wide">${own}${file.isUncertain && " (uncertain: a clock was wrong)"}${mark}</th>
-<td class="number" data-label="Size">${formatBytes(file.sizeBytes)}</td><td data-label="Modified">${time(file.details.modifiedMs)}</td>
-<td class="actions"><a href="${detailsPath(file)}#history" aria-label="History of ${own}">History</a> ${download(file, own)}</td></tr>`;
+  return html`<tr><th scope="row" class="wide">${own}${object.isUncertain && " (uncertain: a clock was wrong)"}${mark}</th>
+<td class="number" data-label="Size">${formatBytes(object.sizeBytes)}</td><td data-label="Modified">${time(object.details.modifiedMs)}</td>
+<td class="actions"><a href="${detailsPath(object)}#history" aria-label="History of ${own}">History</a> ${download(object, own)}</td></tr>`;
 }
 
-function shown(name: string, folder: string): string {
+function relativeName(name: string, folder: string): string {
   return name.slice(folder.length) || "(this folder)";
 }

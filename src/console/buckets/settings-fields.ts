@@ -12,7 +12,7 @@ import { tagsOf } from "../../serving/rules/tags.ts";
 import { indented, tagFields } from "../controls.ts";
 
 /** Each topic has a form of its own, so that saving one leaves the others as they are. */
-export type Topic = "access" | "block" | "ownership" | "tags" | "expiry" | "quota" | "cache" | "cors";
+export type SimpleTopic = "access" | "block" | "ownership" | "tags" | "expiry" | "quota" | "cache" | "cors";
 
 /** Maps unit names to their sizes. The first unit is preselected for an empty field. */
 export type Units = ReadonlyMap<string, number>;
@@ -60,7 +60,7 @@ function amountFields(name: string, value: number | null, units: Units): Record<
 }
 
 /** Returns the settings that a form asks for. Throws BAD_REQUEST, or an S3Error. */
-export function changesIn(topic: Topic, fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
+export function changesIn(topic: SimpleTopic, fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
   if (topic === "access") return accessIn(fields, bucket);
   if (topic === "block") return blockIn(fields);
   if (topic === "ownership") return ownershipIn(fields);
@@ -145,14 +145,14 @@ function rulesIn(fields: URLSearchParams): CorsRule[] {
     [...fields.keys()].filter((name) => !/^methods\d+$/.test(name)),
     [...RULE_FIELDS, "remove"],
   );
-  const words = (text: string) => text.split(/[\s,]+/).filter((word) => word !== "");
+  const splitList = (text: string) => text.split(/[\s,]+/).filter((word) => word !== "");
   const rules = ruleFields(fields).map(({ id, origins, methods, headers, exposed, maxAge }) => {
     if (!/^\d{0,9}$/.test(maxAge)) throw invalid(`${maxAge} is not a number of seconds`);
     // An Origin header has only a scheme, host and port, so a rule with anything else would never apply.
-    const site = words(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
+    const site = splitList(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
     if (site !== undefined)
       throw invalid(`${site} is not an origin: write it like https://example.com, without a path`);
-    const lists = { origins: words(origins), methods, headers: words(headers), exposed: words(exposed) };
+    const lists = { origins: splitList(origins), methods, headers: splitList(headers), exposed: splitList(exposed) };
     return { id: id || undefined, ...lists, maxAgeSeconds: maxAge === "" ? undefined : Number(maxAge) };
   });
   const problem = problemOfRules(rules);

@@ -4,10 +4,10 @@ import { pathTo } from "../../protocol/routes.ts";
 import { problemNotice, tagFields, tagInputs } from "../controls.ts";
 import { ACCESS_SECTIONS, presetOf } from "./access-settings.ts";
 import { ENCRYPTION_SECTION } from "./encryption-settings.ts";
-import { bucketTabs } from "./files-page.ts";
 import { LIFECYCLE_SECTION, LOCK_SECTION, VERSIONING_SECTION } from "./history-settings.ts";
 import { LIMIT_SECTIONS } from "./limit-settings.ts";
 import { NOTIFICATION_SECTION } from "./notification-settings.ts";
+import { bucketTabs } from "./objects-page.ts";
 import { fieldsOf } from "./settings-fields.ts";
 import { mayChange, type SettingsPage, type SettingsSection, settingsSection } from "./settings-section.ts";
 

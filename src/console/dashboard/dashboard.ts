@@ -7,7 +7,7 @@ import { statusJson } from "../../serving/status/status.ts";
 import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
 import { operations } from "./operations.ts";
-import { isOnlyNode, overviewOf, type Snapshot, takeSnapshot } from "./overview.ts";
+import { type DashboardSnapshot, isOnlyNode, overviewOf, takeSnapshot } from "./overview.ts";
 import { storageSection } from "./storage-section.ts";
 import { trafficSection } from "./traffic-section.ts";
 import { Viewers } from "./viewers.ts";
@@ -15,7 +15,7 @@ import { Viewers } from "./viewers.ts";
 const UPDATE_EVERY_MS = 2_000;
 
 /** The dashboard's sections, by the id of their HTML element. */
-const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
+const SECTIONS: Readonly<Record<string, (snapshot: DashboardSnapshot) => Html>> = {
   health: healthSection,
   nodes: ofCluster("nodes", nodesSection),
   storage: (snapshot) => storageSection(snapshot, isOnlyNode(snapshot.status)),
@@ -25,8 +25,8 @@ const SECTIONS: Readonly<Record<string, (snapshot: Snapshot) => Html>> = {
 };
 
 /** Hides a section on a single node. The element stays, so that a live update can fill it when another node joins. */
-function ofCluster(id: string, section: (snapshot: Snapshot) => Html) {
-  return (snapshot: Snapshot) =>
+function ofCluster(id: string, section: (snapshot: DashboardSnapshot) => Html) {
+  return (snapshot: DashboardSnapshot) =>
     isOnlyNode(snapshot.status) ? html`<section id="${id}" hidden></section>` : section(snapshot);
 }
 

@@ -7,8 +7,8 @@ import { describe, outlookOf } from "../../serving/status/outlook.ts";
 import { reasonsToWait } from "../../serving/status/recovery.ts";
 import type { Status } from "../../serving/status/status.ts";
 import { time } from "../time.ts";
-import { allIsWell, bySeverity, clusterNotices, isFetchingNames } from "./notices.ts";
-import type { ShownNode, Snapshot } from "./overview.ts";
+import { allIsWell, bySeverity, clusterNotices, isFetchingMetadata } from "./notices.ts";
+import type { DashboardSnapshot, ShownNode } from "./overview.ts";
 import { isOnlyNode } from "./overview.ts";
 
 const DRIVE_FAILS = "Writes to the drive of this node fail or hang. Check the drive, or replace it.";
@@ -22,7 +22,7 @@ interface ShownNotice extends Notice {
 }
 
 /** Whether the cluster is healthy, what needs attention, and what to do about it. */
-export function healthSection(snapshot: Snapshot): Html {
+export function healthSection(snapshot: DashboardSnapshot): Html {
   const notices = allNotices(snapshot);
   const level = notices[0]?.level ?? "good";
   const { members, replication } = snapshot.status;
@@ -38,11 +38,11 @@ export function healthSection(snapshot: Snapshot): Html {
 <h1 aria-live="polite">${HEADLINES[level]}</h1>
 <p class="lead">${isOnlyNode(snapshot.status) ? "This server stores one copy of each object." : lead}</p>
 <ul class="notices">${!isQuiet && notices.map(noticeItem)}</ul>${outlookOf(snapshot.survey).map((line) => html`<p>${line}</p>`)}
-${facts(snapshot)}
+${keyFigures(snapshot)}
 </section>`;
 }
 
-export function statusOfAll(snapshot: Snapshot): StatusOfAll {
+export function statusOfAll(snapshot: DashboardSnapshot): StatusOfAll {
   const notices = allNotices(snapshot).map(({ level, text, from }) => ({
     level,
     text,
@@ -61,20 +61,20 @@ export function statusOfAll(snapshot: Snapshot): StatusOfAll {
   };
 }
 
-function recoveryOfAll({ nodes, survey }: Snapshot): string[] {
+function recoveryOfAll({ nodes, survey }: DashboardSnapshot): string[] {
   const gone = survey.nodes.flatMap(({ uuid, isUp, isDrained }) => (isDrained && !isUp ? uuid : []));
   const ofNodes = nodes.filter(({ uuid }) => !gone.includes(uuid)).flatMap(recoveryOf);
   return ofNodes.length > 0 ? ofNodes : reasonsToWait(survey, survey.machines);
 }
 
-function aboutOutage({ survey }: Snapshot): Notice[] {
+function aboutOutage({ survey }: DashboardSnapshot): Notice[] {
   const now = impactOf(survey);
   if (now.uploads && now.lists && now.downloads) return [];
   const text = `Right now, ${describe(now)}. Start the nodes that are down, and check those that are read-only.`;
   return [{ level: "bad", text }];
 }
 
-function aboutCapacity({ space, survey }: Snapshot): Notice[] {
+function aboutCapacity({ space, survey }: DashboardSnapshot): Notice[] {
   if (!space?.shortfall_bytes) return [];
   const unit = survey.machines.length > 1 ? "machine" : "drive";
   const text =
@@ -93,7 +93,7 @@ function recoveryOf({ name, overview }: ShownNode): string[] {
 }
 
 /** Returns the most severe first, or one good notice if there is nothing to report. */
-function allNotices(snapshot: Snapshot): ShownNotice[] {
+function allNotices(snapshot: DashboardSnapshot): ShownNotice[] {
   const { status, nodes } = snapshot;
   const alive = status.members.filter(({ state }) => state === "alive").map(({ uuid }) => uuid);
   const silent = nodes
@@ -129,7 +129,7 @@ function noticeItem({ level, text, from }: ShownNotice): Html {
   return html`<li data-level="${level}">${isOwn ? null : html`${names}: `}<strong>${what}</strong> ${advice}</li>`;
 }
 
-function facts({ status, nodes, buckets }: Snapshot): Html {
+function keyFigures({ status, nodes, buckets }: DashboardSnapshot): Html {
   const sum = (values: readonly (number | null | undefined)[]) =>
     values.reduce<number>((total, value) => total + (value ?? 0), 0);
   const disks = nodes.flatMap(({ name, overview }) => {
@@ -137,23 +137,25 @@ function facts({ status, nodes, buckets }: Snapshot): Html {
     return free != null && total ? [{ name, free, used: 1 - free / total }] : [];
   });
   const fullest = disks.sort((a, b) => b.used - a.used)[0];
-  const fact = (name: string, value: string, more: Html | string) =>
+  const figure = (name: string, value: string, more: Html | string) =>
     html`<div><dt>${name}</dt><dd>${value} <small>${more}</small></dd></div>`;
   const backup = lastBackup(status);
   const isAlone = isOnlyNode(status);
-  const diskFact = ({ name, free, used }: (typeof disks)[number]) => {
+  const diskFigure = ({ name, free, used }: (typeof disks)[number]) => {
     const percentage = `${Math.round(100 * used)} %`;
-    if (isAlone) return fact("Disk usage", percentage, `${formatBytes(free)} free`);
-    return fact("Fullest disk", percentage, `${formatBytes(free)} free on ${name}`);
+    if (isAlone) return figure("Disk usage", percentage, `${formatBytes(free)} free`);
+    return figure("Fullest disk", percentage, `${formatBytes(free)} free on ${name}`);
   };
-  const named = isFetchingNames(status) ? (name: string) => fact(name, "unknown", "until all metadata is here") : fact;
+  const metadataFigure = isFetchingMetadata(status)
+    ? (name: string) => figure(name, "unknown", "until all metadata is here")
+    : figure;
   return html`
 <dl class="facts">
-${named("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
-${named("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
-${!isAlone && fact("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
-${fullest && diskFact(fullest)}
-${named("Last backup", backup.value, backup.more)}
+${metadataFigure("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
+${metadataFigure("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
+${!isAlone && figure("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
+${fullest && diskFigure(fullest)}
+${metadataFigure("Last backup", backup.value, backup.more)}
 </dl>`;
 }
 

@@ -21,7 +21,7 @@ export function clusterNotices(status: Status): Notice[] {
 }
 
 /** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */
-export function isFetchingNames({ names, members }: Status): boolean {
+export function isFetchingMetadata({ names, members }: Status): boolean {
   return !names.complete && members.length > 0;
 }
 
@@ -34,8 +34,8 @@ export function hasName(uuid: string): boolean {
 export function ownNotices(status: Status): Notice[] {
   return [
     ...aboutNode(status),
-    ...aboutNames(status),
-    ...aboutLostFiles(status),
+    ...aboutMetadata(status),
+    ...aboutLostObjects(status),
     ...aboutOwnPurge(status),
     ...aboutUploads(status),
     ...aboutReplicas(status),
@@ -156,7 +156,7 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
   return [{ level: fails ? "bad" : "warn", text: `Only ${nodes} uploads, and ${effect}.` }];
 }
 
-function aboutNames(status: Status): Notice[] {
+function aboutMetadata(status: Status): Notice[] {
   const { found, of, interrupted } = status.files_without_names;
   const notices: Notice[] = [];
   if (status.names.clock_wrong) {
@@ -181,7 +181,7 @@ function aboutNames(status: Status): Notice[] {
       'If they are right, run "cask purge".';
     notices.push({ level: "warn", text });
   }
-  if (isFetchingNames(status)) {
+  if (isFetchingMetadata(status)) {
     const text =
       "This node fetches object metadata from the others. " +
       "It needs an answer from each: start those that are down, or remove them.";
@@ -210,7 +210,7 @@ function aboutNames(status: Status): Notice[] {
   return [...notices, { level: "bad", text }];
 }
 
-function aboutLostFiles({ files_without_bytes: counts }: Status): Notice[] {
+function aboutLostObjects({ files_without_bytes: counts }: Status): Notice[] {
   const notices: Notice[] = [];
   if (counts?.lost) {
     const text =

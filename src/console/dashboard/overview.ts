@@ -10,7 +10,7 @@ import { ownReport } from "../../serving/status/report.ts";
 import { objectSizesOf } from "../../serving/status/space.ts";
 import { type Status, statusJson } from "../../serving/status/status.ts";
 import { type Survey, takeSurvey } from "../../serving/status/survey.ts";
-import { hasName, isFetchingNames, ownNotices } from "./notices.ts";
+import { hasName, isFetchingMetadata, ownNotices } from "./notices.ts";
 
 const RETRY_MS = 500;
 
@@ -25,7 +25,7 @@ export interface ShownNode {
 }
 
 /** Everything that the dashboard shows at one moment. */
-export interface Snapshot {
+export interface DashboardSnapshot {
   readonly status: Status;
   readonly survey: Survey;
   readonly nodes: readonly ShownNode[];
@@ -36,7 +36,7 @@ export interface Snapshot {
 }
 
 /** Like `takeSnapshot`, for callers that ask only once. A drive that hangs looks healthy until its test has timed out. */
-export async function takeConclusiveSnapshot(context: StatusContext): Promise<Snapshot> {
+export async function takeConclusiveSnapshot(context: StatusContext): Promise<DashboardSnapshot> {
   const { clock } = context;
   const endMs = clock.nowMs() + DISK_STALL_MS + 2 * RETRY_MS;
   for (;;) {
@@ -48,7 +48,7 @@ export async function takeConclusiveSnapshot(context: StatusContext): Promise<Sn
 }
 
 /** Collects the dashboard's data from all live nodes. */
-export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
+export async function takeSnapshot(context: StatusContext): Promise<DashboardSnapshot> {
   const status = statusJson(context);
   const survey = await takeSurvey(context);
   const { node, members } = status;
@@ -82,7 +82,7 @@ export async function takeSnapshot(context: StatusContext): Promise<Snapshot> {
     nodes,
     buckets,
     ended,
-    space: isFetchingNames(status) ? undefined : clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
+    space: isFetchingMetadata(status) ? undefined : clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
   };
 }
 

@@ -2,8 +2,8 @@ import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { bar } from "./nodes-section.ts";
-import { isFetchingNames } from "./notices.ts";
-import type { Snapshot } from "./overview.ts";
+import { isFetchingMetadata } from "./notices.ts";
+import type { DashboardSnapshot } from "./overview.ts";
 
 const BUCKETS_MAX_COUNT = 6;
 
@@ -15,7 +15,7 @@ interface Share {
 }
 
 /** Which buckets and nodes fill the disks, the largest first. */
-export function storageSection(snapshot: Snapshot, isAlone = false): Html {
+export function storageSection(snapshot: DashboardSnapshot, isAlone = false): Html {
   return html`
 <section id="storage">
 <h2>What fills the disks</h2>
@@ -26,7 +26,7 @@ ${!isAlone && html`<figure><figcaption><b>Nodes</b> with blobs and deleted objec
 </section>`;
 }
 
-function spareSpace({ space }: Snapshot): Html | null {
+function spareSpace({ space }: DashboardSnapshot): Html | null {
   if (!space) return null;
   const { extra_replica_bytes: extraBytes, reclaimable_bytes: reclaimableBytes } = space;
   const extra = html`<p><b>Extra replicas</b> take about ${formatBytes(extraBytes)}. They go when a drive runs short of space,
@@ -35,12 +35,12 @@ unless <code>CASK_MAX_REPLICATION</code> is set.</p>`;
   return html`${extraBytes > 0 && extra}${reclaimableBytes > 0 && reclaimable}`;
 }
 
-function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): Html | null {
+function historySpace({ status, buckets, ended }: DashboardSnapshot, isAlone: boolean): Html | null {
   const basis = !isAlone && ", without replicas";
-  const files = sum(buckets.map(({ old }) => old?.files ?? 0));
+  const objectCount = sum(buckets.map(({ old }) => old?.files ?? 0));
   const bytes = sum(buckets.map(({ old }) => old?.bytes ?? 0));
-  if (isFetchingNames(status) || files + (ended?.files ?? 0) === 0) return null;
-  const oldAmount = `${formatBytes(bytes)} in ${formatCount(files, "version")}`;
+  if (isFetchingMetadata(status) || objectCount + (ended?.files ?? 0) === 0) return null;
+  const oldAmount = `${formatBytes(bytes)} in ${formatCount(objectCount, "version")}`;
   const oldAdvice = "A lifecycle rule for noncurrent versions deletes those that are not locked.";
   const bucketsLink = html`<a href="${pathTo("buckets")}">Buckets</a>`;
   const old = html`<p><b>Noncurrent versions</b> take ${oldAmount}${basis}. ${oldAdvice} ${bucketsLink} shows where they are.</p>`;
@@ -50,18 +50,18 @@ function historySpace({ status, buckets, ended }: Snapshot, isAlone: boolean): H
   const amount = html`${qualifier}${formatBytes(ended.bytes)} in ${count}${basis}`;
   const expiry = html`They go after <code>CASK_FILES_KEEP</code>, or the period of their bucket.`;
   const advice = html`<code>cask purge</code> frees the space now, and then they can't be restored.`;
-  return html`${files > 0 && old}<p><b>Overwritten and deleted objects</b> take ${amount}. ${expiry} ${advice}</p>`;
+  return html`${objectCount > 0 && old}<p><b>Overwritten and deleted objects</b> take ${amount}. ${expiry} ${advice}</p>`;
 }
 
-function bucketShares({ status, buckets }: Snapshot): Html {
-  if (isFetchingNames(status)) return html`<p>Unknown until this node has fetched all metadata.</p>`;
+function bucketShares({ status, buckets }: DashboardSnapshot): Html {
+  if (isFetchingMetadata(status)) return html`<p>Unknown until this node has fetched all metadata.</p>`;
   if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">objects</a> yet.</p>`;
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
   const others = sorted.splice(BUCKETS_MAX_COUNT);
   const share = (name: Html, some: typeof buckets) => {
-    const files = sum(some.map((each) => each.files));
+    const objectCount = sum(some.map((each) => each.files));
     const bytes = sum(some.map((each) => each.bytes));
-    return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(files, "object")}` };
+    return { name, amount: bytes, text: `${formatBytes(bytes)} in ${formatCount(objectCount, "object")}` };
   };
   const shown = sorted.map((each) =>
     share(html`<a href="${pathTo("bucket", each.bucket)}">${each.bucket}</a>`, [each]),
@@ -71,7 +71,7 @@ function bucketShares({ status, buckets }: Snapshot): Html {
   return shares(shown);
 }
 
-function nodeShares({ nodes }: Snapshot): Html {
+function nodeShares({ nodes }: DashboardSnapshot): Html {
   // A node knows the size of its replicas only after it has scrubbed some.
   const hasSizes = nodes.every(({ overview }) => overview === null || overview.storedBytes != null);
   const all = nodes.map(({ name, overview }) => {

@@ -1,10 +1,11 @@
 import { DEFAULTS } from "../../../src/buckets/settings.ts";
-import { changesIn, fieldsOf, type Topic } from "../../../src/console/buckets/settings-fields.ts";
+import { changesIn, fieldsOf, type SimpleTopic } from "../../../src/console/buckets/settings-fields.ts";
 import { outcomeOf } from "../../support/fakes/stub.ts";
 
-const changes = (topic: Topic, form: string) => outcomeOf(() => changesIn(topic, new URLSearchParams(form), "docs"));
+const changes = (topic: SimpleTopic, form: string) =>
+  outcomeOf(() => changesIn(topic, new URLSearchParams(form), "docs"));
 
-test.each<[Topic, string, object]>([
+test.each<[SimpleTopic, string, object]>([
   ["expiry", "ttl=2&ttl_unit=days", { ttlSeconds: 172_800 }],
   ["expiry", "ttl=25&ttl_unit=hours", { ttlSeconds: 90_000 }],
   ["expiry", "ttl=3&ttl_unit=minutes", { ttlSeconds: 180 }],
@@ -55,7 +56,7 @@ test("leaves out rules that are empty or removed", () => {
   });
 });
 
-test.each<[Topic, string]>([
+test.each<[SimpleTopic, string]>([
   ["expiry", "ttl=0&ttl_unit=days"],
   ["expiry", "ttl=1&ttl_unit=years"],
   ["expiry", "ttl=1e30&ttl_unit=days"],

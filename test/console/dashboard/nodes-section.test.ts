@@ -1,5 +1,5 @@
 import { bar, nodesSection, workSection } from "../../../src/console/dashboard/nodes-section.ts";
-import type { ShownNode, Snapshot } from "../../../src/console/dashboard/overview.ts";
+import type { DashboardSnapshot, ShownNode } from "../../../src/console/dashboard/overview.ts";
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
 import type { MemberStatus } from "../../../src/serving/status/status.ts";
 import { surveyOf } from "../../support/fakes/surveys.ts";
@@ -19,7 +19,11 @@ const OVERVIEW: NodeOverview = {
 };
 
 /** This node and another one, without tags; a bar is shown as its width. */
-function shown(section: (snapshot: Snapshot) => { text: string }, overview: Partial<NodeOverview> | null, other = {}) {
+function shown(
+  section: (snapshot: DashboardSnapshot) => { text: string },
+  overview: Partial<NodeOverview> | null,
+  other = {},
+) {
   const node = { name: "a", uuid: "a", baseUrl: "http://a:80", zone: null, isSelf: true, overview: OVERVIEW };
   const nodes: ShownNode[] = [
     node,
@@ -31,7 +35,7 @@ function shown(section: (snapshot: Snapshot) => { text: string }, overview: Part
     node: own,
     names: { learners: ["a", "b"] },
     members: [{ ...alive, ...other } as MemberStatus],
-  } as Snapshot["status"];
+  } as DashboardSnapshot["status"];
   const rows = section({ status, nodes, survey: surveyOf(), buckets: [] }).text.split("<tr>");
   const bars = (rows.at(-1) as string).replaceAll(
     /<svg class="([^"]*)".*?width="(\d+)" height="8"\/><\/svg>/g,
@@ -90,7 +94,7 @@ test.each([
 test("groups nodes by their zones, and marks voters and this node", () => {
   const nodes = ["rack", null, "rack"].map((zone, i) => ({ uuid: `${i}`, baseUrl: "http://a", zone, isSelf: i === 0 }));
   const status = { members: [], node: { writeable: true }, names: { learners: ["0", "1"] } };
-  const { text } = nodesSection({ nodes, status } as unknown as Snapshot);
+  const { text } = nodesSection({ nodes, status } as unknown as DashboardSnapshot);
   expect(text.match(/Zone \w+|Without a zone|\d of \d|this node|voter|draining/g)).toEqual([
     "Without a zone",
     "0 of 1",

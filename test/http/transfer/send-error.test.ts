@@ -1,7 +1,7 @@
 import { EventEmitter, once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
-import { cacheError } from "../../../src/api/files/cache.ts";
+import { cacheError } from "../../../src/api/objects/cache.ts";
 import { CaskError, type ErrorCode } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { assertKnown, sendError } from "../../../src/http/transfer/responses.ts";

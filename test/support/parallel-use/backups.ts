@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { readContent } from "../../../src/backup/contents.ts";
 import { FolderTarget } from "../../../src/backup/folder-target.ts";
-import { listSnapshots, readSnapshot, type Saved, type SavedFile } from "../../../src/backup/snapshot.ts";
+import { listSnapshots, readSnapshot, type Saved, type SavedObject } from "../../../src/backup/snapshot.ts";
 import { Cipher, plainSize } from "../../../src/replica/cipher.ts";
 import type { Client } from "./client.ts";
 import { expectBody } from "./content.ts";
 import { CUSTOMER_KEY, MASTER_KEY, type SharedObject, VERSIONED } from "./shared-object.ts";
 import type { Outcome } from "./tally.ts";
 
-type SavedVersion = Pick<SavedFile, "file" | "contents"> & { readonly isCurrent: boolean };
+type SavedVersion = Pick<SavedObject, "file" | "contents"> & { readonly isCurrent: boolean };
 
 /**
  * Runs `cask backup`, and compares what it has saved. It reads the target itself, because `cask restore --to` writes

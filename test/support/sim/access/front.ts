@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { queryIn } from "../../../../src/access/route-questions.ts";
-import { answerFiles, answerPublic } from "../../../../src/api/files/files.ts";
-import { answerBucket } from "../../../../src/api/files/list-files.ts";
+import { answerBucket } from "../../../../src/api/objects/list-objects.ts";
+import { answerObjects, answerPublic } from "../../../../src/api/objects/objects.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { Seals } from "../../../../src/iam/seal.ts";
 import { buildAccess } from "../../../../src/node/access.ts";
 import { routeAt } from "../../../../src/protocol/routes.ts";
-import type { FilesContext } from "../../../../src/serving/context.ts";
+import type { ObjectApiContext } from "../../../../src/serving/context.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { World } from "../protocol/world.ts";
@@ -50,7 +50,7 @@ export function openFront(node: NamesNode, { random }: World) {
     ({ size: async () => 1, open: async () => ({ kind: "whole", bytes: Buffer.alloc(1), sizeBytes: 1 }) }) as never;
   const { access, logins } = guards;
   const others = { metrics: { uploads: { inc: () => undefined } }, multipart: { abortAll: async () => undefined } };
-  const context = { objects, access, clock, maxUploadBytes: 1, ...others } as unknown as FilesContext;
+  const context = { objects, access, clock, maxUploadBytes: 1, ...others } as unknown as ObjectApiContext;
 
   /** Takes the steps of `createRequestHandler`. Rejects with the error that the client would get. */
   const send = async (request: string, headers: Headers) => {
@@ -74,7 +74,7 @@ export function openFront(node: NamesNode, { random }: World) {
     }
     await (url.includes("/?")
       ? answerBucket({ context, req, res }, bucket, queryIn(req))
-      : answerFiles(context, req, res));
+      : answerObjects(context, req, res));
     return answer;
   };
   return { ...guards, objects, clock, send };

@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { Restore } from "../../../../src/backup/restore.ts";
-import { CurrentFiles, savedFormOf } from "../../../../src/backup/restoring/current-files.ts";
 import { CurrentSettings } from "../../../../src/backup/restoring/current-settings.ts";
+import { ListingCursor, savedFormOf } from "../../../../src/backup/restoring/listed-objects.ts";
 import { BLOCKS, type PublicAccessBlock } from "../../../../src/buckets/setting-values.ts";
 import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
@@ -147,7 +147,7 @@ export class Operator {
     const onProblem = (text: string) => site.note("object left out", text);
     const options = { cask: { requests: { send } }, place: `${bucket}/${prefix}`, bytesPerSecond: 1, clock, onProblem };
     const settings = await CurrentSettings.read(Readable.from(lines));
-    const current = { settings, files: new CurrentFiles(Readable.from(lines)), lost: { count: 0, has: () => false } };
+    const current = { settings, files: new ListingCursor(Readable.from(lines)), lost: { count: 0, has: () => false } };
     const snapshot = saved.lines.map((line) =>
       "file" in line ? { file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
     );

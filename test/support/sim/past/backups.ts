@@ -1,5 +1,5 @@
 import { Readable } from "node:stream";
-import { savedVersionOf } from "../../../../src/backup/restoring/current-files.ts";
+import { savedVersionOf } from "../../../../src/backup/restoring/listed-objects.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf, isDeleteMarker } from "../../../../src/metadata/object-version.ts";
 import { storedFormOf } from "../../../../src/metadata/store/codec.ts";

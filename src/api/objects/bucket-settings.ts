@@ -1,0 +1,55 @@
+import { effectiveTtl } from "../../buckets/lifecycle-rules.ts";
+import { TTL_MAX_SECONDS } from "../../buckets/setting-values.ts";
+import type { BucketSettings } from "../../buckets/settings.ts";
+import { CaskError } from "../../core/errors.ts";
+import { assertKnown } from "../../http/transfer/responses.ts";
+import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
+
+export function settingsJson({ objects }: ObjectApiContext, bucket: string) {
+  const settings = objects.buckets.settings(bucket);
+  const { maxBytes, quotaBytes, keep } = settings;
+  return {
+    bucket,
+    ttl: effectiveTtl(settings),
+    max_bytes: maxBytes,
+    quota_bytes: quotaBytes,
+    keep: keep?.seconds ?? undefined,
+  };
+}
+
+/**
+ * `ttl` and `max_bytes` are set together. The quota and `keep` are set apart from them, because they need another
+ * permission.
+ */
+export async function changeSettings(
+  { context, req }: ObjectExchange,
+  bucket: string,
+  given: Record<string, unknown>,
+): Promise<void> {
+  const { ttl: ttlSeconds = null, max_bytes: maxBytes = null, quota_bytes: quotaBytes, keep, ...others } = given;
+  assertKnown("setting", Object.keys(others), []);
+  const hasQuota = quotaBytes !== undefined;
+  if (hasQuota) context.access.check(req, { action: "cask:Administer", bucket });
+  const isApart = (hasQuota || keep !== undefined) && !("ttl" in given || "max_bytes" in given);
+  const changes = {
+    ...(!isApart && { ttlSeconds, maxBytes }),
+    ...(hasQuota && { quotaBytes }),
+    ...(keep !== undefined && { keep: await keepIn({ context, req }, bucket, keep) }),
+  };
+  await context.objects.bucketRequests.set(bucket, changes as Partial<BucketSettings>); // checks the values
+}
+
+/**
+ * Parses `keep`. Only administrators may set it: a shorter period erases history, and a longer one fills the disks past
+ * any quota.
+ */
+async function keepIn({ context, req }: Pick<ObjectExchange, "context" | "req">, bucket: string, given: unknown) {
+  const { history, bucketRequests } = context.objects;
+  context.access.check(req, { action: "cask:Administer", bucket });
+  const seconds = given as number | null;
+  if (seconds !== null && !(Number.isInteger(seconds) && seconds >= 0 && seconds <= TTL_MAX_SECONDS)) {
+    throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);
+  }
+  await bucketRequests.describe(bucket); // the former period must be current
+  return history.keepSetting(bucket, seconds);
+}

@@ -1,0 +1,93 @@
+import { PAST } from "../../access/route-questions.ts";
+import { CaskError } from "../../core/errors.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
+import type { Listing } from "../../metadata/store/lists.ts";
+import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
+import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
+import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
+import { admitList } from "../../serving/authorize.ts";
+import type { ObjectExchange } from "../../serving/context.ts";
+import { ofDeletedBucket, timeIn } from "../../serving/earlier-files.ts";
+
+export function asksForHistory(query: URLSearchParams): boolean {
+  return query.has(VERSION_ID) || query.has(AS_OF);
+}
+
+/** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. Public read access does not extend to earlier versions. */
+export async function findEarlier(
+  { context, req }: ObjectExchange,
+  { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
+  query: URLSearchParams,
+): Promise<ObjectVersion> {
+  context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...PAST });
+  const { history } = context.objects;
+  const id = query.get(VERSION_ID);
+  if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
+  const found = await (id === null
+    ? history.findAt(bucket, name, timeIn(query))
+    : history.findKept({ bucket, name, id }));
+  if (!context.access.history.mayRead(context.access.callerOf(req), found)) throw ofDeletedBucket();
+  return { ...found, expiresMs: null };
+}
+
+/** `GET /files/<bucket>/?versions`, `?as_of=…`, and `?as_of=…&changes`. */
+export async function listHistory(
+  { context, req, res }: ObjectExchange,
+  bucket: string,
+  query: URLSearchParams,
+  limit: number,
+): Promise<void> {
+  const { history } = context.objects;
+  const own = query.has("versions") ? ["versions", "after_version"] : [AS_OF, "changes"];
+  assertKnown("parameter", query.keys(), ["prefix", "delimiter", "after", "limit", ...own]);
+  const prefix = query.get("prefix") ?? "";
+  const delimiter = query.get("delimiter") ?? "";
+  const after = query.get("after") ?? "";
+  const id = query.get("after_version") ?? "";
+  const below = id === "" ? undefined : { name: after, id };
+  const all = (some: ListQuery): Promise<Listing<Version>> => {
+    if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
+    return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
+  };
+  const times = { now: isoOf(context.objects.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
+  const from = below ? after : keyAfter(after, prefix, delimiter);
+  const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
+  const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });
+  const lastVersion = next !== null && query.has("versions") ? files.at(-1) : undefined;
+  const more = {
+    next: next === null ? null : last,
+    ...(lastVersion?.name === last && { next_version: lastVersion.id }),
+  };
+  sendJson(res, 200, { bucket, ...times, files: files.map(versionJson), folders, ...more });
+}
+
+export function versionJson(
+  version: Version &
+    Partial<
+      Pick<ListedVersion, "isLatest"> & Pick<ChangedObject, "change" | "etag"> & Pick<EarlierObject, "isUncertain">
+    >,
+) {
+  const { name, id, state, isLatest, change, etag } = version;
+  const { retention, legalHold } = lockOf(version);
+  return {
+    name,
+    version_id: id,
+    since: isoOf(version.publication.clockReadingsMs[0] as number),
+    ...(isDeleteMarker(version)
+      ? { deleted: true }
+      : { size: version.sizeBytes, sha1: version.details.sha1, modified: isoOf(version.details.modifiedMs) }),
+    ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
+    ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
+    ...(legalHold && { legal_hold: true }),
+    uncertain: version.isUncertain,
+    change,
+    current_etag: etag,
+  };
+}
+
+function isoOf(ms: number): string {
+  return new Date(Math.max(ms, 0)).toISOString();
+}

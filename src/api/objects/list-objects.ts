@@ -1,0 +1,156 @@
+import type { IncomingMessage } from "node:http";
+import { LIST_PARAMETERS } from "../../access/route-questions.ts";
+import { answerArchive } from "../../console/objects/archive.ts";
+import {
+  createBucket,
+  deleteBucket,
+  makeBucket,
+  saveSettings,
+  showSettings,
+} from "../../console/objects/bucket-forms.ts";
+import { showBuckets, showObjects, showSearch } from "../../console/objects/list-pages.ts";
+import type { ListPage } from "../../console/objects/long-lists.ts";
+import { answerDetails } from "../../console/objects/object-details.ts";
+import { showPast } from "../../console/objects/past.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { CaskError } from "../../core/errors.ts";
+import { readBody } from "../../http/transfer/read-body.ts";
+import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
+import { AS_OF } from "../../protocol/files.ts";
+import { admitList, authorize } from "../../serving/authorize.ts";
+import type { ObjectExchange } from "../../serving/context.ts";
+import { changeSettings, settingsJson } from "./bucket-settings.ts";
+import { answerFeed } from "./feed.ts";
+import { listHistory, versionJson } from "./history.ts";
+import { answerShare } from "./share.ts";
+
+const LIMIT_MAX_COUNT = 1_000;
+const PAGE_MAX_COUNT = 5_000;
+
+/** `/files/` and `/files/<bucket>/`: listings and bucket settings. `bucket` is empty if the path has none. */
+export async function answerBucket(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  if (bucket !== "") checkBucket(bucket);
+  if (req.method === "GET" || req.method === "HEAD") return answerGet(exchange, bucket, query);
+  if (req.method === "POST") return answerForm(exchange, bucket, query);
+  if (req.method === "DELETE" && bucket === "") return purgeDeleted(exchange);
+  if (req.method !== "PUT" || bucket === "" || !isJson(req)) {
+    throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
+  }
+  await changeSettings(exchange, bucket, parseJsonObject(await readBody(req, context)));
+  sendJson(res, 200, settingsJson(context, bucket));
+}
+
+function answerGet(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  if (bucket === "") return listBuckets(exchange, query);
+  if (query.has("events")) return answerFeed(exchange, bucket, query);
+  if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
+  if (query.has("search") && wantsPage(exchange.req)) return showSearch(exchange, bucket, query);
+  if (query.has("share")) return answerShare(exchange, bucket, query);
+  if (query.has("settings") && wantsPage(exchange.req))
+    return showSettings(exchange, bucket, { saved: query.get("saved") });
+  if (query.has(AS_OF) && !query.has("changes") && wantsPage(exchange.req)) return showPast(exchange, bucket, query);
+  if (query.has("versions") || query.has(AS_OF)) {
+    return listHistory(exchange, bucket, query, limitIn(query.get("limit"), LIMIT_MAX_COUNT));
+  }
+  return listObjects(exchange, bucket, query);
+}
+
+/** In a bucket, the route needs only the permission to read, for archives. The other forms check what they need. */
+function answerForm(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  if (bucket === "") return createBucket(exchange);
+  if (query.has("archive")) return answerArchive(exchange, bucket, query);
+  if (query.has("details")) return answerDetails(exchange, bucket, query);
+  if (query.has("create")) return makeBucket(exchange, bucket, query);
+  assertKnown("parameter", query.keys(), [query.has("delete") ? "delete" : "settings"]);
+  if (query.has("delete")) return deleteBucket(exchange, bucket);
+  if (query.has("settings")) return saveSettings(exchange, bucket, query.get("settings"));
+  throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
+}
+
+/** `DELETE /files/?deleted` */
+async function purgeDeleted({ context, req, res }: ObjectExchange): Promise<void> {
+  authorize(context, req, {});
+  if (!/\?deleted$/.test(req.url as string)) {
+    throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted objects");
+  }
+  const copies = await context.objects.history.purgeDeleted();
+  context.log.warn({}, "an operator purged the deleted objects");
+  sendJson(res, 200, { nodes: copies });
+}
+
+async function listBuckets(exchange: ObjectExchange, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, objects } = context;
+  const caller = access.callerOf(req);
+  const names = (await objects.bucketRequests.list()).filter((name) => access.isBucketVisible(caller, name));
+  if (wantsPage(req)) return showBuckets(exchange, names, query);
+  sendJson(res, 200, { buckets: names });
+}
+
+/**
+ * Lists objects by `?prefix=&delimiter=&after=&limit=`. `next` in the response is the value of `after` for the next
+ * page. After a folder, its objects are left out. `?deleted`: objects that can be restored, and under `replaced` the
+ * former version of those that exist.
+ */
+async function listObjects(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
+  const { context, req, res } = exchange;
+  const isPage = wantsPage(req);
+  if (!isPage) assertKnown("parameter", query.keys(), [...LIST_PARAMETERS, "deleted"]);
+  const prefix = query.get("prefix") ?? "";
+  const after = query.get("after") ?? "";
+  const isDeleted = query.has("deleted");
+  const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
+  const part = {
+    from: keyAfter(after, prefix, delimiter),
+    limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
+  };
+  const { access } = context;
+  const visible = admitList(exchange, bucket, isDeleted ? "past" : "current", {
+    prefix,
+    delimiter: isDeleted ? "" : delimiter,
+  });
+  const all = (asked: ListQuery) => context.objects.lookup[isDeleted ? "listDeleted" : "list"](bucket, asked);
+  const list: ListPage = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
+  if (isPage) return showObjects(exchange, { bucket, list, ...part }, query);
+  const { files, folders, next, last } = await list(part);
+  const ofReplaced = (some: ListQuery) => context.objects.history.listReplaced(bucket, some);
+  const replaced =
+    isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
+  // The page ends where the first of its two lists does.
+  const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(byName);
+  const nextAfter = ends[0] ?? null;
+  const isOnPage = ({ name }: ObjectVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
+  const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(versionJson) };
+  // A node that is out of date gets the objects from another one, but not the settings.
+  const isHidden =
+    context.objects.metadataStatus.mayBeNewer() ||
+    !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
+  const settings = isHidden ? { bucket } : settingsJson(context, bucket);
+  sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(objectJson), ...more, folders, next: nextAfter });
+}
+
+function byName(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}
+
+function isJson({ headers }: IncomingMessage): boolean {
+  return /^application\/json/i.test(headers["content-type"] ?? "");
+}
+
+function limitIn(text: string | null, max: number): number {
+  const limit = Number(text ?? max);
+  if (Number.isInteger(limit) && limit >= 1 && limit <= max) return limit;
+  throw new CaskError("BAD_REQUEST", `limit: expected a number from 1 to ${max}`);
+}
+
+function objectJson({ name, sizeBytes, expiresMs, details }: ObjectVersion) {
+  const modified = new Date(details.modifiedMs).toISOString();
+  const expires = expiresMs === null ? {} : { expires: new Date(expiresMs).toISOString() };
+  return { name, size: sizeBytes, sha1: details.sha1, modified, ...expires };
+}

@@ -1,0 +1,29 @@
+import type { Cask } from "../client/cask-on-node.ts";
+import type { Clock } from "../core/async/clock.ts";
+import { hasCode } from "../core/errors.ts";
+import type { ClusterState } from "../protocol/backup.ts";
+import { pathTo } from "../protocol/routes.ts";
+
+export interface ClusterInfo {
+  /** A clock with the cluster's time of day, because this machine's may be wrong. */
+  readonly clock: Clock;
+  /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
+  readonly volumes: readonly string[];
+}
+
+export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
+  const { time_ms: timeMs = own.wallMs(), volumes = [] } = await cask.requests
+    .json<Partial<ClusterState>>(pathTo("backup-state"))
+    .catch((error: unknown): Partial<ClusterState> => {
+      if (hasCode(error, "BAD_METHOD")) return {};
+      throw error;
+    });
+  const offsetMs = timeMs - own.wallMs();
+  const clock: Clock = {
+    wallMs: () => own.wallMs() + offsetMs,
+    nowMs: () => own.nowMs(),
+    sleep: (ms, signal) => own.sleep(ms, signal),
+    timer: (ms, then) => own.timer(ms, then),
+  };
+  return { clock, volumes };
+}

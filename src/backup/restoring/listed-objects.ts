@@ -1,0 +1,65 @@
+import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
+import { decodePublication } from "../../metadata/store/codec.ts";
+import type { BackupLine } from "../../protocol/backup.ts";
+import type { SavedNoncurrent, SavedObject } from "../snapshot.ts";
+
+export type ListedObject = Extract<BackupLine, { readonly file: unknown }>["file"];
+
+/** Returns what a snapshot keeps about an object. */
+export function savedFormOf({ bucket, name, expiresMs, details }: ListedObject): SavedObject["file"] {
+  const { sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption } = details;
+  return { bucket, name, expiresMs, sha1, etag, checksums, type, modifiedMs, headers, metadata, acl, tags, encryption };
+}
+
+/** Returns what a snapshot also keeps in a bucket with versioning. */
+export function savedVersionOf(object: ListedObject): SavedNoncurrent["version"] {
+  const { order, isVersioned, foreignId, retention, legalHold } = object.details;
+  const { atMs, clockReadingsMs } = decodePublication(object.id, object.details);
+  const hadClockSkew = clockReadingsMs.some((ms) => Math.abs(ms - atMs) > DIFFERENCE_MAX_MS);
+  const timesMs = hadClockSkew ? clockReadingsMs : undefined;
+  return { shownMs: atMs, timesMs, order, isVersioned, foreignId, retention, legalHold };
+}
+
+interface ObjectLocation {
+  readonly bucket: string;
+  readonly name: string;
+}
+
+/**
+ * Finds objects in a sorted listing by moving forward only. Snapshots have the same order, so a comparison needs
+ * neither of them in memory.
+ */
+export class ListingCursor<Item extends ObjectLocation = ListedObject> {
+  private readonly lines: AsyncIterator<object>;
+  private next: Item | null | undefined;
+
+  constructor(lines: AsyncIterable<{ readonly file: Item } | Exclude<BackupLine, { readonly file: unknown }>>) {
+    this.lines = lines[Symbol.asyncIterator]();
+  }
+
+  /** Returns null if there is no such object. Calls must come in the order of buckets and object keys. */
+  async find(location: ObjectLocation): Promise<Item | null> {
+    for (;;) {
+      const object = await this.current();
+      const order = object === null ? 1 : compare(object, location);
+      if (order >= 0) return order === 0 ? object : null;
+      this.next = undefined;
+    }
+  }
+
+  /** Returns the first object that was not passed yet, or null. */
+  private async current(): Promise<Item | null> {
+    while (this.next === undefined) {
+      const { done, value } = await this.lines.next();
+      if (done) this.next = null;
+      else if ("file" in value) this.next = value.file as Item;
+    }
+    return this.next;
+  }
+}
+
+/** Compares by UTF-8 bytes, as the metadata database does. */
+function compare(a: ObjectLocation, b: ObjectLocation): number {
+  if (a.bucket !== b.bucket) return Buffer.compare(Buffer.from(a.bucket), Buffer.from(b.bucket));
+  return a.name === b.name ? 0 : Buffer.compare(Buffer.from(a.name), Buffer.from(b.name));
+}

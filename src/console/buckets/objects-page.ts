@@ -1,0 +1,158 @@
+import { formatBytes, formatCount, formatNumber } from "../../core/format.ts";
+import { type Html, html } from "../../http/html.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { FoundReplicas } from "../../serving/blobs.ts";
+import { time } from "../time.ts";
+import { type BucketSummary, bucketBadges } from "./badges.ts";
+import { type ObjectTable, objectTable, type SortOrder } from "./object-table.ts";
+
+export interface ObjectsPage extends Pick<ObjectTable, "bucket" | "entries" | "mayWrite" | "publicRead"> {
+  readonly prefix: string;
+  readonly order: SortOrder;
+  /** The query of the next page, or null. */
+  readonly next: string | null;
+  readonly isDeleted: boolean;
+  readonly maxUploadBytes: number;
+  /** The bucket's properties, or null if the viewer may not see its settings. */
+  readonly summary: BucketSummary | null;
+  readonly mayAdd: boolean;
+  /** Whether the request may see deleted objects. */
+  readonly mayInspect: boolean;
+}
+
+export interface ObjectSearch {
+  readonly text: string;
+  /** Whether the text may occur anywhere in an object key. Otherwise it is a prefix. */
+  readonly isAnywhere: boolean;
+  /** The folder to search. By default, all buckets are searched. */
+  readonly within?: { readonly bucket: string; readonly folder: string };
+}
+
+/** The element in which scripts show their messages, and to which they move the focus. */
+export const MESSAGE = html`<div id="message" role="status" tabindex="-1"></div>`;
+
+export async function searchPage(
+  search: ObjectSearch & { readonly isComplete: boolean },
+  found: readonly ObjectTable[],
+): Promise<Html> {
+  const { text, isAnywhere, within, isComplete } = search;
+  const tables: Html[] = [];
+  for (const each of found) tables.push(html`${!within && html`<h2>${each.bucket}</h2>`}${await objectTable(each)}`);
+  const breadcrumbs = html`<a href="${pathTo("buckets")}">Buckets</a>${within && html` / ${crumbs(within.bucket, within.folder)}`}`;
+  const more = "There may be more: the search has stopped early. Search in a folder, or for a longer text.";
+  return html`
+${heading(html`${breadcrumbs}: keys that ${isAnywhere ? "contain" : "begin with"} “${text}”`, search)}
+${!isComplete && html`<p class="notice" data-level="warn">${more}</p>`}
+<section id="files">${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
+${MESSAGE}`;
+}
+
+export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
+  return html`
+<h1><a href="${pathTo("buckets")}">Buckets</a> / Blob</h1>
+<section>
+<p class="mono">${key}</p>
+<p><a href="${pathTo("file", key)}" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
+${replicaTable(copies)}
+</section>`;
+}
+
+export function replicaTable(copies: FoundReplicas["copies"]): Html {
+  const rows = copies.map(({ uuid, base_url: url, state, size, verified }) => {
+    const verifiedAt = verified ? time(verified) : "not since the node started";
+    return html`<tr><th scope="row" class="wide">${uuid}<small>${url}</small></th><td data-label="Replica">${state}</td>
+<td class="number" data-label="Size">${size === null ? "" : formatBytes(size)}</td><td data-label="Verified">${verifiedAt}</td></tr>`;
+  });
+  const header = html`<tr><th>Node</th><th>Replica</th><th class="number">Size</th><th>Verified</th></tr>`;
+  return html`<table class="cards"><thead>${header}</thead><tbody>${rows}</tbody></table>`;
+}
+
+export async function objectsPage(page: ObjectsPage): Promise<Html> {
+  const { bucket, prefix, entries, order, next, isDeleted, mayAdd, mayWrite, mayInspect, summary } = page;
+  const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
+  const text = prefix.slice(folder.length);
+  const linkTo = (sort: SortOrder) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
+  const canSelect = mayWrite || !isDeleted;
+  const table = await objectTable({ ...page, folder, canSelect, sorting: { order, linkTo } });
+  const empty = isDeleted ? "There are no deleted objects that can be restored." : "There are no objects here.";
+  return html`
+${heading(html`<a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)}`, { text, isAnywhere: text === "", within: { bucket, folder } })}
+${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted objects" : "Objects", summary !== null)}
+${summary && html`<p class="badges">${bucketBadges(summary)}</p>`}
+${mayAdd && !isDeleted && uploadSection(page)}
+<section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
+${entries.length === 0 ? html`<p class="empty">${empty}</p>` : [toolbar(page), table]}
+${next !== null && html`<p><a href="${next}">Next page</a></p>`}
+</section>
+${MESSAGE}`;
+}
+
+export function bucketTabs(
+  bucket: string,
+  prefix: string,
+  current: "Objects" | "Deleted objects" | "History" | "Settings",
+  hasSettings = true,
+): Html {
+  const tabs = {
+    Objects: query({ prefix }),
+    "Deleted objects": query({ prefix, deleted: "" }),
+    History: query({ prefix, as_of: "" }),
+    ...(hasSettings && { Settings: "?settings" }),
+  };
+  const links = Object.entries(tabs).map(
+    ([text, to]) =>
+      html`<a href="${pathTo("bucket", bucket)}${to}" ${text === current && html`aria-current="page"`}>${text}</a>`,
+  );
+  return html`<nav class="tabs" aria-label="Bucket">${links}</nav>`;
+}
+
+function uploadSection({ maxUploadBytes }: ObjectsPage): Html {
+  return html`
+<section id="upload" class="script" data-max="${maxUploadBytes}">
+<label class="button primary">Upload files<input type="file" class="hidden" multiple></label>
+<label class="button">Upload a folder<input type="file" class="hidden" webkitdirectory></label>
+<button id="new-folder">New folder</button>
+<small>or drop files and folders on this page</small>
+<div id="uploads"></div>
+</section>`;
+}
+
+function toolbar({ entries, next, isDeleted, mayWrite }: ObjectsPage): Html {
+  const objects = entries.flatMap(({ object }) => object ?? []);
+  const bytes = objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const counts = [
+    entries.length > objects.length && formatCount(entries.length - objects.length, "folder"),
+    objects.length > 0 && `${formatCount(objects.length, "object")} with ${formatBytes(bytes)}`,
+  ];
+  const button = (action: string, text: string) =>
+    html`<button class="small script" name="${action}" disabled>${text} selected</button>`;
+  const summary = html`<small>${counts.filter(Boolean).join(", ")}${next !== null && " on this page"}</small>`;
+  return html`<div id="toolbar"><span><b id="selected" role="status"></b> ${summary}</span>
+${!isDeleted && button("archive", "Download")}${mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"))}</div>`;
+}
+
+/** Renders a page heading with a search form for object keys and blob hashes. */
+export function heading(title: Html, { text, isAnywhere, within }: ObjectSearch): Html {
+  const label = within ? "Search in this folder" : "Object key or blob hash";
+  const prefixOption = html`<option value="start" ${!isAnywhere && "selected"}>Prefix</option>`;
+  return html`
+<div class="heading"><h1>${title}</h1>
+<form role="search" action="${within ? pathTo("bucket", within.bucket) : pathTo("buckets")}" class="line">
+${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}
+<label><span class="hidden">${label}</span><input type="search" name="search" value="${text}" placeholder="Object key"></label>
+<select name="match" aria-label="Where in the key"><option value="any">Any part</option>${prefixOption}</select>
+<button>Search</button>
+</form></div>`;
+}
+
+export function crumbs(bucket: string, folder: string, more?: Readonly<Record<string, string>>): Html {
+  const folders = folder.split("/").slice(0, -1);
+  const links = folders.map((name, i) => {
+    return html` / <a href="${query({ prefix: `${folders.slice(0, i + 1).join("/")}/`, ...more })}">${name}</a>`;
+  });
+  return html`<a href="${pathTo("bucket", bucket)}${more && query(more)}">${bucket}</a>${links}`;
+}
+
+export function query(values: Readonly<Record<string, string>>): string {
+  return `?${new URLSearchParams(values)}`;
+}

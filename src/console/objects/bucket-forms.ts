@@ -1,0 +1,198 @@
+import { withConditions } from "../../access/caller.ts";
+import { EffectiveAccess } from "../../access/effective-access.ts";
+import { SETTINGS_ACTIONS, type SettingsTopic, topicNamed } from "../../access/settings-actions.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
+import { checkBucket } from "../../core/bucket-name.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { readBody } from "../../http/transfer/read-body.ts";
+import { assertKnown, STATUS_OF_CODE, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
+import { withMeaningOf } from "../../iam/policy/minio.ts";
+import { denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
+import { pathTo } from "../../protocol/routes.ts";
+import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
+import { checkOwnership, policyChange } from "../../serving/rules/bucket-access.ts";
+import { bucketForm } from "../buckets/buckets-page.ts";
+import { defaultEncryptionIn } from "../buckets/encryption-settings.ts";
+import { lifecycleIn, objectLockIn, versioningIn } from "../buckets/history-fields.ts";
+import { notificationsIn } from "../buckets/notification-settings.ts";
+import { changesIn } from "../buckets/settings-fields.ts";
+import { settingsPage } from "../buckets/settings-page.ts";
+import type { SettingsPage } from "../buckets/settings-section.ts";
+import { confirmationPage, correctable } from "../controls.ts";
+import { redirect, sendPage } from "../routes.ts";
+import { confirmationOf, DELETING_POLICY, requestedConfirmation } from "./confirmations.ts";
+
+const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
+
+/** `POST /files/`. A bucket that exists is only opened. */
+export async function createBucket({ context, req, res }: ObjectExchange): Promise<void> {
+  context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of an object
+  const fields = new URLSearchParams(await readBody(req, context));
+  assertKnown("field", fields.keys(), ["bucket"]);
+  const bucket = fields.get("bucket") ?? "";
+  try {
+    checkBucket(bucket);
+  } catch (error) {
+    if (!wantsPage(req)) throw error;
+    res.statusCode = STATUS_OF_CODE.BAD_REQUEST;
+    const body = bucketForm({ fields, problem: messageOf(error) });
+    return sendPage(context, res, { path: pathTo("buckets"), title: "Create bucket", body });
+  }
+  context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
+  await context.objects.bucketRequests.create(bucket, PRIVATE);
+  redirect(res, pathTo("bucket", bucket));
+}
+
+/**
+ * `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only an access key for this bucket.
+ */
+export async function makeBucket({ context, req, res }: ObjectExchange, bucket: string, query: URLSearchParams) {
+  context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
+  assertKnown("parameter", query.keys(), ["create"]);
+  const created = await context.objects.bucketRequests.create(bucket, PRIVATE);
+  sendJson(res, created ? 201 : 200, { bucket, created });
+}
+
+/** `POST /files/<bucket>/?delete` */
+export async function deleteBucket({ context, req, res }: ObjectExchange, bucket: string): Promise<void> {
+  context.access.check(req, { action: "s3:DeleteBucket", bucket });
+  const { files } = await context.objects.history.list(bucket, { limit: 1 });
+  if (files.length > 0)
+    throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
+  await context.multipart.abortAll(bucket);
+  await context.objects.bucketRequests.remove(bucket, context.access.history.readersOf(bucket));
+  redirect(res, pathTo("buckets"));
+}
+
+/** `GET /files/<bucket>/?settings` */
+export async function showSettings(
+  { context, req, res }: ObjectExchange,
+  bucket: string,
+  outcome: Pick<SettingsPage, "saved" | "refused">,
+): Promise<void> {
+  const { access, objects } = context;
+  const caller = access.callerOf(req);
+  const mayConfigure = Object.values(SETTINGS_ACTIONS).some((all) =>
+    all.every((action) => access.may(caller, { action, bucket })),
+  );
+  const without = mayConfigure ? "bucket" : "everybody";
+  access.check(req, { action: "s3:GetBucketPolicy", bucket, without });
+  const isForAnonymous = access.anonymousKey && (access.anonymousKey.buckets?.includes(bucket) ?? true);
+  const body = settingsPage({
+    ...(await objects.bucketRequests.describe(bucket)),
+    isIntact: objects.buckets.hasIntactSettings(bucket),
+    keepMs: objects.history.keepMs(bucket),
+    may: (action) => access.may(caller, { action, bucket, without, isWhole: true }),
+    anonymous: new EffectiveAccess(access, bucket).ofBucket(),
+    openedBy: access.isOpen ? "no keys" : isForAnonymous ? "anonymous key" : null,
+    s3Origins: context.s3Origins,
+    webhooks: context.targets.names,
+    hasMasterKey: !objects.keyring.isEmpty,
+    encryptsAll: objects.keySelector.isForAll,
+    hasEncryptedDisks: context.hasEncryptedDisks,
+    ...outcome,
+  });
+  sendPage(context, res, { path: pathTo("buckets"), title: `Settings of ${bucket}`, body, hasHeading: true });
+}
+
+/** `POST /files/<bucket>/?settings=<topic>` */
+export async function saveSettings(exchange: ObjectExchange, bucket: string, named: string | null): Promise<void> {
+  const { context, req, res } = exchange;
+  const { access, objects, clock } = context;
+  const topic = topicNamed(named);
+  for (const action of SETTINGS_ACTIONS[topic ?? "access"]) access.check(req, { action, bucket });
+  if (!topic)
+    throw new CaskError("BAD_REQUEST", `settings: expected one of ${Object.keys(SETTINGS_ACTIONS).join(", ")}`);
+  if (topic === "delete-policy" && !(await objects.bucketRequests.list()).includes(bucket))
+    throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
+  const path = `${pathTo("bucket", bucket)}?settings`;
+  const section = topic === "delete-policy" ? "policy" : topic;
+  const fields = new URLSearchParams(await readBody(req, context));
+  const isConfirmed = fields.has("confirmed", "yes");
+  const isAsking = fields.has("confirmed", "no");
+  fields.delete("confirmed");
+  try {
+    const former = await objects.bucketRequests.settings(bucket);
+    const buildsOnFormer = section !== "policy";
+    if (buildsOnFormer) objects.buckets.assertIntact(bucket);
+    const changes = await changesBy(context, { topic, fields }, bucket, former);
+    if (changes.acl)
+      access.admit(req, withConditions(access.callerOf(req), { acl: changes.acl }), {
+        action: "s3:PutBucketAcl",
+        bucket,
+      });
+    const findConfirmation = async () => {
+      if (topic === "delete-policy") return DELETING_POLICY;
+      const requested = isAsking ? requestedConfirmation(bucket, former, changes) : null;
+      return requested ?? confirmationOf(exchange, bucket, former, changes);
+    };
+    const question = isConfirmed ? null : await findConfirmation();
+    if (question) {
+      res.statusCode = 409;
+      return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));
+    }
+    const created = (await objects.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
+    await objects.bucketRequests.set(bucket, { ...created, ...changes }, buildsOnFormer ? { basedOn: former } : {});
+    redirect(res, `${path}&saved=${section}#${section}`);
+  } catch (error) {
+    const { status, problem } = correctable(error);
+    res.statusCode = status;
+    await showSettings(exchange, bucket, { refused: { topic, fields, problem } });
+  }
+}
+
+async function changesBy(
+  context: ObjectApiContext,
+  { topic, fields }: { readonly topic: SettingsTopic; readonly fields: URLSearchParams },
+  bucket: string,
+  former: BucketSettings,
+): Promise<Partial<BucketSettings>> {
+  switch (topic) {
+    case "policy":
+      assertKnown("field", fields.keys(), ["policy"]);
+      return policyChange(context, bucket, former, fields.get("policy") ?? "");
+    case "delete-policy":
+      assertKnown("field", fields.keys(), []);
+      return { policy: null, publicPrefixes: [] };
+    case "versioning":
+      return versioningIn(fields);
+    case "lock":
+      return objectLockIn(fields);
+    case "lifecycle":
+      return lifecycleIn(fields, former);
+    case "encryption":
+      return defaultEncryptionIn(context, bucket, fields);
+    case "notifications":
+      return notificationsIn(context, bucket, fields, former);
+    default: {
+      const changes = changesIn(topic, fields, bucket);
+      checkUnblocked(changes, former);
+      checkOwnership(changes.ownership, former.acl);
+      return { ...changes, ...keptDenials(changes, former, bucket) };
+    }
+  }
+}
+
+function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
+  const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
+  if (why) throw new CaskError("BAD_REQUEST", why);
+}
+
+/** The form says only what is public. It must not remove a Deny, which it does not show. */
+function keptDenials(
+  { policy }: Partial<BucketSettings>,
+  former: BucketSettings,
+  bucket: string,
+): Partial<BucketSettings> {
+  if (policy === undefined) return {};
+  const denials = denialsIn(former.policy);
+  if (denials.length === 0) return {};
+  return settingsOfPolicy(
+    withMeaningOf(
+      former.policy,
+      JSON.stringify({ Version: "2012-10-17", Statement: [...statementsIn(policy), ...denials] }),
+    ),
+    bucket,
+  );
+}

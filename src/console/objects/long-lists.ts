@@ -1,0 +1,91 @@
+import { setImmediate as turn } from "node:timers/promises";
+import { CaskError } from "../../core/errors.ts";
+import { formatNumber } from "../../core/format.ts";
+import type { Listing } from "../../metadata/store/lists.ts";
+import type { ListQuery } from "../../objects/lookup.ts";
+import { entryOf, type SortOrder, type TableEntry } from "../buckets/object-table.ts";
+
+/** The number of entries to read before yielding to other requests. */
+const STEP_COUNT = 500;
+
+/**
+ * Limits the entries that one page scans. No index serves other sort orders or substring searches, so these read the
+ * whole folder.
+ */
+export const SCANNED_MAX_COUNT = 200_000;
+
+/** Reads a part of one list. */
+export type ListPage = (part: Pick<ListQuery, "from" | "limit">) => Promise<Listing>;
+
+/** A position in a sorted listing. `rankOf` defines the rank. */
+export interface ListCursor {
+  readonly name: string;
+  readonly rank: number;
+}
+
+export interface EntriesPage {
+  readonly entries: readonly TableEntry[];
+  /** The position after which the next page begins, or null at the end of the listing. */
+  readonly last: ListCursor | null;
+}
+
+/** Yields up to `limit` entries, in the order of their names. */
+export async function* stepsOf(list: ListPage, limit: number, first = ""): AsyncGenerator<Listing> {
+  let left = limit;
+  for (let from: string | null = first; from !== null && left > 0; ) {
+    const step: Listing = await list({ from, limit: Math.min(STEP_COUNT, left) });
+    yield step;
+    left -= step.files.length + step.folders.length;
+    from = step.next;
+    await turn();
+  }
+}
+
+/** Returns the first entries from a name on, with the folders first. */
+export async function pageByName(list: ListPage, limit: number, from: string): Promise<EntriesPage> {
+  const all: TableEntry[] = [];
+  let last: ListCursor | null = null;
+  for await (const step of stepsOf(list, limit, from)) {
+    all.push(...entriesIn(step));
+    last = step.next === null ? null : { name: step.last, rank: 0 };
+  }
+  return { entries: [...all.filter(({ object }) => !object), ...all.filter(({ object }) => object)], last };
+}
+
+/** Returns the first entries after a position. Keeps no more than these in memory. */
+export async function sortedPage(
+  list: ListPage,
+  limit: number,
+  order: SortOrder,
+  after: ListCursor | null,
+): Promise<EntriesPage> {
+  const direction = order === "-name" ? -1 : 1;
+  const compare = (a: ListCursor, b: ListCursor) =>
+    a.rank - b.rank || direction * (Number(a.name > b.name) - Number(a.name < b.name));
+  let first: (TableEntry & ListCursor)[] = [];
+  let isComplete = false;
+  for await (const step of stepsOf(list, SCANNED_MAX_COUNT)) {
+    const ranked = entriesIn(step).map((entry) => ({ ...entry, rank: rankOf(entry, order) }));
+    const later = ranked.filter((entry) => after === null || compare(entry, after) > 0);
+    first = first
+      .concat(later)
+      .sort(compare)
+      .slice(0, limit + 1);
+    isComplete = step.next === null;
+  }
+  if (isComplete)
+    return { entries: first.slice(0, limit), last: first.length > limit ? (first[limit - 1] ?? null) : null };
+  const count = formatNumber(SCANNED_MAX_COUNT);
+  throw new CaskError("TOO_LARGE", `more than ${count} entries can't be sorted: search for a prefix first`);
+}
+
+/** Returns an entry's sort value. Lower ranks come first, and object keys break ties. */
+function rankOf({ object }: TableEntry, order: SortOrder): number {
+  if (!object) return Number.MIN_SAFE_INTEGER;
+  const value = order.endsWith("size") ? object.sizeBytes : order.endsWith("time") ? object.modifiedMs : 0;
+  return order.startsWith("-") ? -value : value;
+}
+
+function entriesIn({ folders, files }: Listing): TableEntry[] {
+  return [...folders.map((name) => ({ name, object: null })), ...files.map(entryOf)];
+}

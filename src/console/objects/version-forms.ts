@@ -1,0 +1,52 @@
+import { CaskError } from "../../core/errors.ts";
+import { formatSeconds } from "../../core/format.ts";
+import { html } from "../../http/html.ts";
+import { isDeleteMarker, lockOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import type { VersionChange } from "../../peer/replication-protocol.ts";
+import type { ObjectExchange } from "../../serving/context.ts";
+import { checkLockable, retentionOf } from "../../serving/rules/object-lock.ts";
+import type { VersionAction } from "../buckets/history-page.ts";
+import { type Confirmation, choice } from "../controls.ts";
+import { time } from "../time.ts";
+import { RETENTION_WARNINGS } from "./confirmations.ts";
+
+/** Locks or deletes a version, unless it returns what the user must confirm first. The caller authorizes `action`. */
+export async function changeVersion(
+  { context, req }: ObjectExchange,
+  { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
+  action: VersionAction,
+  fields: URLSearchParams,
+): Promise<Confirmation | null> {
+  const { access, objects } = context;
+  if (action !== "delete-version") checkLockable(await objects.bucketRequests.settings(bucket));
+  const version = await objects.history.find({ bucket, name, id: fields.get("version") ?? "" });
+  if (!version || !objects.buckets.hasVersioning(bucket) || (action !== "delete-version" && isDeleteMarker(version)))
+    throw new CaskError("NOT_FOUND", "the object has no such version");
+  const caller = access.callerOf(req);
+  const change = (to: VersionChange) => objects.history.change(version, to, caller.key?.name).then(() => null);
+  if (action === "hold" || action === "release") return change({ kind: "hold", isOn: action === "hold" });
+  const canBypass = access.may(caller, { action: "s3:BypassGovernanceRetention", bucket, scope: name });
+  const isConfirmed = fields.has("confirmed", "yes");
+  const mayBypass = canBypass && fields.has("bypass", "yes");
+  const more =
+    canBypass &&
+    lockOf(version).retention?.mode === "GOVERNANCE" &&
+    choice("checkbox", fields, { name: "bypass", value: "yes" }, "Bypass governance retention");
+  const what = `the ${isDeleteMarker(version) ? "delete marker" : "version"} ${versionIdOf(version)} of ${bucket}/${name}`;
+  if (action === "delete-version") {
+    if (isConfirmed) return change({ kind: "destroy", mayBypass });
+    const kept = isDeleteMarker(version)
+      ? ""
+      : ` Its data is removed after ${formatSeconds(objects.history.keepMs(bucket) / 1_000)}.`;
+    const warning = `This deletes ${what}, which can't be undone.${kept} If it is the latest version, the one before it becomes current.`;
+    return { title: "Delete this version?", warning, button: "Delete version", more };
+  }
+  // Browsers omit zero seconds.
+  const until = `${fields.get("until")?.replace(/T\d\d:\d\d$/, "$&:00")}Z`;
+  const retention = fields.get("mode") === "" ? null : retentionOf(context, fields.get("mode"), until);
+  if (isConfirmed) return change({ kind: "retention", retention, mayBypass });
+  const warning = retention
+    ? html`This retains ${what} until ${time(retention.untilMs)}. ${RETENTION_WARNINGS[retention.mode]}`
+    : `This removes the retention from ${what}.`;
+  return { title: "Change the retention?", warning, button: "Save retention", more };
+}
