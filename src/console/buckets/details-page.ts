@@ -72,6 +72,9 @@ export function detailsPage(page: DetailsPage): Html {
   const own = name.slice(folder.length);
   const ownLink = html`<a href="${detailsPath(object)}">${own || "(this folder)"}</a>`;
   const downloadPath = `${pathTo("bucket", bucket)}${encodeURIComponent(name)}`;
+  const attributeRows = attributesOf(object).map(
+    ({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`,
+  );
   const contentType = object.details.type ?? typeOf(name);
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)} / ${ownLink}</h1>
@@ -79,7 +82,7 @@ export function detailsPage(page: DetailsPage): Html {
 ${done && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 ${problemNotice(refused?.problem)}
 <section id="preview" data-bucket="${bucket}" data-name="${encodeURIComponent(name)}" data-type="${contentType}"><h2>Preview</h2></section>
-<section><table class="facts-table">${attributesOf(object).map(({ title, value }) => html`<tr><th scope="row">${title}</th><td>${value}</td></tr>`)}</table></section>
+<section><table class="facts-table">${attributeRows}</table></section>
 ${accessSection(page)}
 ${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
 ${page.offers("tags") && tagSection(page)}
