@@ -19,7 +19,7 @@ import { type Replicated, type ReplicateOptions, replicate } from "./replicate.t
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
-  /** For a check that must read the body of a named file again. `blob`: the body with its footer. */
+  /** For a check that must read the body of an object again. `blob`: the body with its footer. */
   readonly checkStaged?: (blob: BlobSource) => Promise<void>;
   /** Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply. */
   readonly isOfAnySize?: boolean;

@@ -7,7 +7,7 @@ import type { Terminal } from "./terminal.ts";
 
 const NOTE_EVERY_MS = 5_000;
 
-/** Lets a node give files the newest master key. The exit code is 1 if that fails for any. */
+/** Lets a node give objects the newest master key. The exit code is 1 if that fails for any. */
 export async function encrypt(cask: Cask, terminal: Terminal, place = ""): Promise<void> {
   const path = `${pathTo("encryption")}?${new URLSearchParams({ place })}`;
   const { clock } = cask.requests;

@@ -7,7 +7,7 @@ import type { Terminal } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
 
-/** Returns the time of an option. Says which one it is, and whether files of then may be gone. */
+/** Returns the time of an option. Says which one it is, and whether objects of then may be gone. */
 export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
   const { bucket, name } = placeIn(place);
   const { now, keptSince } = await cask.bucket(bucket).times(name);
@@ -21,7 +21,7 @@ export async function pastIn(cask: Cask, terminal: Terminal, place: string, text
   return at;
 }
 
-/** Lists the history of one file, or of all in a folder. */
+/** Lists the history of one object, or of all in a folder. */
 export async function listVersions(cask: Cask, terminal: Terminal, place: string): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
   const isFolder = prefix === "" || prefix.endsWith("/");

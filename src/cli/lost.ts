@@ -3,7 +3,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { formatCount } from "../core/format.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** Prints the files whose bytes no node has. The exit code is 1 if there are any. */
+/** Prints the objects whose bytes no node has. The exit code is 1 if there are any. */
 export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
   const counts = { lost: 0, unavailable: 0 };
   for await (const file of lostObjects(cask)) {

@@ -133,7 +133,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
   await terminal.result(progress, progress.text);
 }
 
-/** Frees the space of deleted files. */
+/** Frees the space of deleted objects. */
 export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
   const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const nodes = formatCount(result.nodes, "node");

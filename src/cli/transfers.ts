@@ -11,7 +11,7 @@ import { isKey } from "../core/key.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** A file in a bucket, or a folder of names if `name` is empty or ends with a slash. */
+/** An object in a bucket, or a prefix if `name` is empty or ends with a slash. */
 interface ObjectPath {
   readonly bucket: string;
   readonly name: string;
@@ -138,7 +138,7 @@ export async function writeWhole(content: AsyncIterable<Uint8Array>, to: string)
   }
 }
 
-/** Lists buckets, or the files whose names begin with `place`. */
+/** Lists buckets, or the objects whose keys begin with `place`. */
 export async function list(cask: Cask, terminal: Terminal, place: string | undefined, at?: Date): Promise<void> {
   if (place === undefined) {
     for (const bucket of await cask.buckets()) await terminal.result({ bucket }, `${bucket}/`);

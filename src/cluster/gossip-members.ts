@@ -15,7 +15,7 @@ import { isTooOld } from "./other-cluster.ts";
 /** Interval between attempts for a member that did not respond. */
 export const INTRODUCTION_RETRY_MS = 5_000;
 
-/** A node with data that never responds is added after so many attempts: it may know names. */
+/** A node with data that never responds is added after so many attempts: it may hold metadata. */
 const MEETINGS_MAX_COUNT = 12;
 
 export interface GossipMembersOptions {

@@ -17,7 +17,7 @@ export interface IdentityState {
   readonly drained?: true;
   /** The time of the last `cask retire` that this node obeyed. It does not obey that one again after a cancellation. */
   readonly retiredMs?: number;
-  /** A text that the list of names has, too, unless it was put back from a backup. */
+  /** A text that the metadata database has, too, unless it was put back from a backup. */
   readonly namesToken?: string;
 }
 

@@ -11,7 +11,7 @@ interface Refusal {
   readonly isNew: boolean;
 }
 
-/** Keeps clusters apart that have the same secret: to join them would mix their files. */
+/** Keeps clusters apart that have the same secret: to join them would mix their objects. */
 export class OtherClusters {
   private readonly clock: Pick<Clock, "nowMs">;
   private readonly refused = new Map<string, { readonly why: string; readonly atMs: number }>();

@@ -4,7 +4,7 @@ import { CaskError } from "./errors.ts";
 export const GRANTED_RIGHTS = ["read", "add", "write", "admin"] as const;
 export type GrantedRight = (typeof GRANTED_RIGHTS)[number];
 
-/** A right for the files whose names begin with a prefix. */
+/** A right for the objects whose keys begin with a prefix. */
 export interface Grant {
   /** Null: all buckets. */
   readonly bucket: string | null;
@@ -25,7 +25,7 @@ export interface Rights {
 /** In place of a name: a right for any prefix is enough, because the handler checks each name. */
 export const ANY_PREFIX = Symbol("any prefix");
 
-/** A file, or ANY_PREFIX. Undefined: the whole bucket. */
+/** An object, or ANY_PREFIX. Undefined: the whole bucket. */
 export type Scope = string | typeof ANY_PREFIX | undefined;
 
 export function grantsOf({ right, buckets, grants }: Rights): readonly Grant[] {

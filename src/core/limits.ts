@@ -4,7 +4,7 @@ export const KIB = 1024;
 export const MIB = 1024 * KIB;
 
 /**
- * Blobs up to this size are hashed before their first byte is sent. Larger ones are streamed. A file of
+ * Blobs up to this size are hashed before their first byte is sent. Larger ones are streamed. An object of
  * 1 MiB fits with its footer.
  */
 export const WHOLE_BLOB_MAX_BYTES = MIB + 64 * KIB;

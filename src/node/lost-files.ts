@@ -25,7 +25,7 @@ export function buildLostFiles({ config, objectLayer, members, replicas, foregro
 }
 
 async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
-  // Lists are uncertain exactly when so many nodes are down that files may be unavailable.
+  // Lists are uncertain exactly when so many nodes are down that objects may be unavailable.
   const buckets = await objects.bucketRequests.list().catch((error: unknown) => {
     if (!hasCode(error, "DONT_KNOW") || !objects.metadataStatus.isComplete) throw error;
     return objects.buckets.list();

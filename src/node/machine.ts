@@ -68,7 +68,7 @@ function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
   const { config, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
   if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });
-  // the secret itself is sent only if all members have proved that they know it
+  // Go nodes need the secret itself. It is sent only with plaintext gossip, where each member has shown it already.
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
   return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });
 }

@@ -29,7 +29,7 @@ export interface MembersInput {
   readonly known: KnownCluster;
   readonly metrics: Metrics;
   readonly authorities: string[] | undefined;
-  /** Whether this node has files or blobs. */
+  /** Whether this node has objects or blobs. */
   readonly hasData: () => boolean;
 }
 

@@ -16,6 +16,7 @@ const CAPABILITIES = {
   retiredSeries: { field: "answers" },
   /** Merges versions that were re-encrypted in place. */
   rewrites: { field: "hasRewrites", role: "older" },
+  /** Tells voters from learners, which copy the metadata but count for no quorum. */
   learners: { field: "seats" },
   notifications: { field: "hasEvents", versions: BEFORE_0_4, role: "older" },
   /** Enforces a whole bucket policy. An unknown version might ignore a Deny. Go nodes serve no objects. */

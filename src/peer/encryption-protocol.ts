@@ -4,7 +4,7 @@ import { listOf, type Parsed, parserOf, text } from "../core/json.ts";
 
 const KEYS_MAX_COUNT = 1_000;
 
-/** Names in the system bucket. They make all files encrypted, or those of one bucket. */
+/** Names in the system bucket. They make all objects encrypted, or those of one bucket. */
 export const ENCRYPT_ALL_ROW = "encryption-of-all";
 export const ENCRYPT_BUCKET_ROW = "bucket-encryption/";
 

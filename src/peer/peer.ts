@@ -37,7 +37,7 @@ export interface BlobBody {
   hashed(result: "verified" | "corrupt"): Promise<void>;
   /** True if each byte is verified before `chunks` yields it. */
   readonly isVerified?: boolean;
-  /** Whether a large blob belongs to a named file. Must be called before `close`. */
+  /** Whether a large blob belongs to an object. Must be called before `close`. */
   readonly isOfFile?: (() => Promise<boolean>) | undefined;
 }
 
@@ -136,7 +136,7 @@ export interface Peer extends ReplicaRequests, RepairRequests {
 /** What nodes ask each other beside replicas. */
 export interface MemberRequests {
   /**
-   * Fetches the changes of the peer's list of names that this node lacks, and returns the
+   * Fetches the changes of the peer's metadata that this node lacks, and returns the
    * result of `use`.
    */
   fetchChanges<T>(
@@ -151,9 +151,9 @@ export interface MemberRequests {
    * with PRECONDITION_FAILED, or if that is uncertain.
    */
   changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number>;
-  /** Answers a question about names from the peer's list. Rejects if that is not complete and current. */
+  /** Answers a query from the peer's metadata. Rejects if that is not complete and current. */
   queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer>;
-  /** Compares some names. Returns null if the peer has the same ones, or those of the peer. */
+  /** Compares a range of metadata rows. Returns the peer's rows, or null if they are the same. */
   compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null>;
   /** Rejects if the node is too old to encrypt. */
   askEncryption(signal?: AbortSignal): Promise<EncryptionReport>;

@@ -15,7 +15,7 @@ export const HEADER = {
   node: "x-cask-node",
   /** In a response: the volume that holds the replica. */
   store: "x-cask-store",
-  /** In the response to a GET: "true" if the blob belongs to a named file, and is large. */
+  /** In the response to a GET: "true" if the blob belongs to an object, and is large. */
   ofFile: "x-cask-of-file",
   /** In the response to a GET: "true" if each block is verified before it is sent. Nodes of version 0.5 read it. */
   blocksVerified: "x-cask-blocks-verified",
@@ -184,7 +184,7 @@ const NODE_INFO = v.object({
   /** What its volume has no room for. Missing if it has plenty, or the node does not report it. */
   shortage: v.optional(v.fallback(v.optional(v.picklist(SHORTAGES)), undefined)),
   neighbors: v.nullish(listOf(NEIGHBOR, MEMBERS_MAX_COUNT), []),
-  /** The node or one of its members has files or blobs. */
+  /** The node or one of its members has objects or blobs. */
   has_data: isTrue,
   /** The node's CASK_NEIGHBORS: base URLs or gossip addresses. */
   seeds: v.optional(v.pipe(v.unknown(), v.transform(textsIn)), []),

@@ -35,7 +35,7 @@ export type RestoreLine =
   | { readonly file: RestoredObject; readonly expected?: string | undefined }
   /** A version with its original id. `Restoring` explains `cover`. */
   | { readonly file: RestoredObject; readonly version: RestoredVersion; readonly cover?: RestoredVersion }
-  /** The id of a version whose bytes are lost. Only those bytes follow. */
+  /** Restores the lost content of the existing version with the id `lost`. The content follows this line. */
   | { readonly lost: string; readonly saved?: RestoredObject }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 

@@ -11,7 +11,7 @@ const PAUSE_FACTOR = { soon: 20, always: 1_000 };
 const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
 const PAUSE_MAX_MS = 86_400_000;
 
-/** What a search with unavailable files takes beyond this time for each file, it has waited for silent nodes. */
+/** If objects are unavailable, search time beyond this much per object counts as waiting for silent nodes. */
 const FILE_MAX_MS = 10;
 
 /** A background search works for this long, and then rests REST_FACTOR times as long, because uncached listings are slow. */
@@ -31,15 +31,15 @@ export interface NamedFile {
 export type Lack = "lost" | "unavailable";
 
 export interface SearchedPage {
-  /** Files in the page. */
+  /** Objects in the page. */
   readonly checked: number;
   readonly found: readonly { readonly file: NamedFile; readonly lack: Lack }[];
 }
 
 export interface LostFilesOptions extends Services {
-  /** Returns all current files, some at a time. Rejects with DONT_KNOW. */
+  /** Returns all current objects, some at a time. Rejects with DONT_KNOW. */
   readonly pages: () => AsyncIterable<readonly NamedFile[]>;
-  /** False if the file was deleted or replaced. */
+  /** False if the object was deleted or replaced. */
   readonly isCurrent: (file: NamedFile) => boolean;
   readonly view: () => ClusterView;
   /** Changes when this node finds one of its replicas damaged or missing. */
@@ -47,7 +47,7 @@ export interface LostFilesOptions extends Services {
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
 }
 
-/** Finds files whose names exist, but whose bytes no node has. Repair can't, because it begins at a replica. */
+/** Finds objects whose metadata exists, but whose bytes no node has. Repair can't, because it begins at a replica. */
 export class LostFiles {
   /** What the last complete search has found. Null before the first one. */
   counts: Readonly<Record<Lack, number>> | null = null;
@@ -58,7 +58,7 @@ export class LostFiles {
     this.options = options;
   }
 
-  /** Searches soon after members or disks have changed, and while files are lost. */
+  /** Searches soon after members or disks have changed, and while objects are lost. */
   async step(signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
     const { state, endedMs, tookMs } = this.last;
@@ -76,13 +76,13 @@ export class LostFiles {
         begunMs = clock.nowMs();
       }
     } catch (error) {
-      if (!hasCode(error, "DONT_KNOW")) throw error; // names may be missing here, and the dashboard says so
+      if (!hasCode(error, "DONT_KNOW")) throw error; // metadata may be missing here, and the dashboard says so
       this.last = { state: "", endedMs: clock.nowMs(), tookMs };
     }
     return "idle";
   }
 
-  /** Asks the members for the blobs of all files. It reads none of them. */
+  /** Asks the members for the blobs of all objects. It reads none of them. */
   async *search(signal: AbortSignal): AsyncGenerator<SearchedPage> {
     const { pages, isCurrent, foreground, clock, log } = this.options;
     const state = this.state();

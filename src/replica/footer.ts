@@ -4,14 +4,14 @@ import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import { assertKnownFormat } from "../storage/fs/volume-record.ts";
 
 /**
- * The blob of a named file ends with a footer: JSON, its length in 4 bytes, and these 16 bytes. It
+ * The blob of an object ends with a footer: JSON, its length in 4 bytes, and these 16 bytes. It
  * contains a random id, so no two uploads have the same blob, and the blob can be deleted with its
- * file. It also allows to rebuild a lost directory.
+ * object. It also allows to rebuild lost metadata.
  */
 const MAGIC = Buffer.from("9d3c1a77e0425fb1a86e4bd90cf2635e", "hex");
 const LENGTH_BYTES = 4;
 
-/** Footers without a format have the first one. Only those of encrypted files have the second. */
+/** Footers without a format have the first one. Only those of encrypted objects have the second. */
 const FORMAT = 2;
 
 const REMEMBERED_MAX_COUNT = 10_000;
@@ -19,7 +19,7 @@ const REMEMBERED_MAX_COUNT = 10_000;
 /** Bytes behind the JSON. */
 const END_BYTES = LENGTH_BYTES + MAGIC.length;
 
-/** What a row and a footer say about the encryption of a file. Their other hashes are those of the ciphertext. */
+/** What a row and a footer say about the encryption of an object. Their other hashes are those of the ciphertext. */
 export interface Encrypted {
   /** The id of a master key, or `client`. */
   readonly key: string;
@@ -73,7 +73,7 @@ export function tailOf(before: Uint8Array, chunk: Uint8Array): Uint8Array {
   return Buffer.concat([before, chunk]).subarray(-END_BYTES);
 }
 
-/** Finds out which blobs belong to named files. Remembers it, because each look is a request on S3. */
+/** Finds out which blobs belong to objects. Remembers it, because each look is a request on S3. */
 export class FooterCheck {
   private readonly known = new LRUCache<Key, boolean>({ maxSize: REMEMBERED_MAX_COUNT, sizeCalculation: () => 1 });
 

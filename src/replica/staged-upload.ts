@@ -16,7 +16,7 @@ import { isSmall } from "./verify.ts";
 /** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
 export interface StagedUpload {
   readonly key: Key;
-  /** True if the blob belongs to a named file. */
+  /** True if the blob belongs to an object. */
   readonly hasFooter: boolean;
   /** Must be aborted when nobody reads the bytes any more. */
   readonly stage: Stage;
@@ -33,7 +33,7 @@ export type ReceivedUpload = UploadBody & {
   readonly complete: () => Promise<BodyDigests | undefined>;
 };
 
-/** What an API has computed from a body, and keeps with the file. */
+/** What an API has computed from a body, and keeps with the object. */
 export interface BodyDigests {
   readonly etag?: string;
   readonly checksums?: Readonly<Record<string, string>>;
@@ -50,7 +50,7 @@ export interface ReceivedBody {
   readonly sha1: string;
   readonly sizeBytes: number;
   readonly digests: BodyDigests | undefined;
-  /** Makes the blob, once. That of a named file ends with a footer. If this fails, the stage is removed. */
+  /** Makes the blob, once. That of an object ends with a footer. If this fails, the stage is removed. */
   seal(footer?: Uint8Array): Promise<StagedUpload>;
   /** Removes the stage. Does not wait, because the disk may hang. */
   release(): void;

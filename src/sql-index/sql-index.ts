@@ -10,7 +10,7 @@ const BATCH_COUNT = 2_000;
 /** A node without changes writes this often, so that people see that its rows are up to date. */
 const UPDATE_EVERY_MS = 30_000;
 
-/** After this time without a batch of the node that writes files, another one does so. */
+/** After this time without a batch of the node that writes objects, another one does so. */
 const SILENT_MS = 3 * UPDATE_EVERY_MS;
 
 export interface SqlIndexOptions {
@@ -57,7 +57,7 @@ export class SqlIndex {
     this.replicas.note(key);
   }
 
-  /** The version of a file has changed. */
+  /** The version of an object has changed. */
   noteFile(version: string): void {
     if (this.writesFiles) this.files.note(version);
   }

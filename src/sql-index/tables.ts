@@ -19,7 +19,7 @@ export interface NodeRow {
 
 export type Values = readonly (string | number)[];
 
-/** Rows begin with an id: a key, or the version of a file. What an id means never changes. */
+/** Rows begin with an id: a key, or the version of an object. What an id means never changes. */
 export interface Changes {
   readonly rows: readonly Values[];
   /** Ids without rows. */
@@ -28,7 +28,7 @@ export interface Changes {
 
 export interface Batch {
   readonly node: NodeRow;
-  /** A node that has not written since then no longer writes files. */
+  /** A node that has not written since then no longer writes objects. */
   readonly silentSince: string;
   /** Undefined: unchanged. */
   readonly states?: readonly NodeState[] | undefined;
@@ -39,7 +39,7 @@ export interface Batch {
 export interface Written {
   /** The number of this transaction: one more than the last one, unless the database lost some. */
   readonly batch: number;
-  /** One node writes the files, which all know. When this one begins, `files` was ignored. */
+  /** One node writes the objects, which all know. When this one begins, `files` was ignored. */
   readonly writesFiles: boolean;
 }
 
@@ -63,7 +63,7 @@ const SQL = {
     ON CONFLICT (node) DO UPDATE SET url = excluded.url, zone = excluded.zone, replication = excluded.replication,
       updated = excluded.updated, batch = cask_nodes.batch + 1
     RETURNING batch`,
-  /** The claim to write files ends if its node has not written for a while. */
+  /** The claim to write objects ends if its node has not written for a while. */
   claimFiles: `UPDATE cask_index SET files_by = $1
     WHERE NOT EXISTS (SELECT 1 FROM cask_nodes WHERE node = files_by AND updated >= $2)`,
   filesBy: "SELECT files_by FROM cask_index",

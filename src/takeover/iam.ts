@@ -37,7 +37,7 @@ export interface SourceIam {
   readonly policies: ReadonlyMap<string, string>;
   /** Service accounts follow their parents, and have no `parentId` yet. */
   readonly keys: readonly AccessKey[];
-  /** What changes, but does not stop the start. */
+  /** Messages about what will work differently than in MinIO. They do not stop the start. */
   readonly notes: readonly string[];
 }
 

@@ -38,7 +38,7 @@ const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding"
 const METADATA_PREFIX = "x-cask-meta-";
 const METADATA_MAX_BYTES = 8_192;
 
-/** `/files/<bucket>/<name>` stores, reads and deletes files. `/files/<bucket>/` lists them. */
+/** `/files/<bucket>/<name>` stores, reads and deletes objects. `/files/<bucket>/` lists them. */
 export async function answerObjects(
   context: ObjectApiContext,
   req: IncomingMessage,

@@ -30,7 +30,7 @@ interface Selection {
   readonly folders: readonly string[];
 }
 
-/** `/files/<bucket>/?archive&prefix=<folder>`: GET sends all files of the folder as ZIP, POST a selection. */
+/** `/files/<bucket>/?archive&prefix=<folder>`: GET sends all objects of the folder as ZIP, POST a selection. */
 export async function answerArchive(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
   const { req, res } = exchange;
   assertKnown("parameter", query.keys(), ["archive", "prefix"]);

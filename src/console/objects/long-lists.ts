@@ -29,7 +29,7 @@ export interface EntriesPage {
   readonly last: ListCursor | null;
 }
 
-/** Yields up to `limit` entries, in the order of their names. */
+/** Yields up to `limit` entries, in the order of their object keys. */
 export async function* stepsOf(list: ListPage, limit: number, first = ""): AsyncGenerator<Listing> {
   let left = limit;
   for (let from: string | null = first; from !== null && left > 0; ) {

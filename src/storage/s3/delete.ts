@@ -40,7 +40,7 @@ export class S3Removal {
   async load(): Promise<void> {
     const { files, folder, clock, timing } = this.options;
     await files.mkdir(folder, { recursive: true });
-    // without this a power cut could remove the folder with its notes
+    // Otherwise a power cut could remove the new folder, and with it the record of running deletions.
     await syncFolder(files, dirname(folder));
     for (const name of await files.readdir(folder)) {
       const key = `sha1:${name}`;
