@@ -344,8 +344,10 @@ function refusalOf(
   { action, bucket, scope, isNew, isWhole }: Question,
 ): CaskError {
   const { right, on } = groupOf(action);
-  const what = right === "configure" ? "change settings" : right === "admin" ? "administer" : isNew ? "add" : right;
-  const part = isWhole || on === "bucket" ? "all of " : typeof scope === "string" ? "this part of " : "";
+  const what = verbFor(right, isNew);
+  let part = "";
+  if (isWhole || on === "bucket") part = "all of ";
+  else if (typeof scope === "string") part = "this part of ";
   const needed = `the right to ${what}${bucket === null ? "" : ` in ${key?.grants || key?.policies || session ? part : ""}${bucket}`}`;
   // A browser asks for other credentials only after 401.
   if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
@@ -365,4 +367,10 @@ function credentialsIn({ authorization = "" }: Head["headers"]): { name?: string
 
 function isLoggedInPage({ headers }: Head): boolean {
   return /^basic /i.test(headers.authorization ?? "") && (headers.accept ?? "").includes("text/html");
+}
+
+function verbFor(right: ReturnType<typeof groupOf>["right"], isNew: boolean | undefined): string {
+  if (right === "configure") return "change settings";
+  if (right === "admin") return "administer";
+  return isNew ? "add" : right;
 }

@@ -92,19 +92,17 @@ export class EffectiveAccess {
   private findAreas(): Area[] {
     const root = `${this.bucket ?? ""}/`;
     const found = statementsOf(this.access, this.key, this.bucket).flatMap(({ resources, prefix }) =>
-      resources.flatMap(({ head, isExact }) =>
-        head.startsWith(root)
-          ? { prefix: prefix || head.slice(root.length), isExact }
-          : prefix && head === this.bucket
-            ? { prefix, isExact: false }
-            : [],
-      ),
+      resources.flatMap(({ head, isExact }) => {
+        if (head.startsWith(root)) return { prefix: prefix || head.slice(root.length), isExact };
+        return prefix && head === this.bucket ? { prefix, isExact: false } : [];
+      }),
     );
     const named = found.filter(({ prefix }) => prefix !== "");
     const unique = [...new Map(named.map((area) => [JSON.stringify(area), area])).values()];
-    unique.sort((a, b) =>
-      a.prefix === b.prefix ? Number(a.isExact) - Number(b.isExact) : a.prefix < b.prefix ? -1 : 1,
-    );
+    unique.sort((a, b) => {
+      if (a.prefix === b.prefix) return Number(a.isExact) - Number(b.isExact);
+      return a.prefix < b.prefix ? -1 : 1;
+    });
     return [{ prefix: "", isExact: false }, ...unique.slice(0, AREAS_MAX_COUNT)];
   }
 
@@ -153,7 +151,10 @@ export class EffectiveAccess {
 
   /** Returns how much of an area a resource pattern matches. A null `area` stands for the bucket itself. */
   private matchOf(pattern: Pattern, area: Area | null): Share {
-    if (this.bucket === null) return pattern.matchesAllAfter("") ? "all" : bucketOf(pattern) ? "none" : "some";
+    if (this.bucket === null) {
+      if (pattern.matchesAllAfter("")) return "all";
+      return bucketOf(pattern) ? "none" : "some";
+    }
     const root = `${this.bucket}/`;
     const path = area ? root + area.prefix : this.bucket;
     if (!area || area.isExact) return pattern.matches(path) ? "all" : "none";

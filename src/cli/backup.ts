@@ -160,7 +160,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       String(files ?? "-"),
       bytes === null ? "-" : formatBytes(bytes),
       String(blobs ?? "-"),
-      problem ?? (shrunk ? `lacks many objects of ${previous}` : partial ? "partial" : ""),
+      problem ?? completenessNote({ shrunk, partial, previous }),
       encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
     ],
   );
@@ -283,4 +283,9 @@ function rateIn({ rate }: Options): number {
   const megabytes = Number(rate);
   if (megabytes > 0) return megabytes * MB;
   throw new CaskError("BAD_REQUEST", `--rate ${rate}: expected a number of megabytes per second`);
+}
+
+function completenessNote({ shrunk, partial, previous }: Record<"shrunk" | "partial" | "previous", unknown>): string {
+  if (shrunk) return `lacks many objects of ${previous}`;
+  return partial ? "partial" : "";
 }

@@ -83,7 +83,9 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
 export function timeoutMsOf(timeout: string): number {
   const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
   if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
-  return Number(count) * (unit === "h" ? 3_600_000 : unit === "m" ? 60_000 : 1_000);
+  if (unit === "h") return Number(count) * 3_600_000;
+  if (unit === "m") return Number(count) * 60_000;
+  return Number(count) * 1_000;
 }
 
 function goAheadFor(machines: readonly ListedMachine[], space: ClusterSpace | undefined): string {

@@ -11,8 +11,7 @@ export async function run(argv: readonly string[]): Promise<void> {
     await cask.parseAsync(argv);
   } catch (error) {
     const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
-    const text =
-      error instanceof CaskError ? explained(error, hasToken) : error instanceof Error ? error.stack : messageOf(error);
+    const text = error instanceof CaskError ? explained(error, hasToken) : stackOf(error);
     process.stderr.write(`cask: ${withSourceLines(String(text))}\n`);
     process.exitCode = 1;
   }
@@ -27,4 +26,8 @@ function explained({ code, message }: CaskError, hasToken: boolean): string {
   if (code === "UNAUTHORIZED")
     return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
   return code === "FORBIDDEN" && !hasToken ? `${message}; CASK_TOKEN is not set` : message;
+}
+
+function stackOf(error: unknown): string | undefined {
+  return error instanceof Error ? error.stack : messageOf(error);
 }

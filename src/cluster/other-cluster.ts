@@ -38,7 +38,9 @@ export class OtherClusters {
     const volumes = new Set(volumesOf(own));
     if (volumesOf(other).some((store) => volumes.has(store))) return null;
     if (hasNewVolume(own, other) && hasNewVolume(other, own)) return null;
-    const stray = hasStrayed(other, own) ? other : hasStrayed(own, other) ? own : null;
+    let stray: typeof own | null = null;
+    if (hasStrayed(other, own)) stray = other;
+    else if (hasStrayed(own, other)) stray = own;
     if (!stray && names(own, other) && names(other, own)) return null;
     const advice = stray
       ? `${stray.base_url} has joined the wrong one with a new disk: correct its CASK_NEIGHBORS, and empty its data folder`

@@ -99,7 +99,8 @@ function complete(values: Values, env: Environment) {
     /** The settings as people get to see them. Secrets appear as "set". */
     shown: Object.entries(ROWS).map(([name, { shown, secret, desc: meaning }]) => {
       const value = env[name]?.trim() ? env[name] : undefined;
-      return { name, meaning, value: value === undefined ? `${shown} (default)` : secret ? "set" : value };
+      if (value === undefined) return { name, meaning, value: `${shown} (default)` };
+      return { name, meaning, value: secret ? "set" : value };
     }),
   };
 }

@@ -97,7 +97,8 @@ export class Keyring {
   }
 
   stateOf(id: string): "present" | "lost" | "missing" {
-    return this.keys.has(id) ? "present" : this.lost.includes(id) ? "lost" : "missing";
+    if (this.keys.has(id)) return "present";
+    return this.lost.includes(id) ? "lost" : "missing";
   }
 
   /** Returns a master key by its id. Throws DONT_KNOW if this node lacks it. */

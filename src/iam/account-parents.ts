@@ -15,7 +15,9 @@ export function withParents(
   return keys.flatMap((key) => {
     const { account } = key;
     if (!account) return key;
-    const candidates = account.parentId === "" ? configured.filter(administersAll) : parentOf(key, rows) ? keys : [];
+    let candidates: readonly AccessKey[] = [];
+    if (account.parentId === "") candidates = configured.filter(administersAll);
+    else if (parentOf(key, rows)) candidates = keys;
     const parent = candidates.find(({ name }) => name === account.parent);
     if (!parent || parent.account) return [];
     return inheriting(key, parent);

@@ -197,7 +197,8 @@ export class IamRecords {
   /** A policy name gets a new generation whenever its policy is removed. Returns null if the record is corrupt. */
   private generationOf(policy: string): string | null {
     const record = this.records.get(POLICY_GENERATIONS, policy);
-    return record.state === "present" ? record.value.value : record.state === "absent" ? "" : null;
+    if (record.state === "present") return record.value.value;
+    return record.state === "absent" ? "" : null;
   }
 
   /** An edit keeps the policy's id. A policy that was removed meanwhile gets a new one, so that no session revives. */

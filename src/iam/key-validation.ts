@@ -30,7 +30,8 @@ export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
   const limits = [grants?.map((grant) => [grant.bucket, grant.prefix, grant.right]), endsMs];
   const context = JSON.stringify([name, right, buckets, ...(grants || endsMs !== undefined ? limits : [])]);
   if (account) return context + JSON.stringify([account.parent, account.parentId, account.policy]);
-  return context + (isUser ? " user" : isRestricted ? " restricted" : "");
+  const restriction = isRestricted ? " restricted" : "";
+  return context + (isUser ? " user" : restriction);
 }
 
 /** Also covers policies and status, so that write access to a backup can't widen an access key's permissions. */

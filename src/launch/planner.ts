@@ -68,7 +68,8 @@ export function parsePort(name: PortName, text = ""): number {
 
 async function nextPort(first: number, used: ReadonlySet<number>, isFixed: boolean): Promise<number> {
   for (let port = first; port <= PORT_MAX; port++) {
-    const found = first === 0 ? await tryPort(0) : isFixed ? port : await tryPort(port);
+    const candidate = first === 0 ? 0 : port;
+    const found = isFixed && candidate !== 0 ? candidate : await tryPort(candidate);
     if (found !== null && !used.has(found)) return found;
   }
   throw cannotStart(`no port from ${first} on is free`);

@@ -59,10 +59,11 @@ export class Backlogs {
     const error = delivery.problem
       ? { message: delivery.problem, atMs: nowMs, name: null }
       : failureOf(metastore, queue);
+    const rulesState = spans.every(({ until }) => until) ? "removed" : "active";
     return {
       bucket,
       target,
-      state: source !== bucket ? "replay" : spans.every(({ until }) => until) ? "removed" : "active",
+      state: source !== bucket ? "replay" : rulesState,
       backlog: counted.count,
       oldest_age_seconds: Math.max(0, Math.round((nowMs - (counted.oldestMs ?? nowMs)) / 1_000)),
       sender: sender === undefined ? null : (view().node(sender)?.baseUrl ?? sender),

@@ -122,7 +122,8 @@ export class Delivery {
     }
     this.problem = null;
     await this.send(queue, page);
-    await this.pause(page.hasMore ? 0 : page.isHeldBack ? TICK_MS : begunMs + PACE_MS - clock.nowMs());
+    const idleMs = page.isHeldBack ? TICK_MS : begunMs + PACE_MS - clock.nowMs();
+    await this.pause(page.hasMore ? 0 : idleMs);
   }
 
   private hasWork(queue: Queue): boolean {

@@ -112,7 +112,7 @@ export class Targets {
     });
     const basic =
       (username || password) && `Basic ${Buffer.from(decoded(`${username}:${password}`)).toString("base64")}`;
-    const authorization = token ? (token.includes(" ") ? token : `Bearer ${token}`) : basic;
+    const authorization = token ? withAuthScheme(token) : basic;
     const headers = {
       "content-type": "application/json",
       "user-agent": "cask",
@@ -164,4 +164,8 @@ function statusOf(
       },
     });
   });
+}
+
+function withAuthScheme(token: string): string {
+  return token.includes(" ") ? token : `Bearer ${token}`;
 }

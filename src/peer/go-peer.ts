@@ -161,7 +161,8 @@ export class GoPeer extends PeerConnection implements RemotePeer {
   }
 
   private errorOf({ statusCode }: Pick<Answer, "statusCode">, text: string): CaskError {
-    const code = statusCode === 403 ? "FORBIDDEN" : /read-only/.test(text) ? "READ_ONLY" : "PEER_FAILED";
+    const codeFromText = /read-only/.test(text) ? "READ_ONLY" : "PEER_FAILED";
+    const code = statusCode === 403 ? "FORBIDDEN" : codeFromText;
     return new CaskError(code, `${this.baseUrl} answered ${statusCode}: ${text.trim().slice(0, 300)}`);
   }
 }

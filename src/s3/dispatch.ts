@@ -50,7 +50,8 @@ function ruleOf(operation: Operation): Rule {
  */
 export function operationOf(request: S3Request): Operation {
   const { method, bucket, key, query, headers } = request;
-  const target = `${method} /${bucket === "" ? "" : key === "" ? "bucket" : "bucket/key"}`;
+  const resource = key === "" ? "bucket" : "bucket/key";
+  const target = `${method} /${bucket === "" ? "" : resource}`;
   const rules = PREPARED.get(target === "HEAD /" ? "GET /" : target) ?? [];
   const isCopy = headers[COPY_SOURCE] !== undefined;
   const named = query.size === 0 ? [] : rules.filter(({ parameter }) => parameter !== "" && query.has(parameter));

@@ -130,7 +130,8 @@ export async function parseXmlList(given: string, root: string, item: string): P
 
 /** Returns the occurrences of an element that may be missing or repeated. */
 export function listOf(value: unknown): readonly Readonly<Record<string, unknown>>[] {
-  const list = value === undefined ? [] : Array.isArray(value) ? value : [value];
+  if (value === undefined) return [];
+  const list = Array.isArray(value) ? value : [value];
   if (list.every((each) => typeof each === "object" && each !== null)) return list;
   throw malformed();
 }

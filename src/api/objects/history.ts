@@ -72,6 +72,7 @@ export function versionJson(
 ) {
   const { name, id, state, isLatest, change, etag } = version;
   const { retention, legalHold } = lockOf(version);
+  const liveState = isLatest ? "current" : "old";
   return {
     name,
     version_id: id,
@@ -79,7 +80,7 @@ export function versionJson(
     ...(isDeleteMarker(version)
       ? { deleted: true }
       : { size: version.sizeBytes, sha1: version.details.sha1, modified: isoOf(version.details.modifiedMs) }),
-    ...(isLatest !== undefined && { state: state === "gone" ? "ended" : isLatest ? "current" : "old" }),
+    ...(isLatest !== undefined && { state: state === "gone" ? "ended" : liveState }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),
     uncertain: version.isUncertain,

@@ -33,7 +33,8 @@ export class Totals {
     if ("old" in saved) this.old++;
     const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
     if (this.old > 0 || isVersioned || retention || legalHold) this.hasVersions = true;
-    const object = "file" in saved ? saved.file : "old" in saved && "sha1" in saved.old ? saved.old : null;
+    const noncurrent = "old" in saved && "sha1" in saved.old ? saved.old : null;
+    const object = "file" in saved ? saved.file : noncurrent;
     if (object?.encryption) this.encryptionKeys.add(object.encryption.key);
     if (!("file" in saved)) return;
     this.files++;

@@ -224,10 +224,7 @@ function adminKey({ env, minio, warn }: TranslationInput): string | undefined {
 /** The variables with `NUMBER` are those of Bitnami's image. */
 function addressesOf(flags: Flags, minio: MinioVariables) {
   const ofS3 = flags.address ?? minio.get("MINIO_ADDRESS") ?? `:${minio.get("MINIO_API_PORT_NUMBER") ?? 9000}`;
-  const s3 = readAddress(
-    ofS3,
-    flags.address ? "--address" : minio.get("MINIO_ADDRESS") ? "MINIO_ADDRESS" : "MINIO_API_PORT_NUMBER",
-  );
+  const s3 = readAddress(ofS3, s3AddressSource(flags, minio));
   const ofPages = flags["console-address"] ?? minio.get("MINIO_CONSOLE_ADDRESS");
   const origin = flags["console-address"] ? "--console-address" : "MINIO_CONSOLE_ADDRESS";
   if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, origin), isConsolePortSet: true };
@@ -287,4 +284,10 @@ function listIn(text = ""): string[] {
 
 export function isSet(env: Environment, name: Name): boolean {
   return Boolean(env[name]?.trim() || env[`${name}_FILE`]?.trim());
+}
+
+/** Returns the flag or variable that sets the S3 address, for error messages. */
+function s3AddressSource(flags: Flags, minio: MinioVariables): string {
+  if (flags.address) return "--address";
+  return minio.get("MINIO_ADDRESS") ? "MINIO_ADDRESS" : "MINIO_API_PORT_NUMBER";
 }

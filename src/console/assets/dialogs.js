@@ -58,7 +58,8 @@ async function showText(url, element) {
   const answer = await fetch(url, { headers: { range: `bytes=0-${PREVIEW_BYTES - 1}` } });
   const isEmpty = answer.status === 416;
   element.tabIndex = 0; // so that the keyboard can scroll it
-  element.textContent = isEmpty ? "" : answer.ok ? await answer.text() : await problemOf(answer);
+  if (isEmpty) element.textContent = "";
+  else element.textContent = answer.ok ? await answer.text() : await problemOf(answer);
   const size = Number(answer.headers.get("content-range")?.split("/")[1]);
   if (answer.ok && size > PREVIEW_BYTES) element.append("\n…\nDownload the object to see the rest.");
 }

@@ -112,7 +112,8 @@ export async function sendPatiently(url, sending, onWait) {
     } catch (error) {
       sending.signal?.throwIfAborted();
       const status = statusOf(error);
-      const pauseMs = status === 0 ? broken.shift() : BUSY_STATUSES.includes(status) ? busy.shift() : undefined;
+      if (status !== 0 && !BUSY_STATUSES.includes(status)) throw error;
+      const pauseMs = status === 0 ? broken.shift() : busy.shift();
       if (pauseMs === undefined) throw error;
       onWait(error instanceof Refusal ? `Trying again: ${error.message}.` : "Trying again.");
       await pause(pauseMs, sending.signal);

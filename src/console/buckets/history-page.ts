@@ -49,7 +49,8 @@ export function historySection(
     const since = utcText(sinceMs);
     const hasContent = !isDeleteMarker(version);
     const lock = lockText(lockOf(version));
-    const what = id === currentId ? "current" : state === "gone" ? "kept for a limited time" : "noncurrent version";
+    const noncurrentLabel = state === "gone" ? "kept for a limited time" : "noncurrent version";
+    const what = id === currentId ? "current" : noncurrentLabel;
     const restoreButton = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
     const restore = html`<form method="post" action="${detailsPath(location)}"><input type="hidden" name="action" value="restore">${restoreButton}</form>`;
     const change = (action: VersionAction, text: string, label: string) =>

@@ -68,7 +68,8 @@ function remarks({
   incomplete,
   draining,
 }: Pick<MemberStatus, "writeable" | "incomplete" | "draining">): Html {
-  const all = [draining ? "draining" : writeable ? "" : "read-only", incomplete ? "rebuilding" : ""].filter(Boolean);
+  const readOnlyRemark = writeable ? "" : "read-only";
+  const all = [draining ? "draining" : readOnlyRemark, incomplete ? "rebuilding" : ""].filter(Boolean);
   return html`${all.map((remark) => html`, <span class="warn">${remark}</span>`)}`;
 }
 

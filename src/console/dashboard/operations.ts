@@ -51,7 +51,7 @@ ${status.gossip !== null && html`<p><a href="${pathTo("join")}">Join another nod
 }
 
 function workerRow({ name, state, lastError }: WorkerStatus): Html {
-  const stateClass = state === "failing" ? "bad" : state === "paused" ? "warn" : "";
+  const stateClass = workerStateClass(state);
   const action = state === "paused" ? "resume" : "pause";
   const label = state === "paused" ? "Resume" : "Pause";
   return html`<tr><th scope="row">${name}</th><td data-label="State"><span class="${stateClass}">${state}</span></td>
@@ -78,4 +78,9 @@ export function forgottenPage(uuid: string, { told, notTold }: Forgotten): Html 
 <p class="notice" data-level="good"><span class="mono">${uuid}</span> was removed on ${told.join(", ")}.</p>
 ${notTold.map(({ base_url, reason }) => html`<p class="notice" data-level="bad">Not removed on ${base_url}: ${reason}</p>`)}
 <p><a href="/">Show the cluster</a></p>`;
+}
+
+function workerStateClass(state: WorkerStatus["state"]): string {
+  if (state === "failing") return "bad";
+  return state === "paused" ? "warn" : "";
 }

@@ -42,7 +42,8 @@ function row(key: ShownKey): Html {
   const disabledBadge = isDisabled && html` <span class="tag warn">disabled</span>`;
   const problemNote = problem && html`<small class="bad">${problem}</small>`;
   const creation = created ? time(created, "minutes") : html`in <code>CASK_ACCESS_KEYS</code>`;
-  const expiry = ends ? time(ends, "minutes") : account ? "with its parent" : "never";
+  const defaultExpiry = account ? "with its parent" : "never";
+  const expiry = ends ? time(ends, "minutes") : defaultExpiry;
   return html`<tr><th scope="row" class="wide"><a href="${keyPath(name)}">${name}</a>${disabledBadge}${problemNote}</th>
 <td class="wide" data-label="Permissions">${permissions}</td>
 <td data-label="Created">${creation}</td><td data-label="Expires">${expiry}</td></tr>`;

@@ -79,13 +79,14 @@ export async function showSettings(
   const without = mayConfigure ? "bucket" : "everybody";
   access.check(req, { action: "s3:GetBucketPolicy", bucket, without });
   const isForAnonymous = access.anonymousKey && (access.anonymousKey.buckets?.includes(bucket) ?? true);
+  const openedByKey = isForAnonymous ? "anonymous key" : null;
   const body = settingsPage({
     ...(await objects.bucketRequests.describe(bucket)),
     isIntact: objects.buckets.hasIntactSettings(bucket),
     keepMs: objects.history.keepMs(bucket),
     may: (action) => access.may(caller, { action, bucket, without, isWhole: true }),
     anonymous: new EffectiveAccess(access, bucket).ofBucket(),
-    openedBy: access.isOpen ? "no keys" : isForAnonymous ? "anonymous key" : null,
+    openedBy: access.isOpen ? "no keys" : openedByKey,
     s3Origins: context.s3Origins,
     webhooks: context.targets.names,
     hasMasterKey: !objects.keyring.isEmpty,

@@ -82,7 +82,9 @@ export async function sortedPage(
 /** Returns an entry's sort value. Lower ranks come first, and object keys break ties. */
 function rankOf({ object }: TableEntry, order: SortOrder): number {
   if (!object) return Number.MIN_SAFE_INTEGER;
-  const value = order.endsWith("size") ? object.sizeBytes : order.endsWith("time") ? object.modifiedMs : 0;
+  let value = 0;
+  if (order.endsWith("size")) value = object.sizeBytes;
+  else if (order.endsWith("time")) value = object.modifiedMs;
   return order.startsWith("-") ? -value : value;
 }
 

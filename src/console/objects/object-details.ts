@@ -113,7 +113,7 @@ function questionOfForm(
   { bucket, name }: ObjectLocation,
   form: ObjectAction,
 ): { caller: Caller; asked: Question } {
-  const acl = form === "public" ? "public-read" : form === "private" ? form : undefined;
+  const acl = aclSetBy(form);
   return {
     caller: withConditions(caller, { acl }),
     asked: { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && PAST) },
@@ -253,4 +253,9 @@ async function copy(
     if (!(error instanceof CaskError)) throw error;
     throw new CaskError(error.code, `the copy exists, but the original may still be there: ${error.message}`, error);
   });
+}
+
+function aclSetBy(form: ObjectAction): "public-read" | "private" | undefined {
+  if (form === "public") return "public-read";
+  return form === "private" ? form : undefined;
 }

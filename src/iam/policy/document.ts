@@ -200,11 +200,12 @@ function conditionOf(operator: string, key: string, given: unknown, variables?: 
   const values = texts.map((each) =>
     kind ? Pattern.read(each, kind === "Like", variables) : Pattern.exact(each.toLowerCase()),
   );
+  const comparison = not ? "differs" : "matches";
   return {
     text,
     ...subject,
     ...(ifExists && { ifExists: true }),
-    test: operator === "Null" ? "absent" : not ? "differs" : "matches",
+    test: operator === "Null" ? "absent" : comparison,
     values,
   };
 }

@@ -195,8 +195,9 @@ function holds(
   const sent = header && context.s3Headers?.[header]?.toString();
   if (scope === ANY_PREFIX || (context.isContinued && !isOfList && sent === undefined)) return undefined;
   if (conditionKey === "s3Headers") return passes(condition, sent);
+  if (!isOfList) return passes(condition, context[conditionKey]);
   // A list without a prefix is the same as one with an empty prefix.
-  const given = isOfList ? (LISTS.has(action) ? (context[conditionKey] ?? "") : undefined) : context[conditionKey];
+  const given = LISTS.has(action) ? (context[conditionKey] ?? "") : undefined;
   return passes(condition, given);
 }
 

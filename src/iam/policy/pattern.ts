@@ -139,5 +139,6 @@ function run({ masks, loops, lastBit }: Automaton, text: string, start: number):
     }
     isAlive ||= bits !== 0;
   }
-  return bits & (1 << lastBit) ? "match" : isAlive ? "not yet" : "never";
+  if (bits & (1 << lastBit)) return "match";
+  return isAlive ? "not yet" : "never";
 }

@@ -54,7 +54,7 @@ async function describeCluster({ objects, view, s3Region }: S3Context) {
     ...(uuid === self && { uptime: Math.round(process.uptime()) }),
     network,
     poolNumber: 1,
-    drives: [{ uuid, endpoint: baseUrl, state: live ? (writeable ? "ok" : "read-only") : "offline", disk_index: i }],
+    drives: [{ uuid, endpoint: baseUrl, state: driveState({ live, writeable }), disk_index: i }],
   }));
   const onlineDisks = nodes.filter(({ live }) => live).length;
   return {
@@ -72,4 +72,9 @@ async function describeCluster({ objects, view, s3Region }: S3Context) {
     },
     servers,
   };
+}
+
+function driveState({ live, writeable }: { live: boolean; writeable: boolean }): string {
+  if (!live) return "offline";
+  return writeable ? "ok" : "read-only";
 }

@@ -43,7 +43,11 @@ function impliedValue(name: string, headers: S3Request["headers"]): string {
 
 function canonicalQuery(parameters: S3Request["parameters"], keepsOrder: boolean): string {
   const pairs = parameters.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(encoded));
-  pairs.sort(([a = "", x = ""], [b = "", y = ""]) => (a === b && keepsOrder ? 0 : (a === b ? x < y : a < b) ? -1 : 1));
+  pairs.sort(([nameA = "", valueA = ""], [nameB = "", valueB = ""]) => {
+    if (nameA !== nameB) return nameA < nameB ? -1 : 1;
+    if (keepsOrder) return 0;
+    return valueA < valueB ? -1 : 1;
+  });
   return pairs.map((pair) => pair.join("=")).join("&");
 }
 

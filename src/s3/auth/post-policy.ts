@@ -99,7 +99,10 @@ function parsed(text: string): { expiration: string; conditions: readonly unknow
 
 /** Converts a POST policy to JSON. Policies allow two escape sequences that JSON lacks. */
 function asJson(text: string): string {
-  return text.replaceAll(/\\./g, (pair) => (pair === "\\$" ? "$" : pair === "\\v" ? "\\u000b" : pair));
+  return text.replaceAll(/\\./g, (pair) => {
+    if (pair === "\\$") return "$";
+    return pair === "\\v" ? "\\u000b" : pair;
+  });
 }
 
 /** `{"acl": "private"}` is short for `["eq", "$acl", "private"]`. */

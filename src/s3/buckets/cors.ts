@@ -59,7 +59,8 @@ function ruleIn(rule: Readonly<Record<string, unknown>>): CorsRule {
 }
 
 function textsIn(value: unknown): string[] {
-  const list = value === undefined ? [] : Array.isArray(value) ? value : [value];
+  if (value === undefined) return [];
+  const list = Array.isArray(value) ? value : [value];
   if (list.every((each) => typeof each === "string")) return list;
   throw malformed();
 }

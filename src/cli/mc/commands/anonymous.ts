@@ -42,7 +42,8 @@ export async function getJson(call: Call, bucket: string): Promise<void> {
 
 export async function list(call: Call, bucket: string): Promise<void> {
   for (const { resource, reads, writes } of grantsIn(await policyOf(await bucketAt(call, bucket)))) {
-    const allow = reads && writes ? "readwrite" : reads ? "readonly" : "writeonly";
+    const oneWay = reads ? "readonly" : "writeonly";
+    const allow = reads && writes ? "readwrite" : oneWay;
     await call.print({ resource, allow }, `${resource} => ${allow}`);
   }
 }
