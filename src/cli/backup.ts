@@ -194,10 +194,17 @@ export interface RestoreCommandOptions extends Options {
   readonly dryRun?: boolean;
 }
 
+interface RestoreSource {
+  /** The backup's folder or S3 URL. */
+  readonly from: string;
+  /** BUCKET or BUCKET/PREFIX. Default: all buckets. */
+  readonly place: string | undefined;
+}
+
 export async function runRestore(
   cask: Cask,
   terminal: Terminal,
-  [from, place]: readonly [from: string, place: string | undefined],
+  { from, place }: RestoreSource,
   options: RestoreCommandOptions,
 ): Promise<void> {
   const target = openTarget(from, options);
@@ -226,7 +233,7 @@ export async function runRestore(
 export async function runExport(
   env: Environment,
   terminal: Terminal,
-  [from, place]: readonly [from: string, place: string | undefined],
+  { from, place }: RestoreSource,
   options: RestoreCommandOptions & { readonly to: string },
 ): Promise<void> {
   const { to } = options;

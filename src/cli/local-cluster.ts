@@ -46,14 +46,17 @@ export class LocalCluster {
    */
   async ready(onSlow: (node: LocalNode) => void = () => undefined): Promise<void> {
     const { children, stopping } = this.supervisor;
-    for (let slowMs = this.clock.nowMs() + SLOW_START_MS; ; await this.clock.sleep(100)) {
+    let slowMs = this.clock.nowMs() + SLOW_START_MS;
+    for (;;) {
       const failed = children.find(({ hasFailed }) => hasFailed);
       if (failed) throw didNotStart(failed);
       const awaited = children.find(({ report }) => !report?.isReady || report.liveCount < children.length);
       if (!awaited || stopping.aborted) break;
-      if (this.clock.nowMs() < slowMs) continue;
-      slowMs = Number.POSITIVE_INFINITY;
-      onSlow(nodeOf(awaited));
+      if (this.clock.nowMs() >= slowMs) {
+        slowMs = Number.POSITIVE_INFINITY;
+        onSlow(nodeOf(awaited));
+      }
+      await this.clock.sleep(100);
     }
     this.isReady = true;
   }

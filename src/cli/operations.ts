@@ -57,7 +57,9 @@ function describeSpace(space: ClusterSpace): string[] {
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
   const clock = new SystemClock();
   const endMs = clock.nowMs() + timeoutMsOf(timeout);
-  for (let noted = "", allRunSinceMs = clock.nowMs(); ; await clock.sleep(POLL_MS)) {
+  let noted = "";
+  let allRunSinceMs = clock.nowMs();
+  for (;;) {
     const { recovering, members, machines, space } = await askAboutRecovery(cask);
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
@@ -77,6 +79,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     }
     if (text !== noted) terminal.note(text);
     noted = text;
+    await clock.sleep(POLL_MS);
   }
 }
 

@@ -271,8 +271,8 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (target, place, options) =>
       options.to !== undefined
-        ? (await commands()).runExport(env, terminal(), [target, place], { ...options, region })
-        : (await commands()).runRestore(admin(), terminal(), [target, place], { ...options, region }),
+        ? (await commands()).runExport(env, terminal(), { from: target, place }, { ...options, region })
+        : (await commands()).runRestore(admin(), terminal(), { from: target, place }, { ...options, region }),
     );
 }
 

@@ -23,7 +23,8 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
   const ask = (machine: string) => post<Retirement>(cask, pathTo("retire"), { machine, force });
   let progress = await ask(name);
   if (progress.warning) terminal.note(`warning: ${progress.warning}`);
-  for (let polls = 0, noted = ""; progress.state !== "done" && clock.nowMs() < endMs; polls++) {
+  let noted = "";
+  for (let polls = 0; progress.state !== "done" && clock.nowMs() < endMs; polls++) {
     if (polls % POLLS_PER_NOTE === 0 && progress.text !== noted) {
       noted = progress.text;
       terminal.note(noted);

@@ -108,7 +108,8 @@ export class Supervisor {
   /** Returns null after a request to stop. */
   private async awaitCommand(child: Child): Promise<Command | null> {
     const { clock, log } = this.options;
-    for (let logged = ""; !this.stopping.aborted; await clock.sleep(RECHECK_MS, this.stopping).catch(() => undefined)) {
+    let logged = "";
+    while (!this.stopping.aborted) {
       try {
         return await child.planned.command();
       } catch (error) {
@@ -116,6 +117,7 @@ export class Supervisor {
         logged = messageOf(error);
         this.noteFailure(child, null);
       }
+      await clock.sleep(RECHECK_MS, this.stopping).catch(() => undefined);
     }
     return null;
   }

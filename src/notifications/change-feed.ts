@@ -101,7 +101,8 @@ export class ChangeFeed {
     const { metastore, reader, clock } = this.options;
     const begunMs = clock.nowMs();
     const restMs = (ms: number) => (signal.aborted || this.isStopped ? 0 : begunMs + ms - clock.nowMs());
-    for (let cursor = from, isFirst = true; ; isFirst = false) {
+    let cursor = from;
+    for (let isFirst = true; ; isFirst = false) {
       const isDue = () =>
         (isFirst && this.needsPage(cursor, waitMs)) ||
         reader.hasEventsAfter(cursor.bucket, passedBy(metastore.table, cursor)) ||

@@ -162,13 +162,15 @@ export class Delivery {
       this.note(doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount)), failure);
     };
     try {
-      for (await tick(); !ended.signal.aborted; await tick()) {
+      await tick();
+      while (!ended.signal.aborted) {
         note();
         if (!batch.failure && clock.nowMs() >= this.savedMs + HEARTBEAT_MS) this.isSaved = false;
         await this.save();
         const now = this.queue();
         if (now?.sender !== view().self || this.stopping.signal.aborted) break;
         passed = metastore.table.expanded(now.cursor); // an operator may have skipped events
+        await tick();
       }
     } finally {
       batch.stop();

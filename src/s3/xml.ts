@@ -117,7 +117,8 @@ export async function parseXmlList(given: string, root: string, item: string): P
   const first = text.indexOf(`<${item}`);
   if (text.length <= STEP_CHARS || first < 0) return parseXml(text, root);
   const items: unknown[] = [];
-  for (let at = first; ; await turn()) {
+  let at = first;
+  for (;;) {
     const end = text.indexOf(`</${item}>`, at + STEP_CHARS);
     const next = end < 0 ? text.length : end + item.length + 3;
     const step = text.slice(0, first) + text.slice(at, next) + (end < 0 ? "" : `</${root}>`);
@@ -125,6 +126,7 @@ export async function parseXmlList(given: string, root: string, item: string): P
     items.push(...listOf(parsed[item]));
     if (end < 0) return turn({ ...parsed, [item]: items });
     at = next;
+    await turn();
   }
 }
 

@@ -36,7 +36,11 @@ export class ExportDatabase {
 
   *lines(): Generator<Saved> {
     const find = this.database.prepare("SELECT json FROM lines WHERE rowid = ?");
-    for (let number = 1, row = find.get(1); row; row = find.get(++number)) yield JSON.parse(row["json"] as string);
+    for (let number = 1; ; number++) {
+      const row = find.get(number);
+      if (!row) break;
+      yield JSON.parse(row["json"] as string);
+    }
   }
 
   close(): void {

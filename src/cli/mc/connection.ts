@@ -41,12 +41,14 @@ export function send(url: URL, options: RequestOptions, body?: Uint8Array): Prom
 
 /** Repeats a request while the server is unreachable or starting. */
 export async function patiently<T>({ io: { clock } }: Call, request: () => Promise<T>): Promise<T> {
-  for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MS)) {
+  const endMs = clock.nowMs() + PATIENCE_MS;
+  for (;;) {
     try {
       return await request();
     } catch (error) {
       const { code, $metadata } = fieldsOf(error);
       if (clock.nowMs() >= endMs || !UNREACHABLE.test(`${code ?? fieldsOf($metadata)["httpStatusCode"]}`)) throw error;
     }
+    await clock.sleep(PAUSE_MS);
   }
 }

@@ -17,7 +17,8 @@ export class LineAndBytes {
   /** Returns the first line. Rejects with TOO_LARGE. */
   async line(): Promise<string> {
     const read: Uint8Array[] = [];
-    for (let size = 0; await this.fill(); ) {
+    let size = 0;
+    while (await this.fill()) {
       const at = this.rest.indexOf(LINE_END);
       const part = at < 0 ? this.rest : this.rest.subarray(0, at);
       read.push(part);

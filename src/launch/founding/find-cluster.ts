@@ -42,7 +42,8 @@ export async function waitForCluster(wait: ClusterWait): Promise<FoundCluster> {
   let gossipCount = 0;
   return withSurvey(wait, async (ask) => {
     await room.open();
-    for (; ; await clock.sleep(ASK_EVERY_MS, signal)) {
+    for (let round = 0; ; round++) {
+      if (round > 0) await clock.sleep(ASK_EVERY_MS, signal);
       const answers = await ask();
       const running = runningCluster(answers, founder.cluster);
       if (running) return running;

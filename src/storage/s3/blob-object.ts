@@ -43,7 +43,9 @@ export class S3Replica implements StoredBlob {
     const { name, timing, clock } = this.options;
     if (end >= this.sizeBytes) throw new CaskError("STORAGE_FAILED", `${name} has ${this.sizeBytes} bytes`);
     const retriesMax = timing.attempts - 1 + Math.floor(this.sizeBytes / BYTES_PER_RETRY);
-    for (let at = start, retries = 0; at <= end; ) {
+    let at = start;
+    let retries = 0;
+    while (at <= end) {
       this.assertOpen();
       let body: Readable | undefined;
       const isFirst = at === 0 && this.first !== undefined;

@@ -178,7 +178,9 @@ export class S3Objects {
 
   /** Each page starts after the last name received, so no continuation token can expire. */
   async *listAll(prefix: string, after?: string): AsyncGenerator<ListedObject> {
-    for (let last = after, more = true; more; ) {
+    let last = after;
+    let more = true;
+    while (more) {
       const page = await this.list(prefix, last);
       yield* page.objects;
       last = page.objects.at(-1)?.name ?? last;

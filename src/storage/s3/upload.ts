@@ -64,7 +64,9 @@ export class S3Uploads {
   async removeStray(prefix: string): Promise<number> {
     const { connection } = this;
     let count = 0;
-    for (let more = true, marker: { KeyMarker?: string; UploadIdMarker?: string } = {}; more; ) {
+    let marker: { KeyMarker?: string; UploadIdMarker?: string } = {};
+    let more = true;
+    while (more) {
       const input = { Bucket: connection.bucket, Prefix: prefix, ...marker };
       const page = await connection.send({ kind: "list" }, (client, abortSignal) =>
         client.send(new ListMultipartUploadsCommand(input), { abortSignal }),

@@ -25,7 +25,8 @@ export class Cursor {
   }
 
   varint(): number {
-    for (let value = 0, shift = 0; shift < 35; shift += 7) {
+    let value = 0;
+    for (let shift = 0; shift < 35; shift += 7) {
       const byte = this.byte();
       value += (byte & 0x7f) * 2 ** shift;
       if (byte < 0x80) return value;

@@ -8,12 +8,13 @@ export async function ready(call: Call, alias: string): Promise<void> {
   const { url } = await findAlias(call, alias);
   const path = `/minio/health/cluster${call.has("cluster-read") ? "/read" : ""}${call.has("maintenance") ? "?maintenance=true" : ""}`;
   const agent = await agentFor(call, url);
-  for (; ; await call.io.clock.sleep(1_000)) {
+  for (;;) {
     const answer = await send(new URL(path, url), { agent, timeout: 10_000 }).then(
       (response) => response.resume().statusCode,
       messageOf,
     );
     if (answer === 200) return call.print({ alias, healthy: true }, `The cluster '${alias}' is ready`);
     await call.print({ alias, healthy: false }, `The cluster '${alias}' is not ready: ${answer}`);
+    await call.io.clock.sleep(1_000);
   }
 }
