@@ -72,7 +72,8 @@ export class Reencryption {
       const version = metastore.table.version(listed.id);
       return isLiveObject(version) && needsKey(version, keyId) ? version : null;
     };
-    for (let version = needsKey(listed, keyId) && due(), attempt = 1; version; attempt++) {
+    let version = needsKey(listed, keyId) && due();
+    for (let attempt = 1; version; attempt++) {
       const source = version;
       try {
         await this.rewrite(source, { keyId, signal, read: (part) => this.plaintextOf(source, part, signal) });

@@ -71,7 +71,8 @@ export class Uploads {
   async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     const { replicator, metastore, lookup, keyring, keySelector } = this.options;
     const { name, expected } = object;
-    const needs = expected !== undefined ? "decider" : typeof name === "string" ? "order" : "nothing";
+    const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
+    const needs = expected !== undefined ? "decider" : unconditionalNeeds;
 
     // Peers are asked for their changes while the bytes are stored.
     const begun = await replicator.begin({ needs, hasBytes: true });

@@ -96,7 +96,8 @@ export class MetadataAntiEntropy {
   ): Promise<VersionRecord[]> {
     const { metastore } = this.options;
     const page: VersionRecord[] = [];
-    for (let location = after; ; await turn()) {
+    let location = after;
+    for (;;) {
       const { versions, pausedAfter } = metastore.table.page(
         location,
         limit - page.length,
@@ -106,6 +107,7 @@ export class MetadataAntiEntropy {
       page.push(...versions);
       if (!pausedAfter) return page;
       location = pausedAfter;
+      await turn();
     }
   }
 

@@ -71,20 +71,23 @@ export class Decider {
   /** Retries briefly, because the nodes of a new cluster need a moment until their metadata is complete. */
   private async assertReachable(): Promise<void> {
     const { settling, exchange, members, clock } = this.options;
-    for (const endMs = clock.nowMs() + PATIENCE_MS; ; await clock.sleep(PAUSE_MS)) {
+    const endMs = clock.nowMs() + PATIENCE_MS;
+    for (;;) {
       try {
         return await settling.assertReachable("ballot");
       } catch (error) {
         const isBeginning = exchange.all.every((link) => link.hasAnsweredLately) && members.count >= members.quorum;
         if (!isBeginning || clock.nowMs() > endMs) throw error;
       }
+      await clock.sleep(PAUSE_MS);
     }
   }
 
   /** A conditional write can't be retried on another node, so it goes only to a decider that has just answered. */
   private async respondingDecider(location: ObjectLocation): Promise<ViewNode> {
     const { exchange, view, clock } = this.options;
-    for (const endMs = clock.nowMs() + PATIENCE_MS; ; ) {
+    const endMs = clock.nowMs() + PATIENCE_MS;
+    for (;;) {
       const node = this.deciderOf(location);
       if (node.uuid === view().self || clock.nowMs() > endMs) return node;
       const link = exchange.link(node.uuid);

@@ -58,10 +58,12 @@ export class Delegation {
 
   private async askVoters(patienceMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
     const { exchange, clock } = this.options;
-    for (const endMs = clock.nowMs() + patienceMs; ; await clock.sleep(RETRY_MS)) {
+    const endMs = clock.nowMs() + patienceMs;
+    for (;;) {
       const isBeginning = exchange.all.some((link) => !link.isComplete);
       if (await this.askInTurn(endMs, ask)) return true;
       if (!isBeginning || clock.nowMs() >= endMs || !exchange.all.every((link) => link.hasAnsweredLately)) return false;
+      await clock.sleep(RETRY_MS);
     }
   }
 

@@ -244,8 +244,10 @@ export class Members {
 
   header(): Header {
     const { quorum, leastQuorum, ballot, isComplete, removed, state } = this;
-    const roleOf = (uuid: string): Role =>
-      state.older.includes(uuid) ? "older" : state.members.includes(uuid) ? "member" : "candidate";
+    const roleOf = (uuid: string): Role => {
+      if (state.older.includes(uuid)) return "older";
+      return state.members.includes(uuid) ? "member" : "candidate";
+    };
     const roles = [this.options.view().ownNode, ...this.nodes].map(({ uuid }) => [uuid, roleOf(uuid)]);
     const isSaved = state === this.onDisk;
     return {

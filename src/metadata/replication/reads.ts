@@ -45,7 +45,8 @@ export class Reads {
     const { freshness, settled, settling } = this.options;
     const { viaPeer, what, scope } = options;
     const wasReady = this.isReady;
-    let silent = !wasReady && viaPeer ? undefined : freshness.isCurrent ? [] : await freshness.readBarrier();
+    let silent: Awaited<ReturnType<typeof freshness.readBarrier>> | undefined;
+    if (wasReady || !viaPeer) silent = freshness.isCurrent ? [] : await freshness.readBarrier();
     // The read barrier may just have revealed that this node is far behind, or can't store changes.
     if (viaPeer && silent?.length !== 0 && (!wasReady || !this.isReady)) {
       const answer = await this.askOrWait(viaPeer.question);

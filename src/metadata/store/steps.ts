@@ -39,13 +39,15 @@ export async function* allPages<Entry extends Version>(
 ): AsyncGenerator<readonly Entry[]> {
   const page: Entry[] = [];
   let last: Entry | undefined;
-  for (let from: string | null = ""; from !== null; await turn()) {
+  let from: string | null = "";
+  while (from !== null) {
     const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: metastore.beginSlice() }, last);
     from = next;
     last = files.at(-1);
     page.push(...files);
     const partsCount = page.reduce((sum, entry) => sum + (blobsOf(entry)?.length ?? 0), 0);
     if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
+    await turn();
   }
 }
 

@@ -72,7 +72,8 @@ export class Backups {
   hold(id: string): Promise<void> {
     const { records } = this.metastore;
     const hold = records.get(HOLDS, id);
-    const sinceMs = hold.state === "present" ? hold.value.sinceMs : isCorrupt(hold) ? 0 : this.wallMs();
+    if (hold.state === "present") return records.put(HOLDS, id, { sinceMs: hold.value.sinceMs });
+    const sinceMs = isCorrupt(hold) ? 0 : this.wallMs();
     return records.put(HOLDS, id, { sinceMs });
   }
 

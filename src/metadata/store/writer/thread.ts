@@ -89,13 +89,15 @@ export class WriterThread implements TableWriter {
 
   /** Calls that arrive during one turn of the event loop, or during the last sync, go together. */
   private async sendAll(): Promise<void> {
-    for (await turn(); this.waiting.length > 0; await turn()) {
+    await turn();
+    while (this.waiting.length > 0) {
       const batch = this.waiting.splice(0, CALLS_MAX_COUNT);
       // Uploads do not wait for the sync of others.
       const { notes, changes } = Object.groupBy(batch, ({ call }) =>
         WRITES[call.name].isSynced ? "changes" : "notes",
       );
       await Promise.all([notes && this.send(notes, false), changes && this.send(changes, true)]);
+      await turn();
     }
     this.sending = undefined;
   }
