@@ -21,8 +21,8 @@ import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
 import type { Caller } from "./caller.ts";
 
-type Place = Pick<ObjectVersion, "bucket" | "name">;
-type Asked = Place & Lock & Partial<Pick<NewObject, "expected" | "expiresMs" | "tags">>;
+type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
+type Asked = ObjectLocation & Lock & Partial<Pick<NewObject, "expected" | "expiresMs" | "tags">>;
 type Stored = Pick<StoredObject, "version" | "isNew">;
 
 /** Clients retry an upload within this time. */
@@ -36,12 +36,12 @@ export interface Uploader extends Caller {
   readonly requested?: ObjectBody["requested"];
 }
 
-export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: Place): boolean {
+export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: ObjectLocation): boolean {
   return !uploader.context.access.may(uploader, { action: "s3:PutObject", bucket, scope: name });
 }
 
 /** Like `Objects.put`, but an add-only access key cannot overwrite an object. */
-export async function putAs(uploader: Uploader, object: NewObject & Place, body: ObjectBody): Promise<Stored> {
+export async function putAs(uploader: Uploader, object: NewObject & ObjectLocation, body: ObjectBody): Promise<Stored> {
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, object)) return context.objects.put(object, body, signal);
   const hash = createHash("sha1");
@@ -114,7 +114,7 @@ function refusal(why: string): CaskError {
 }
 
 /** Rejects with FORBIDDEN if adding this object would make the bucket delete other objects or versions. */
-async function checkHarmless(objects: Objects, { bucket, name }: Place): Promise<void> {
+async function checkHarmless(objects: Objects, { bucket, name }: ObjectLocation): Promise<void> {
   const { maxBytes, versioning } = await objects.bucketRequests.settings(bucket);
   if (maxBytes !== null) throw refusal(`${bucket} deletes old objects to make room for new ones (max_bytes)`);
   const replaced = versioning === "Suspended" && (await objects.history.find({ bucket, name, id: "null" }));

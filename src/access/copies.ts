@@ -4,10 +4,10 @@ import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { Access } from "./access.ts";
 import { type Caller, withConditions } from "./caller.ts";
 
-type Place = Pick<ObjectVersion, "bucket" | "name">;
+type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 /** Whether the caller could upload this object with the ACL `public-read`. */
-export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: Place): boolean {
+export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: ObjectLocation): boolean {
   const may = (action: Action) =>
     access.may(withConditions(caller, { acl: "public-read" }), { action, bucket, scope, isNew: true });
   return may("s3:PutObject") && may("s3:PutObjectAcl");
@@ -17,9 +17,9 @@ export function tagsForCopy(
   access: Access,
   caller: Caller,
   source: ObjectVersion,
-  to: Place,
+  to: ObjectLocation,
 ): ObjectVersion["details"]["tags"] {
-  const may = (action: Action, { bucket, name: scope }: Place) =>
+  const may = (action: Action, { bucket, name: scope }: ObjectLocation) =>
     access.may(caller, { action, bucket, scope, unlessDenied: true });
   const { tags } = source.details;
   return tags && may("s3:GetObjectTagging", source) && may("s3:PutObjectTagging", to) ? tags : undefined;

@@ -13,7 +13,7 @@ export const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 export const FOR_WHOLE_KEYS = { isWhole: true, without: "bucket" } as const;
 
 /** Deleted objects and noncurrent versions are never public. */
-export const PAST = { without: "everybody" } as const;
+export const NEVER_PUBLIC = { without: "everybody" } as const;
 
 /** The action to authorize when the path has no bucket. */
 const OF_NEED = {

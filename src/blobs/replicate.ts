@@ -137,7 +137,7 @@ class Copying {
 
   private isSettled(): boolean {
     return (
-      (this.copies.size >= this.wanted && this.hasZones) ||
+      (this.copies.size >= this.wanted && this.hasEnoughZones) ||
       this.running.size === 0 ||
       this.isWaitOver ||
       (this.isEnough && this.isRestUnreachable()) ||
@@ -146,12 +146,12 @@ class Copying {
     );
   }
 
-  private get hasZones(): boolean {
+  private get hasEnoughZones(): boolean {
     return this.zones.size >= this.zonesNeeded;
   }
 
   private get isEnough(): boolean {
-    return this.copies.size >= this.quorum && this.hasZones;
+    return this.copies.size >= this.quorum && this.hasEnoughZones;
   }
 
   private isRestUnreachable(): boolean {
@@ -160,12 +160,12 @@ class Copying {
 
   private startMissing(): void {
     while (this.copies.size + this.running.size < this.wanted && this.queue.length > 0) this.startNext();
-    if (this.running.size === 0 && !this.hasZones) this.startNext();
+    if (this.running.size === 0 && !this.hasEnoughZones) this.startNext();
   }
 
   /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
   private takeNext(isHedge: boolean): ViewNode | undefined {
-    if (this.hasZones) return this.queue.shift();
+    if (this.hasEnoughZones) return this.queue.shift();
     const used = new Set([...this.zones, ...(isHedge ? [] : [...this.running.values()].map(zoneOf))]);
     const other = used.size === 1 ? this.queue.findIndex((node) => !used.has(zoneOf(node))) : 0;
     if (other >= 0) return this.queue.splice(other, 1)[0];

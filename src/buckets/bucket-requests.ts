@@ -6,12 +6,12 @@ import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { EventReader } from "../notifications/reader.ts";
 import type { SetOptions } from "./buckets.ts";
 import type { DeletedBucket } from "./deleted-buckets.ts";
-import { type EndingParts, endExpired } from "./expiry.ts";
+import { type ExpiryDependencies, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
 import { haveSameAccess, strictest } from "./restrictions.ts";
 import type { BucketSettings } from "./settings.ts";
 
-export interface BucketRequestsOptions extends EndingParts {
+export interface BucketRequestsOptions extends ExpiryDependencies {
   readonly replicator: Replicator;
   readonly events: Pick<EventReader, "decided">;
 }

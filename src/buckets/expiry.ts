@@ -47,7 +47,7 @@ export class Expiry {
   }
 }
 
-export interface EndingParts extends Pick<MetadataServices, "metastore" | "replicator" | "clock"> {
+export interface ExpiryDependencies extends Pick<MetadataServices, "metastore" | "replicator" | "clock"> {
   readonly buckets: Buckets;
 }
 
@@ -56,7 +56,7 @@ export interface EndingParts extends Pick<MetadataServices, "metastore" | "repli
  * for one request.
  */
 export async function endExpired(
-  { metastore, buckets, replicator, clock }: EndingParts,
+  { metastore, buckets, replicator, clock }: ExpiryDependencies,
   bucket: string,
   nextTtlSeconds: number | null,
 ): Promise<void> {
@@ -76,7 +76,7 @@ export async function endExpired(
 /** Adds the bucket settings and the time that the writer thread needs to evaluate a conditional write. */
 export function conditionOf(
   { bucket, name, expected, excludedEtags, id, markerId, ofVersion, recordIds, by }: ConditionalChange,
-  { metastore, buckets }: Pick<EndingParts, "metastore" | "buckets">,
+  { metastore, buckets }: Pick<ExpiryDependencies, "metastore" | "buckets">,
 ): Condition {
   const { ttlSeconds, isForAll } = buckets.rule(bucket);
   const rule = { ttlSeconds, isForAll };

@@ -2,7 +2,7 @@ import type { Environment } from "../config/config.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { Keyring } from "../encryption/keyring.ts";
-import { lockedSecret, openSecrets, readSecrets } from "../launch/layout/secrets.ts";
+import { lockedSecretMessage, openSecrets, readSecrets } from "../launch/layout/secrets.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Prints the cluster secret that a drive of `cask server` stores. The server need not run. */
@@ -10,7 +10,7 @@ export async function showSecret(terminal: Terminal, folder: string, env: Enviro
   const { generated, derived, lockedBy } = openSecrets(await readSecrets(folder), new Keyring(masterKeysIn(env)));
   const secret = derived[0] ?? generated;
   if (secret !== undefined) return terminal.result({ secret, generated, derived }, secret);
-  if (lockedBy.length > 0) throw new CaskError("BAD_CONFIG", lockedSecret(folder, lockedBy));
+  if (lockedBy.length > 0) throw new CaskError("BAD_CONFIG", lockedSecretMessage(folder, lockedBy));
   const advice = "Name a drive of `cask server`, and run this as its user. No drive stores CASK_CLUSTER_SECRET";
   throw new CaskError("NOT_FOUND", `${folder} has no readable cluster secret. ${advice}`);
 }

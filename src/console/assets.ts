@@ -7,7 +7,7 @@ import { gzipSync } from "node:zlib";
 import { lookup } from "mime-types";
 import { CaskError } from "../core/errors.ts";
 import { programFile } from "../core/program-files.ts";
-import { isWanted } from "../http/transfer/preconditions.ts";
+import { needsContent } from "../http/transfer/preconditions.ts";
 
 const FOLDER = programFile("console/assets/");
 const OWN = readdirSync(FOLDER);
@@ -36,7 +36,7 @@ const loaded = new Map<string, Asset>();
 export function sendAsset(req: IncomingMessage, res: ServerResponse, name: string): void {
   const { bytes, etag } = loaded.get(name) ?? load(name);
   const headers = { etag, "cache-control": "no-cache", "x-content-type-options": "nosniff" };
-  if (!isWanted(req.headers, { etag: etag.slice(1, -1), modifiedMs: Number.NaN }))
+  if (!needsContent(req.headers, { etag: etag.slice(1, -1), modifiedMs: Number.NaN }))
     return void res.writeHead(304, headers).end();
   const type = `${lookup(name)}; charset=utf-8`;
   res.writeHead(200, { ...headers, "content-type": type, "content-encoding": "gzip", "content-length": bytes.length });

@@ -7,7 +7,14 @@ import { Keyring } from "../encryption/keyring.ts";
 import { deriveSecret } from "../iam/seal.ts";
 import type { Drive } from "./layout/drive.ts";
 import type { MachineLayout } from "./layout/machine-layout.ts";
-import { damagedSecret, joinSecrets, lockedSecret, openSecrets, saveSecrets, setAside } from "./layout/secrets.ts";
+import {
+  damagedSecretError,
+  joinSecrets,
+  lockedSecretMessage,
+  openSecrets,
+  saveSecrets,
+  setAside,
+} from "./layout/secrets.ts";
 
 interface SecretSources {
   readonly start: LocalCommand;
@@ -81,7 +88,7 @@ function assertNoneLocked(copies: readonly DriveCopy[]): void {
   if (!locked) return;
   const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
   const sentences = [
-    lockedSecret(locked.folder, locked.lockedBy),
+    lockedSecretMessage(locked.folder, locked.lockedBy),
     'To do without it, see "The cluster secret" in docs/encryption.md',
     `If it is lost, add ${lost} instead`,
     "Stored access keys may then stop working",
@@ -94,7 +101,7 @@ async function generateSecret(
   copies: readonly DriveCopy[],
 ): Promise<string> {
   const damaged = copies.find(({ isDamaged }) => isDamaged);
-  if (damaged) throw damagedSecret(damaged.folder);
+  if (damaged) throw damagedSecretError(damaged.folder);
   const needsSharedSecret = isSet(start.env, "CASK_NEIGHBORS") && (isDistributedLine || start.folders.length > 1);
   if (needsSharedSecret) throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
   for (const { folder, files } of copies) {

@@ -29,7 +29,7 @@ export class MinioVolumes {
       const { Takeover } = await import("../takeover/takeover.ts");
       this.takeover = new Takeover({ ...this.services, folder, stateFolder, config, isAlone });
       this.report(this.takeover, config);
-      if (await this.takeover.begin().catch(failed)) return true;
+      if (await this.takeover.begin().catch(throwTakeoverFailure)) return true;
       await this.close();
     }
     return false;
@@ -43,7 +43,9 @@ export class MinioVolumes {
       CASK_ENCRYPT_ALL: false,
       CASK_WRITEABLE: true,
     };
-    await withOfflineNode({ ...this.services, config }, async (node) => this.takeover?.copy(node)).catch(failed);
+    await withOfflineNode({ ...this.services, config }, async (node) => this.takeover?.copy(node)).catch(
+      throwTakeoverFailure,
+    );
   }
 
   async close(): Promise<void> {
@@ -75,7 +77,7 @@ export class MinioVolumes {
   }
 }
 
-function failed(error: unknown): never {
+function throwTakeoverFailure(error: unknown): never {
   if (hasCode(error, "BAD_CONFIG")) throw error;
   throw cannotStart(
     `the takeover of the MinIO volume has failed: ${messageOf(error)}. MinIO's files are unchanged, and the next start resumes the copy`,

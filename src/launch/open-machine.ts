@@ -15,7 +15,7 @@ import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
 import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
 import type { Founder } from "./founding/survey.ts";
-import { foreignDrive } from "./layout/arrange.ts";
+import { foreignDriveMessage } from "./layout/arrange.ts";
 import type { Drive, DriveLocation } from "./layout/drive.ts";
 import { MachineLayout } from "./layout/machine-layout.ts";
 import { MinioVolumes } from "./minio-volumes.ts";
@@ -99,7 +99,7 @@ async function enroll(
   const secrets = await chooseSecrets({ ...inspected, isDistributedLine });
   const config = { ...inspected.config, CASK_CLUSTER_SECRET: secrets.current };
   const machineState = { ...inspected, config };
-  const { founder, newName } = introduce(machineState);
+  const { founder, newName } = generateIdentities(machineState);
   const found = await findCluster(machineState, founder);
   const fresh = {
     machine: founder.machine,
@@ -177,12 +177,12 @@ async function inspectMachine(start: LocalCommand, nodes: readonly Environment[]
   const foreign = drives.filter((drive) => drive.state === "used" && !own.includes(drive));
   const isAtHome = ({ record }: Drive) => record?.layout.address === address;
   const isClear = foreign.length < own.length || (own.some(isAtHome) && !foreign.some(isAtHome));
-  if (foreign[0] && !isClear) throw cannotStart(foreignDrive(foreign[0], own));
+  if (foreign[0] && !isClear) throw cannotStart(foreignDriveMessage(foreign[0], own));
   return { config: only ?? configAt(usable.folder), address, layout };
 }
 
 /** Makes the ids and names for whatever turns out to be new. */
-function introduce({ start, config, address, layout, clock, random }: InspectedMachine) {
+function generateIdentities({ start, config, address, layout, clock, random }: InspectedMachine) {
   const machine = random.hex(6);
   const prefix = config.CASK_UUID ?? URL.parse(address)?.hostname ?? "";
   // Host and folder are only there for people. The random part makes the name unique.

@@ -16,10 +16,10 @@ import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
 
-/** The variable in which a node's process gets its `Assignment`. Arguments would show the secrets to all users. */
+/** The variable in which a node's process gets its `DriveAssignment`. Arguments would show the secrets to all users. */
 const ASSIGNMENT = "SUPERVISED_BY_CASK";
 
-interface Assignment {
+interface DriveAssignment {
   readonly drive: DriveAttributes;
   readonly address: Pick<MachineAddress, "port" | "isOwn">;
 }
@@ -72,7 +72,7 @@ export async function runServer(args: readonly string[], env: Environment, log: 
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
 export function runDrive(args: readonly string[], env: Environment): Promise<void> {
-  const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as Assignment;
+  const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
   return runNode({
     read: () => serverSettings(args, env),
     isSupervised: true,
@@ -93,7 +93,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
       folder,
       async command() {
         const { args, env, drive } = await machine.prepare(index);
-        const assignment: Assignment = { drive, address: { port, isOwn: index === 0 } };
+        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
         const nodeArgs = [
           ...smallHeapFlags(index),
           ...process.execArgv,

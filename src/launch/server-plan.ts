@@ -23,7 +23,7 @@ export async function planAddresses(start: LocalCommand): Promise<Environment[]>
   if (folders.length === 1) return [env];
   const refused = OF_ONE_NODE.find(({ name }) => isSet(env, name));
   if (refused) throw cannotStart(`${refused.name} can't apply to several folders: ${refused.advice}`);
-  const base = baseOf(start);
+  const base = firstNodeUrl(start);
   const hasPeers = isSet(env, "CASK_BASE_URL");
   const firstPort = parsePort("CASK_PORT", settingOf(start, "CASK_PORT")) || Number(base.port);
   const firstGossip = parsePort(
@@ -66,7 +66,7 @@ export function nameFrom(text: string): string {
 }
 
 /** The address of the first node. */
-function baseOf(start: LocalCommand): URL {
+function firstNodeUrl(start: LocalCommand): URL {
   const given = start.env["CASK_BASE_URL"]?.trim();
   if (given && /^https?:/.test(given) && URL.canParse(given)) return new URL(given);
   if (given || isSet(start.env, "CASK_NEIGHBORS") || settingOf(start, "CASK_SSL_KEY")) {

@@ -27,12 +27,12 @@ export async function settingsOf(places: readonly string[], env: Environment): P
   const defaults = {
     ...(!base && START_DEFAULTS.localOnly),
     ...(isCluster && START_DEFAULTS.localCluster),
-    ...(isCluster && !base && { CASK_CLUSTER_SECRET: secretOf(folders) }),
+    ...(isCluster && !base && { CASK_CLUSTER_SECRET: localClusterSecret(folders) }),
   };
   const nodes = files.map(({ CASK_UUID: name, CASK_DISK_BACKEND_ROOT: folder, ...own }) => ({
     ...(base ? forOtherMachines(own) : own),
     ...caskVariables(env),
-    ...nameOf({ name, folder }, folders.length, env),
+    ...nodeNameOf({ name, folder }, folders.length, env),
     CASK_DISK_BACKEND_ROOT: folder,
   }));
   const hasTls = nodes.every((node: Environment) => node["CASK_SSL_KEY"]);
@@ -61,12 +61,12 @@ function forOtherMachines({ CASK_HOST: _local, CASK_GOSSIP_ADVERTISE: _alsoLocal
 }
 
 /** Only this machine can reach the nodes. Each folder has its own secret: a cluster of its own. */
-function secretOf([folder = ""]: readonly string[]): string {
+function localClusterSecret([folder = ""]: readonly string[]): string {
   return `local-${hash("sha1", path.resolve(folder)).slice(0, 8)}`;
 }
 
 /** Nodes that other machines know get generated names. One that ran before keeps the name that it had. */
-function nameOf(
+function nodeNameOf(
   { name, folder }: Record<"name" | "folder", string>,
   count: number,
   { CASK_UUID: uuid, CASK_BASE_URL: url }: Environment,

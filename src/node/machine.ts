@@ -22,15 +22,15 @@ export interface Machine {
   readonly makeTables: typeof makeTablesInThread;
   /** Null: gossip is off, or the caller reports to the cluster which members are alive. */
   readonly bindGossipPort: (config: Config) => Promise<GossipPort | null>;
-  readonly makeClient: (parts: PeerParts) => Pick<NodeClient, "exchange" | "forget" | "close">;
-  readonly makePeer: (info: NodeInfo, parts: PeerParts) => RemotePeer;
+  readonly makeClient: (parts: PeerDependencies) => Pick<NodeClient, "exchange" | "forget" | "close">;
+  readonly makePeer: (info: NodeInfo, parts: PeerDependencies) => RemotePeer;
   /** The node's drive, if `cask server` has started it. */
   readonly drive?: OwnDrive | undefined;
   /** The address that the machine's nodes share, if `cask server` runs several drives. */
   readonly address?: MachineAddress | undefined;
 }
 
-interface PeerParts {
+interface PeerDependencies {
   readonly config: Config;
   readonly nodeSecret: () => string;
   readonly authorities: string[] | undefined;
@@ -64,7 +64,7 @@ async function bindGossipPort(config: Config) {
   }
 }
 
-function makePeer(info: NodeInfo, parts: PeerParts): RemotePeer {
+function makePeer(info: NodeInfo, parts: PeerDependencies): RemotePeer {
   const { config, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
   if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, clock });

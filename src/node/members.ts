@@ -126,7 +126,7 @@ async function stopAsDuplicate(dependencies: Required<NodeDependencies>, uuid: s
   onFatal(refusal);
 }
 
-interface ClusterParts {
+interface ClusterDependencies {
   readonly nodeSecret: () => string;
   /** Updated in place. */
   readonly keyDigests: readonly string[];
@@ -137,7 +137,7 @@ interface ClusterParts {
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { nodeSecret, keyDigests, port, placements }: ClusterParts,
+  { nodeSecret, keyDigests, port, placements }: ClusterDependencies,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;

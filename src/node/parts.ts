@@ -13,7 +13,7 @@ import { Orphans } from "../objects/gc/orphans.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
-import { parseScrubPlace, type ScrubPlace } from "../repair/scrub.ts";
+import { parseScrubCheckpoint, type ScrubCheckpoint } from "../repair/scrub.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
 import type { OpenedBackend } from "../storage/open.ts";
 import { buildBlobs } from "./blobs.ts";
@@ -160,8 +160,8 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {
-      load: async () => parseScrubPlace(await scrubFile.read()),
-      save: (place: ScrubPlace) => scrubFile.write(place),
+      load: async () => parseScrubCheckpoint(await scrubFile.read()),
+      save: (place: ScrubCheckpoint) => scrubFile.write(place),
     },
     counters: {
       rebalanced: ({ result }) => metrics.countRepair(result),

@@ -19,7 +19,7 @@ const WRITE_EVERY_MS = 1_000;
 
 const MEET_WITHIN_MS = 60_000;
 
-export interface SqlIndexParts extends Required<NodeDependencies> {
+export interface SqlIndexDependencies extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "backend">;
   readonly members: Pick<Members, "cluster">;
   readonly metastore: MetadataStore;
@@ -27,7 +27,7 @@ export interface SqlIndexParts extends Required<NodeDependencies> {
 }
 
 /** Connects the index with what it copies. Null without CASK_INDEX. */
-export function buildIndex({ config, members, replicas, metastore, foreground, ...parts }: SqlIndexParts) {
+export function buildIndex({ config, members, replicas, metastore, foreground, ...parts }: SqlIndexDependencies) {
   if (config.CASK_INDEX === undefined) return null;
   const { cluster } = members;
   const index = new SqlIndex({

@@ -2,7 +2,7 @@ import type { Failure, Queue, Span } from "../metadata/store/events/queues.ts";
 import { hasStamp } from "../metadata/store/events/stamps.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { joinVectors } from "../peer/replication-protocol.ts";
-import { type Delivery, type DeliveryOptions, queuedMs, spanFinder } from "./delivery.ts";
+import { type Delivery, type DeliveryOptions, queuedAtMs, spanFinder } from "./delivery.ts";
 
 /** Only this many changes are matched against the filters. All later ones count as backlog. */
 const EXACT_COUNT = 500;
@@ -81,6 +81,6 @@ export class Backlogs {
     const wanted = events.filter(spanFinder(metastore, queue));
     const oldest = wanted[0] ?? (hasMore ? events.at(-1) : undefined);
     const restCount = hasMore ? table.countEvents(bucket, cursor, BACKLOG_MAX_COUNT - wanted.length, end) : 0;
-    return { count: wanted.length + restCount, oldestMs: oldest && queuedMs(oldest, spans[0] as Span) };
+    return { count: wanted.length + restCount, oldestMs: oldest && queuedAtMs(oldest, spans[0] as Span) };
   }
 }

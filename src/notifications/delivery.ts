@@ -53,7 +53,7 @@ export function spanFinder({ table }: MetadataStore, { spans }: Queue): (event: 
 }
 
 /** When the event entered the queue. */
-export function queuedMs({ timeMs }: ObjectEvent, { replay }: Span): number {
+export function queuedAtMs({ timeMs }: ObjectEvent, { replay }: Span): number {
   return replay?.askedMs ?? timeMs;
 }
 
@@ -190,7 +190,7 @@ export class Delivery {
   private givesUp(event: ObjectEvent, span: Span | undefined): boolean {
     const { metastore, keepMs, count } = this.options;
     if (!span) return true;
-    if (queuedMs(event, span) + keepMs >= (metastore.clock.certainMs() ?? 0)) return false;
+    if (queuedAtMs(event, span) + keepMs >= (metastore.clock.certainMs() ?? 0)) return false;
     count(this.name.target, "expired");
     this.expiredCount++;
     return true;

@@ -15,7 +15,7 @@ import { Reconcile } from "./reconcile.ts";
 import { Refusals } from "./refusals.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
 import type { RepairQueue } from "./repair-queue.ts";
-import { Scrub, type ScrubPlace } from "./scrub.ts";
+import { Scrub, type ScrubCheckpoint } from "./scrub.ts";
 import { Trim } from "./trim.ts";
 
 export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover"> {
@@ -27,7 +27,7 @@ export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendin
   readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
   readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread" | "onViewChange">;
   readonly settings: RepairSettings;
-  readonly scrubPlace: { load(): Promise<ScrubPlace | null>; save(place: ScrubPlace): Promise<void> };
+  readonly scrubPlace: { load(): Promise<ScrubCheckpoint | null>; save(place: ScrubCheckpoint): Promise<void> };
   readonly counters: RepairCounters;
   readonly random: Random;
 }

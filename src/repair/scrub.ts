@@ -22,7 +22,7 @@ const SCRUB_PAUSE_MAX_MS = 3_600_000;
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
 /** The progress of a pass, kept across restarts. Times are wall clock. */
-export interface ScrubPlace {
+export interface ScrubCheckpoint {
   /** The next key to read; null: the first one. */
   readonly next: Key | null;
   readonly passBegunMs: number;
@@ -39,8 +39,8 @@ export interface ScrubOptions extends Services {
   readonly foreground: Pick<ForegroundLoad, "yieldToAll">;
   /** Time between two replicas (CASK_AAE_INTERVAL). */
   readonly intervalMs: number;
-  readonly load: () => Promise<ScrubPlace | null>;
-  readonly save: (place: ScrubPlace) => Promise<void>;
+  readonly load: () => Promise<ScrubCheckpoint | null>;
+  readonly save: (place: ScrubCheckpoint) => Promise<void>;
   /** Compares the inventory with the disk: reading known files does not reveal missing ones. */
   readonly audit: (signal: AbortSignal) => Promise<void>;
   readonly onVerified: (key: Key) => void;
@@ -49,7 +49,7 @@ export interface ScrubOptions extends Services {
 /** Reads and hashes every local replica in the order of the keys, endlessly. */
 export class Scrub {
   private readonly options: ScrubOptions;
-  private place: ScrubPlace | null = null;
+  private place: ScrubCheckpoint | null = null;
   private keys: AsyncGenerator<Key> | null = null;
   private savedMs = 0;
   private bytes = 0;
@@ -102,7 +102,7 @@ export class Scrub {
     if (this.place) await this.options.save(this.place);
   }
 
-  private async begin(): Promise<ScrubPlace> {
+  private async begin(): Promise<ScrubCheckpoint> {
     const { clock, load } = this.options;
     if (!this.place) {
       this.place = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
@@ -162,7 +162,7 @@ export class Scrub {
     }
   }
 
-  private async endPass(place: ScrubPlace, signal: AbortSignal): Promise<StepResult> {
+  private async endPass(place: ScrubCheckpoint, signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
     await this.audit(signal);
     this.keys = null;
@@ -208,7 +208,7 @@ export class Scrub {
 }
 
 /** Throws BAD_ROOT if the file has another content. */
-export function parseScrubPlace(value: object | null): ScrubPlace | null {
+export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | null {
   if (value === null) return null;
   const { next, passBegunMs, visited, passes } = value as Record<string, unknown>;
   const isCount = (number: unknown): number is number =>

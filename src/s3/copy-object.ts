@@ -4,7 +4,7 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
 import { hasherOf } from "../core/hashing/hashers.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
-import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
+import { needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
@@ -88,7 +88,7 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
     headers[`${SOURCE}-${condition}`],
   ]);
   const source = unlocked(exchange, version, SOURCE_KEY_HEADERS);
-  if (isWanted(Object.fromEntries(conditions), shownBy(version), context.clock.wallMs())) return source;
+  if (needsContent(Object.fromEntries(conditions), validatorsOf(version), context.clock.wallMs())) return source;
   throw new S3Error(412, "PreconditionFailed", "the source does not fulfil the conditions of the request");
 }
 

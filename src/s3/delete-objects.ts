@@ -1,10 +1,10 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { verdictOf } from "../access/caller.ts";
-import { PAST } from "../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { hasCode } from "../core/errors.ts";
 import { ANY_PREFIX } from "../core/grants.ts";
 import { parseDate } from "../http/transfer/dates.ts";
-import { type Conditions, expectedBy, isMeant, shownBy } from "../http/transfer/preconditions.ts";
+import { type Conditions, expectedBy, meetsPreconditions, validatorsOf } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../metadata/object-version.ts";
 import { storedFormOf } from "../metadata/store/codec.ts";
@@ -59,11 +59,11 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
     // Deleting a version or a delete marker can make an older version current.
     if (await hasVersioning(exchange, bucket))
-      checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
+      checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...NEVER_PUBLIC });
     const version = await lookUp(exchange, { bucket, name }, versionId);
     if (!version) return undefined;
     if (
-      !isMeant(conditions, isDeleteMarker(version) ? null : shownBy(version)) ||
+      !meetsPreconditions(conditions, isDeleteMarker(version) ? null : validatorsOf(version)) ||
       !isDescribed(storedFormOf(version))
     ) {
       throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");

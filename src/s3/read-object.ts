@@ -3,7 +3,7 @@ import { defaultContentType } from "../core/content-type.ts";
 import { messageOf } from "../core/errors.ts";
 import { parseRange } from "../http/transfer/byte-range.ts";
 import { httpDate, parseDate } from "../http/transfer/dates.ts";
-import { isWanted, shownBy } from "../http/transfer/preconditions.ts";
+import { needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
 import { type Headers, rangeApplies, STALE, serveContent } from "../http/transfer/serve-content.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
 import type { ByteRange } from "../peer/peer.ts";
@@ -32,7 +32,7 @@ export const getObject: Answer = async (exchange) => {
   const headers = headersOf(exchange, version);
   if (request.method === "GET") context.accessTimes.note([version]);
   if (version.isStale) Object.assign(headers, STALE);
-  if (!isWanted(request.headers, shownBy(version), context.clock.wallMs()))
+  if (!needsContent(request.headers, validatorsOf(version), context.clock.wallMs()))
     return void response.writeHead(304, headers).end();
   const isSame = rangeApplies(request, headers); // If `If-Range` does not match, the client needs the whole object.
   const range = rangeOf(isSame ? request.headers.range : undefined, part, version);

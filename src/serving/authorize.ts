@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import { type Caller, withConditions } from "../access/caller.ts";
 import type { ListFilter } from "../access/list-filter.ts";
-import { PAST } from "../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ConditionValues, Question } from "../iam/policy/evaluate.ts";
 import type { Api, ObjectVersion } from "../metadata/object-version.ts";
@@ -87,7 +87,9 @@ export function admitList(
 ): ListFilter {
   const caller = withConditions(access.callerOf(req), list);
   const question: Question =
-    kind === "past" ? { action: "s3:ListBucketVersions", bucket, ...PAST } : { action: "s3:ListBucket", bucket };
+    kind === "past"
+      ? { action: "s3:ListBucketVersions", bucket, ...NEVER_PUBLIC }
+      : { action: "s3:ListBucket", bucket };
   access.admit(req, caller, question);
   return access.listFilter(caller, question);
 }

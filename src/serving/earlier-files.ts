@@ -1,6 +1,6 @@
 import { restorable } from "../access/copies.ts";
 import { isAdministrator } from "../access/history-access.ts";
-import { PAST } from "../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { parseDate } from "../http/transfer/dates.ts";
@@ -22,7 +22,7 @@ export function checkRestoring(
   access.check(req, { action: "s3:PutObject", bucket, scope });
   // For an administrator, that depends on the version: see `admitRestoring`.
   if (!isAdministrator(access.callerOf(req)))
-    access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...PAST });
+    access.check(req, { action: "s3:GetObjectVersion", bucket, scope, ...NEVER_PUBLIC });
 }
 
 export function ofDeletedBucket(): CaskError {
@@ -45,7 +45,7 @@ export async function admitRestoring(
       access.check(req, { action: "s3:PutBucketPolicy", bucket }),
     );
     checkRestoring(exchange, version);
-  } else access.check(req, { action: "s3:GetObjectVersion", bucket, scope: version.name, ...PAST });
+  } else access.check(req, { action: "s3:GetObjectVersion", bucket, scope: version.name, ...NEVER_PUBLIC });
   return restorable(access, caller, version);
 }
 

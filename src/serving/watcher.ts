@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Access } from "../access/access.ts";
 import { type Caller, withConditions } from "../access/caller.ts";
-import { PAST } from "../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { CaskError } from "../core/errors.ts";
 import { isBelow } from "../core/grants.ts";
 import type { Action } from "../iam/policy/actions.ts";
@@ -43,7 +43,7 @@ export class Watcher {
     const { access, req, bucket, prefix, action } = this.watching;
     const caller = withConditions(this.watching.caller(), { prefix, delimiter: undefined });
     const views = [action, "s3:ListBucket" as const].map((each) => {
-      const question = { action: each, bucket, ...PAST };
+      const question = { action: each, bucket, ...NEVER_PUBLIC };
       access.admit(req, caller, question);
       const names = access.listFilter(caller, question);
       if (names.overlaps(prefix)) return names;
@@ -59,6 +59,11 @@ export class Watcher {
   }
 
   mayRead({ version: { bucket, name } }: ObjectEvent): boolean {
-    return this.watching.access.may(this.watching.caller(), { action: "s3:GetObject", bucket, scope: name, ...PAST });
+    return this.watching.access.may(this.watching.caller(), {
+      action: "s3:GetObject",
+      bucket,
+      scope: name,
+      ...NEVER_PUBLIC,
+    });
   }
 }

@@ -5,7 +5,7 @@ import type { Random } from "../core/random.ts";
 import type { Backend } from "./backend.ts";
 import { DiskBackend } from "./disk/disk-backend.ts";
 import { MemoryBackend } from "./memory.ts";
-import type { S3Place } from "./s3/client.ts";
+import type { S3Location } from "./s3/client.ts";
 import type { S3Figures } from "./s3/usage.ts";
 
 /** The rows of `config/settings.ts` that backends read. */
@@ -71,7 +71,7 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
   }
 }
 
-function s3PlaceOf(config: BackendSettings, uuid: string): S3Place {
+function s3PlaceOf(config: BackendSettings, uuid: string): S3Location {
   const { CASK_S3_ACCESS_KEY: accessKeyId, CASK_S3_SECRET_KEY: secretAccessKey } = config;
   return {
     bucket: config.CASK_S3_BUCKET ?? "", // required with this backend

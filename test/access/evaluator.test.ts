@@ -48,7 +48,7 @@ type Kind = readonly [
 
 const FOR_PREFIXES =
   /^(List(Objects|ObjectVersions|Multi)|HeadBucket|CreateBucket|DeleteObjects|GetBucket(Location|Versioning)|GetObjectLock)/;
-const PAST = { without: "everybody" } as const;
+const NEVER_PUBLIC = { without: "everybody" } as const;
 const KINDS: readonly Kind[] = [
   ...OPERATIONS.filter(({ name }) => !name.includes("Notification")).flatMap(
     ({ name, request, upload, action }): Kind[] => {
@@ -64,9 +64,9 @@ const KINDS: readonly Kind[] = [
   [["add"], "name", { action: "s3:PutObjectAcl", isNew: true }],
   [["write"], "bucket", { action: "s3:CreateBucket", isWhole: true }],
   [["write"], "bucket", { action: "s3:PutObject", scope: "a/x", isWhole: true }],
-  [["inspect"], "name", { action: "s3:GetObjectVersion", ...PAST }],
-  [["inspect"], "any", { action: "s3:ListBucketVersions", ...PAST }],
-  [["write", "inspect"], "name", { action: "s3:DeleteObjectVersion", ...PAST }],
+  [["inspect"], "name", { action: "s3:GetObjectVersion", ...NEVER_PUBLIC }],
+  [["inspect"], "any", { action: "s3:ListBucketVersions", ...NEVER_PUBLIC }],
+  [["write", "inspect"], "name", { action: "s3:DeleteObjectVersion", ...NEVER_PUBLIC }],
   [["limit"], "name", { action: "s3:BypassGovernanceRetention" }],
   [["limit"], "bucket", { action: "cask:Administer" }],
   [["configure"], "none", { action: "s3:CreateBucket" }],

@@ -1,6 +1,6 @@
 import { connect } from "node:net";
 import { CaskError } from "../../src/core/errors.ts";
-import { expectedBy, isWanted } from "../../src/http/transfer/preconditions.ts";
+import { expectedBy, needsContent } from "../../src/http/transfer/preconditions.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import type { Precondition } from "../../src/objects/conditional-writes.ts";
 import { Objects } from "../../src/objects/objects.ts";
@@ -181,7 +181,8 @@ describe("the conditions of a request", () => {
 
   test("compare times in whole seconds", () => {
     const since = "Thu, 01 Jan 1970 00:00:03 GMT";
-    const ask = (header: string, modifiedMs: number) => isWanted({ [header]: since }, { etag: "a", modifiedMs }, 3_000);
+    const ask = (header: string, modifiedMs: number) =>
+      needsContent({ [header]: since }, { etag: "a", modifiedMs }, 3_000);
     expect(ask("if-modified-since", 3_999)).toBe(false);
     expect(ask("if-modified-since", 4_000)).toBe(true);
     expect(ask("if-unmodified-since", 3_999)).toBe(true);

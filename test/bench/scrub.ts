@@ -12,7 +12,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Scrub, type ScrubPlace } from "../../src/repair/scrub.ts";
+import { Scrub, type ScrubCheckpoint } from "../../src/repair/scrub.ts";
 import type { LocalPeer } from "../../src/replica/local-peer.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 
@@ -46,7 +46,7 @@ try {
   await rm(folder, { recursive: true });
 }
 
-function scrubOf(place: { kept: ScrubPlace | null }): Scrub {
+function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
   // Reads without timeouts, otherwise like the local peer.
   const own: Pick<LocalPeer, "getForScrub"> = {
     async getForScrub(key) {

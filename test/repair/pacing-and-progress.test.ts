@@ -10,7 +10,7 @@ import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import { Reconcile } from "../../src/repair/reconcile.ts";
 import { Repair, type RepairOutcome } from "../../src/repair/repair.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
-import { parseScrubPlace, Scrub } from "../../src/repair/scrub.ts";
+import { parseScrubCheckpoint, Scrub } from "../../src/repair/scrub.ts";
 import { Trim } from "../../src/repair/trim.ts";
 import { listOf, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -255,9 +255,9 @@ test("a scrub waits for clients and the rate, and saves a pass also if its audit
 
 test("the saved progress of a scrub is checked field by field", () => {
   const place = { next: null, passBegunMs: 0, visited: 0, passes: 0 };
-  expect(parseScrubPlace(place)).toEqual(place);
+  expect(parseScrubCheckpoint(place)).toEqual(place);
   for (const name of Object.keys(place))
-    expect(outcomeOf(() => parseScrubPlace({ ...place, [name]: -1 }))).toBe("BAD_ROOT");
+    expect(outcomeOf(() => parseScrubCheckpoint({ ...place, [name]: -1 }))).toBe("BAD_ROOT");
 });
 
 test.each(["onFullyReplicated", "onRebuilt"] as const)(

@@ -6,11 +6,11 @@ import { LOCAL_READ_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import {
-  parseScrubPlace,
+  parseScrubCheckpoint,
   SCRUB_SAVE_EVERY_MS,
   Scrub,
+  type ScrubCheckpoint,
   type ScrubOptions,
-  type ScrubPlace,
 } from "../../src/repair/scrub.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
@@ -30,7 +30,7 @@ async function setUp(count = 10) {
   const inventory = new Inventory({ inner: backend });
   const quarantined: Key[] = [];
   const verified: Key[] = [];
-  const disk: { place: ScrubPlace | null } = { place: null };
+  const disk: { place: ScrubCheckpoint | null } = { place: null };
   for (let i = 0; i < count; i++) await storeBlob(inventory, bytesOf(SIZE_BYTES, i + 1));
   await inventory.load();
   const own: LocalPeer = new LocalPeer({
@@ -52,7 +52,7 @@ async function setUp(count = 10) {
       foreground: new ForegroundLoad(clock),
       intervalMs: 0,
       load: async () => disk.place,
-      save: async (place: ScrubPlace) => {
+      save: async (place: ScrubCheckpoint) => {
         disk.place = place;
       },
       onVerified: (key: Key) => void verified.push(key),
@@ -94,7 +94,7 @@ test("continues after a restart behind the last key, and reports the same progre
   await before.step(never);
   await before.step(never);
   await before.save();
-  expect(parseScrubPlace(JSON.parse(JSON.stringify(disk.place)))).toEqual(disk.place);
+  expect(parseScrubCheckpoint(JSON.parse(JSON.stringify(disk.place)))).toEqual(disk.place);
   const after = scrub();
   await after.step(never);
   expect(after.status()).toMatchObject({ passes: 0, visited: 6 });
@@ -226,7 +226,7 @@ test("stops immediately on abort", async () => {
 test.each([{}, { next: 7 }, { next: null, passBegunMs: -1, visited: 0, passes: 0 }])(
   "rejects a damaged position file: %j",
   (value) => {
-    expect(() => parseScrubPlace(value)).toThrow(expect.objectContaining({ code: "BAD_ROOT" }));
+    expect(() => parseScrubCheckpoint(value)).toThrow(expect.objectContaining({ code: "BAD_ROOT" }));
   },
 );
 

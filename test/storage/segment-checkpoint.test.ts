@@ -1,7 +1,7 @@
 import { keyOfBytes, readKey } from "../../src/core/key.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
 import { CHECKPOINT_CHUNK_ENTRIES, readCheckpoint, writeCheckpoint } from "../../src/storage/segments/checkpoint.ts";
-import type { RecordPlace } from "../../src/storage/segments/record-format.ts";
+import type { RecordLocation } from "../../src/storage/segments/record-format.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";
 
@@ -13,7 +13,7 @@ async function written(count: number, segmentCount: number) {
   const { files } = new SimProcess(disk);
   await files.mkdir(FOLDER);
   const index = new BlobIndex();
-  const places = new Map<string, RecordPlace>();
+  const places = new Map<string, RecordLocation>();
   for (let i = 0; i < count; i++) {
     const key = keyOfBytes(Buffer.from(String(i)));
     const place = { segment: 1 + (i % segmentCount), offset: 64 + 8 * i, sizeBytes: i };
@@ -46,7 +46,7 @@ test.each([
     const { files, places, segments } = await written(count, segmentCount);
     const checkpoint = await readCheckpoint(files, PATH);
     expect(checkpoint?.segments).toEqual(segments);
-    const found: Array<readonly [string, RecordPlace]> = [];
+    const found: Array<readonly [string, RecordLocation]> = [];
     await checkpoint?.walk((key, place) => found.push([readKey(key), place]));
     expect(found).toEqual([...places].sort(([a], [b]) => (a < b ? -1 : 1)));
   },

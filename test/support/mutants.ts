@@ -33,7 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "two-zones",
     what: "an upload is acknowledged with all replicas on one machine",
-    edits: [{ file: "src/blobs/replicate.ts", from: "this.quorum && this.hasZones", to: "this.quorum" }],
+    edits: [{ file: "src/blobs/replicate.ts", from: "this.quorum && this.hasEnoughZones", to: "this.quorum" }],
     test: "test/blobs/replicate.test.ts",
   },
   {

@@ -1,4 +1,4 @@
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
@@ -22,7 +22,7 @@ export async function findEarlier(
   { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
   query: URLSearchParams,
 ): Promise<ObjectVersion> {
-  context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...PAST });
+  context.access.check(req, { action: "s3:GetObjectVersion", bucket, scope: name, ...NEVER_PUBLIC });
   const { history } = context.objects;
   const id = query.get(VERSION_ID);
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);

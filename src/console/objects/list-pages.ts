@@ -2,7 +2,7 @@ import type { ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
 import { type Caller, withConditions } from "../../access/caller.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { administersAll } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
@@ -195,7 +195,7 @@ function permissionsIn({ access }: ObjectApiContext, caller: Caller, bucket: str
   const anonymous = new EffectiveAccess(access, bucket);
   return {
     mayWrite: access.may(caller, { action: "s3:DeleteObject", bucket, scope: folder }),
-    mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...PAST }),
+    mayInspect: access.may(caller, { action: "s3:ListBucketVersions", bucket, scope: ANY_PREFIX, ...NEVER_PUBLIC }),
     // Without access keys, the badge of the bucket says it for all objects.
     publicRead: access.isOpen ? undefined : ({ name, object }: TableEntry) => anonymous.ofObject(name, object?.acl),
   };

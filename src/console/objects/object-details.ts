@@ -2,7 +2,7 @@ import { copyAs } from "../../access/add-only.ts";
 import { type Caller, withConditions } from "../../access/caller.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
@@ -60,7 +60,7 @@ export async function answerDetails(exchange: ObjectExchange, bucket: string, qu
   const { context, req, res } = exchange;
   const location = { bucket, name: query.get("details") ?? "" };
   noteForAudit(req, location);
-  context.access.check(req, { action: "s3:GetObject", bucket, scope: location.name, ...PAST }); // tags are not for everybody
+  context.access.check(req, { action: "s3:GetObject", bucket, scope: location.name, ...NEVER_PUBLIC }); // tags are not for everybody
   assertKnown("parameter", query.keys(), ["details", "done"]);
   if (req.method !== "POST")
     return show(exchange, location, { done: OBJECT_ACTIONS.find((each) => each === query.get("done")) });
@@ -116,7 +116,7 @@ function questionOfForm(
   const acl = aclSetBy(form);
   return {
     caller: withConditions(caller, { acl }),
-    asked: { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && PAST) },
+    asked: { action: NEEDED[form], bucket, scope: name, ...(isVersionAction(form) && NEVER_PUBLIC) },
   };
 }
 
@@ -129,7 +129,7 @@ async function show(
   const caller = access.callerOf(req);
   const signal = closeSignal(res);
   const may = (action: Action) =>
-    access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...PAST });
+    access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...NEVER_PUBLIC });
   const history = may("s3:ListBucketVersions")
     ? await historyOf(context, caller, { bucket, name })
     : { versions: [], hasMore: false };

@@ -1,13 +1,13 @@
 import { type Member, MemberRound } from "./members.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 
 /** Sends waiting broadcasts to a few members in every interval. Idle while there are none. */
 export class GossipRound {
-  private readonly options: SwimParts;
+  private readonly options: SwimDependencies;
   private readonly round: MemberRound;
   private nextMs: number;
 
-  constructor(options: SwimParts) {
+  constructor(options: SwimDependencies) {
     this.options = options;
     this.round = new MemberRound(options.members, options.random);
     this.nextMs = options.nowMs + options.random.next() * options.profile.gossipIntervalMs;

@@ -1,6 +1,6 @@
 import { hostOf } from "../wire/endpoint.ts";
 import type { Endpoint, IndirectPing, Source } from "../wire/messages.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 
 /** Limit of pings on behalf of other members; further requests are ignored. */
 const INDIRECT_PROBES_MAX_COUNT = 1_024;
@@ -23,11 +23,11 @@ interface Relay {
 
 /** Pings members on behalf of others. A nack shows the requester that its own network works. */
 export class IndirectProbes {
-  private readonly options: SwimParts;
+  private readonly options: SwimDependencies;
   /** The pings that this node relays for others, keyed by its own sequence number. */
   private readonly pending = new Map<number, Relay>();
 
-  constructor(options: SwimParts) {
+  constructor(options: SwimDependencies) {
     this.options = options;
   }
 

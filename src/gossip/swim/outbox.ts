@@ -17,7 +17,7 @@ const RETRANSMIT_MULT = 4;
 const CRC_PROTOCOL = 5;
 
 /** What the parts of the state machine share. */
-export interface SwimParts {
+export interface SwimDependencies {
   readonly profile: Profile;
   readonly random: Random;
   /** When the node started. */
@@ -31,7 +31,7 @@ export interface SwimParts {
   readonly nextSeqNo: () => number;
 }
 
-interface OutboxOptions extends Pick<SwimParts, "queue" | "members"> {
+interface OutboxOptions extends Pick<SwimDependencies, "queue" | "members"> {
   /** For all parts of a packet, including a length prefix of two bytes each. */
   readonly packetBytes: number;
 }

@@ -1,7 +1,7 @@
 import { sameEndpoint } from "../wire/endpoint.ts";
 import type { Endpoint, PacketMessage } from "../wire/messages.ts";
 import { isGone, type Member, MemberRound, maxProtocol } from "./members.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 import type { StateMessages } from "./state-messages.ts";
 import type { TcpBroadcast } from "./tcp-broadcast.ts";
 import { confirmationsWanted } from "./timing.ts";
@@ -45,7 +45,7 @@ interface Probe {
   isDecided: boolean;
 }
 
-interface ProberOptions extends SwimParts {
+interface ProberOptions extends SwimDependencies {
   readonly stateMessages: StateMessages;
   readonly tcpBroadcast: TcpBroadcast;
 }

@@ -1,5 +1,5 @@
 import type { Member } from "./members.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 import type { TcpBroadcast } from "./tcp-broadcast.ts";
 import { pushPullScaleMs } from "./timing.ts";
 
@@ -9,7 +9,7 @@ const CALL_ON_DEAD_PROBES = 5;
 /** Time from joining to the next exchange, because changes during the join may be missed. */
 const AFTER_JOIN_MS = 1_000;
 
-interface PushPullScheduleOptions extends SwimParts {
+interface PushPullScheduleOptions extends SwimDependencies {
   readonly tcpBroadcast: TcpBroadcast;
 }
 

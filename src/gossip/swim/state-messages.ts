@@ -1,7 +1,7 @@
 import { encodeMessage } from "../wire/message-codec.ts";
 import type { Alive, Dead, Endpoint, NodeState, PushNodeState, Suspect } from "../wire/messages.ts";
 import { isGone, type Member } from "./members.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 import { Suspicion } from "./suspicion.ts";
 import { confirmationsWanted, suspicionTimeoutMs } from "./timing.ts";
 import type { GossipMember } from "./types.ts";
@@ -13,7 +13,7 @@ import { aliveProblem, INCARNATION_MAX, sameBytes, trimmedVsn } from "./validati
  */
 const DEAD_RECLAIM_MS = 1_000;
 
-interface StateMessagesOptions extends SwimParts {
+interface StateMessagesOptions extends SwimDependencies {
   readonly onChange: (nowMs: number) => void;
   readonly onJoined: (member: Member, nowMs: number) => void;
 }

@@ -15,7 +15,7 @@ import { BroadcastQueue } from "./broadcast-queue.ts";
 import { GossipRound } from "./gossip-round.ts";
 import { answerTo, IndirectProbes } from "./indirect-probes.ts";
 import { isGone, type Member, Members } from "./members.ts";
-import { Outbox, type SwimParts } from "./outbox.ts";
+import { Outbox, type SwimDependencies } from "./outbox.ts";
 import { Prober } from "./probe.ts";
 import { PushPullSchedule } from "./push-pull-schedule.ts";
 import { StateMessages } from "./state-messages.ts";
@@ -38,7 +38,7 @@ export interface SwimOptions {
   readonly incarnation?: number;
 }
 
-interface Parts extends SwimParts {
+interface Parts extends SwimDependencies {
   readonly tcpBroadcast: TcpBroadcast;
   readonly stateMessages: StateMessages;
 }

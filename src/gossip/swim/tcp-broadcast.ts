@@ -1,5 +1,5 @@
 import { isGone, type Member } from "./members.ts";
-import type { SwimParts } from "./outbox.ts";
+import type { SwimDependencies } from "./outbox.ts";
 import { retransmitLimit } from "./timing.ts";
 
 /** Each broadcast reaches this many members times the logarithm of their number. */
@@ -9,13 +9,13 @@ const SPACING_MS = 150;
 
 /** Delivers changes to TCP-only members soon. In memberlist they wait for a push/pull. */
 export class TcpBroadcast {
-  private readonly options: SwimParts;
+  private readonly options: SwimDependencies;
   private version = 0;
   private budget = 0;
   private nextMs = Number.POSITIVE_INFINITY;
   private notBeforeMs = 0;
 
-  constructor(options: SwimParts) {
+  constructor(options: SwimDependencies) {
     this.options = options;
   }
 

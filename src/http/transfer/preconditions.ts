@@ -29,10 +29,10 @@ export async function expectedBy(
   const simple = more ? null : simpleCondition(conditions);
   if (simple !== null && !isAsking) return simple;
   const isMet = (version: ObjectVersion | null) => {
-    const shown = version && shownBy(version);
+    const validators = version && validatorsOf(version);
     return (
-      isMeant(conditions, shown) &&
-      !(noneMatch !== undefined && shown && hasWeakTag(noneMatch, shown)) &&
+      meetsPreconditions(conditions, validators) &&
+      !(noneMatch !== undefined && validators && hasWeakTag(noneMatch, validators)) &&
       (version === null || !more || more(version))
     );
   };
@@ -54,7 +54,7 @@ export async function expectedBy(
 function mayBeModifiedSince(conditions: Conditions, version: ObjectVersion | null): boolean {
   const { "if-match": match, "if-unmodified-since": since } = conditions;
   if (match !== undefined || since === undefined) return false;
-  const modifiedMs = version === null ? Number.POSITIVE_INFINITY : wholeSeconds(shownBy(version));
+  const modifiedMs = version === null ? Number.POSITIVE_INFINITY : wholeSeconds(validatorsOf(version));
   return modifiedMs >= parseDate(since); // false for an invalid date, which must be ignored
 }
 
@@ -82,14 +82,14 @@ function simpleCondition({ "if-match": match, "if-none-match": noneMatch, "if-un
 }
 
 /** An object or blob, as conditions see it. */
-export interface Shown {
+export interface Validators {
   /** The ETag without its quotes. */
   readonly etag: string;
   /** The modification time, or NaN for immutable content. */
   readonly modifiedMs: number;
 }
 
-export function shownBy(version: ObjectVersion): Shown {
+export function validatorsOf(version: ObjectVersion): Validators {
   return { etag: etagOf(version), modifiedMs: version.details.modifiedMs };
 }
 
@@ -97,43 +97,46 @@ export function shownBy(version: ObjectVersion): Shown {
  * Evaluates the conditional headers of a download. Returns false if the client has the content already. Throws
  * PRECONDITION_FAILED if it wants another one. Dates after `nowMs` come from clock skew.
  */
-export function isWanted(
+export function needsContent(
   asked: Conditions & Pick<IncomingHttpHeaders, "if-modified-since">,
-  shown: Shown,
+  validators: Validators,
   nowMs = Number.POSITIVE_INFINITY,
 ): boolean {
-  if (!isMeant(asked, shown)) {
+  if (!meetsPreconditions(asked, validators)) {
     throw new CaskError("PRECONDITION_FAILED", "the content does not fulfil the conditions of the request");
   }
   const { "if-none-match": noneMatch, "if-modified-since": since } = asked;
-  if (noneMatch !== undefined) return !hasWeakTag(noneMatch, shown);
+  if (noneMatch !== undefined) return !hasWeakTag(noneMatch, validators);
   if (since === undefined) return true;
   const sinceMs = parseDate(since);
-  return !(wholeSeconds(shown) <= sinceMs && sinceMs <= nowMs);
+  return !(wholeSeconds(validators) <= sinceMs && sinceMs <= nowMs);
 }
 
 /** `If-Match` decides, or else `If-Unmodified-Since`. */
-export function isMeant({ "if-match": match, "if-unmodified-since": since }: Conditions, shown: Shown | null): boolean {
-  if (match === undefined) return shown === null || !isNewer(shown, since);
-  return shown !== null && hasTag(match, shown);
+export function meetsPreconditions(
+  { "if-match": match, "if-unmodified-since": since }: Conditions,
+  validators: Validators | null,
+): boolean {
+  if (match === undefined) return validators === null || !isNewer(validators, since);
+  return validators !== null && hasTag(match, validators);
 }
 
-function isNewer(shown: Shown, since: string | undefined): boolean {
-  return since !== undefined && wholeSeconds(shown) > parseDate(since);
+function isNewer(validators: Validators, since: string | undefined): boolean {
+  return since !== undefined && wholeSeconds(validators) > parseDate(since);
 }
 
 /** Returns the modification time at the resolution of HTTP dates. */
-function wholeSeconds({ modifiedMs }: Shown): number {
+function wholeSeconds({ modifiedMs }: Validators): number {
   return Math.floor(modifiedMs / 1_000) * 1_000;
 }
 
-function hasTag(header: string, { etag }: Shown): boolean {
+function hasTag(header: string, { etag }: Validators): boolean {
   return tagsIn(header).some((tag) => tag === "*" || tag === etag);
 }
 
 /** A proxy that compresses marks the tag with `W/`: the content is the same, but not the bytes. */
-function hasWeakTag(header: string, shown: Shown): boolean {
-  return hasTag(withoutWeakMarks(header), shown);
+function hasWeakTag(header: string, validators: Validators): boolean {
+  return hasTag(withoutWeakMarks(header), validators);
 }
 
 function withoutWeakMarks(header: string): string {

@@ -5,7 +5,7 @@ import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/bu
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
-import { isWanted, type Shown } from "./preconditions.ts";
+import { needsContent, type Validators } from "./preconditions.ts";
 import { drainedOrClosed } from "./responses.ts";
 
 /** What a response sends: a blob or an object. */
@@ -21,7 +21,7 @@ export interface ServeOptions {
   readonly content: Content;
   /** The headers of every response for this content. They include `etag`, and perhaps `last-modified`. */
   readonly headers: Headers;
-  /** The current time, by which `isWanted` recognizes dates in the future. */
+  /** The current time, by which `needsContent` recognizes dates in the future. */
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
@@ -56,7 +56,7 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
   const cached = isPlain(req) ? content.getCached?.() : null;
   if (cached) return sendWhole(res, cached, options);
   const signal = closeSignal(res);
-  const isUnchanged = !isWanted(req.headers, shownIn(options.headers), options.nowMs);
+  const isUnchanged = !needsContent(req.headers, validatorsIn(options.headers), options.nowMs);
   const ranged = req.method === "GET" && req.headers.range !== undefined && rangeApplies(req, options.headers);
   if (isUnchanged || ranged || req.method === "HEAD") {
     const size = await content.size(signal); // rejects if it is absent
@@ -166,7 +166,7 @@ export function closeSignal(res: ServerResponse): AbortSignal {
   return controller.signal;
 }
 
-function shownIn({ etag, "last-modified": modified }: Headers): Shown {
+function validatorsIn({ etag, "last-modified": modified }: Headers): Validators {
   return { etag: String(etag).slice(1, -1), modifiedMs: Date.parse(String(modified)) };
 }
 

@@ -2,7 +2,7 @@ import type { KnownCluster } from "../../cluster/known-members.ts";
 import { knownMember, leastReplicasOf } from "../../cluster/membership.ts";
 import { type Neighbor, type NodeInfo, parseNodeInfo } from "../../peer/protocol.ts";
 import type { Layout } from "../layout/record.ts";
-import type { Answer, Founder } from "./survey.ts";
+import type { Founder, SurveyAnswer } from "./survey.ts";
 
 /** The cluster that an empty machine joins or founds. */
 export interface FoundCluster extends Pick<Layout, "cluster" | "quorums"> {
@@ -10,7 +10,7 @@ export interface FoundCluster extends Pick<Layout, "cluster" | "quorums"> {
 }
 
 /** Returns the cluster that runs already, if any answer shows one. */
-export function runningCluster(answers: readonly Answer[], proposedId: string): FoundCluster | null {
+export function runningCluster(answers: readonly SurveyAnswer[], proposedId: string): FoundCluster | null {
   const nodes = runningNodes(answers);
   // An empty cluster counts if several machines have founded it. A server that was only tried alone does not.
   const isFounded = ({ machine, neighbors }: NodeInfo) =>
@@ -20,20 +20,20 @@ export function runningCluster(answers: readonly Answer[], proposedId: string): 
   return {
     cluster: node.layout?.cluster ?? proposedId,
     quorums: quorumsOf([node]),
-    known: known(membersOf(node), node.has_data),
+    known: knownClusterOf(membersOf(node), node.has_data),
   };
 }
 
 /** Returns a cluster of this machine and all that have answered. Machines with the same answers get the same result. */
-export function newCluster(answers: readonly Answer[], own: Founder): FoundCluster {
+export function newCluster(answers: readonly SurveyAnswer[], own: Founder): FoundCluster {
   const founders = [own, ...answers.flatMap((answer) => (answer.kind === "waiting" ? answer.founder : []))];
   const running = runningNodes(answers);
   const [cluster = ""] = founders.map((founder) => founder.cluster).sort();
   const members = [...founders.flatMap(({ nodes }) => nodes), ...running.flatMap(membersOf)];
-  return { cluster, quorums: quorumsOf(running), known: known(members, false) };
+  return { cluster, quorums: quorumsOf(running), known: knownClusterOf(members, false) };
 }
 
-function runningNodes(answers: readonly Answer[]): NodeInfo[] {
+function runningNodes(answers: readonly SurveyAnswer[]): NodeInfo[] {
   return answers.flatMap((answer) => (answer.kind === "running" ? answer.node : []));
 }
 
@@ -45,7 +45,7 @@ function membersOf(node: NodeInfo): Neighbor[] {
   return [{ ...node, replication: leastReplicasOf(node) }, ...node.neighbors];
 }
 
-function known(nodes: readonly Neighbor[], haveData: boolean): KnownCluster {
+function knownClusterOf(nodes: readonly Neighbor[], haveData: boolean): KnownCluster {
   const unique = [...new Map(nodes.map((node) => [node.uuid, node])).values()];
   const members = unique.map((node) => knownMember({ nodeInfo: parseNodeInfo(node), knownStore: node.store }));
   return { members, forgotten: [], leastReplicas: null, haveData };

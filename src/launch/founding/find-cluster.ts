@@ -4,7 +4,7 @@ import { readAuthorities } from "../../node/certificates.ts";
 import { NodeClient } from "../../peer/node-client.ts";
 import { deriveNodeSecret } from "../../peer/protocol.ts";
 import { type FoundCluster, newCluster, runningCluster } from "./decision.ts";
-import { type Answer, type Founder, survey } from "./survey.ts";
+import { type Founder, type SurveyAnswer, survey } from "./survey.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 const ASK_EVERY_MS = 400;
@@ -58,7 +58,7 @@ export async function waitForCluster(wait: ClusterWait): Promise<FoundCluster> {
         else log.info({}, "all machines answer and are empty: founding a new cluster");
         return newCluster(answers, founder);
       }
-      const reason = waitingFor([...unreadable, ...silent.map(({ name, why }) => `${name} (${why})`)]);
+      const reason = waitingMessage([...unreadable, ...silent.map(({ name, why }) => `${name} (${why})`)]);
       if (reason === room.reason && clock.nowMs() < loggedMs + LOG_EVERY_MS) continue;
       room.reason = reason;
       loggedMs = clock.nowMs();
@@ -67,14 +67,14 @@ export async function waitForCluster(wait: ClusterWait): Promise<FoundCluster> {
   }).finally(() => room.close());
 }
 
-function waitingFor(awaited: readonly string[]): string {
+function waitingMessage(awaited: readonly string[]): string {
   const advice = "If you are sure that they have no data, start one machine once with --new-cluster";
   return `this machine is empty, and is waiting for ${awaited.join(", ")} before it founds a cluster. ${advice}`;
 }
 
 async function withSurvey<T>(
   { config, founder }: ClusterSearch,
-  work: (ask: () => Promise<Answer[]>) => Promise<T>,
+  work: (ask: () => Promise<SurveyAnswer[]>) => Promise<T>,
 ): Promise<T> {
   const secret = deriveNodeSecret(config.CASK_CLUSTER_SECRET as string);
   const client = new NodeClient({ nodeSecret: () => secret, authorities: await readAuthorities(config.CASK_SSL_CA) });

@@ -30,7 +30,7 @@ const FOUNDER = v.object({
 export type Founder = Parsed<typeof FOUNDER>;
 
 /** `gossiping`: a node runs at a gossip address, but its URL is unknown. */
-export type Answer = { readonly name: string } & (
+export type SurveyAnswer = { readonly name: string } & (
   | { readonly kind: "running"; readonly node: NodeInfo }
   | { readonly kind: "waiting"; readonly founder: Founder }
   | { readonly kind: "gossiping" }
@@ -44,35 +44,37 @@ export interface Surveyor {
 }
 
 /** Asks the neighbors, and those for which they wait in turn. Leaves out this machine's own answer. */
-export async function survey(surveyor: Surveyor, neighbors: readonly string[]): Promise<Answer[]> {
+export async function survey(surveyor: Surveyor, neighbors: readonly string[]): Promise<SurveyAnswer[]> {
   const asked = new Set<string>();
-  const visit = async (name: string): Promise<Answer[]> => {
+  const visit = async (name: string): Promise<SurveyAnswer[]> => {
     if (asked.has(name) || asked.size >= MEMBERS_MAX_COUNT || name === surveyor.config.CASK_BASE_URL) return [];
     asked.add(name);
-    const answers = await askNeighbor(surveyor, name).catch((error: unknown) => [silent(name, error)]);
+    const answers = await askNeighbor(surveyor, name).catch((error: unknown) => [silentAnswer(name, error)]);
     const further = answers.flatMap((answer) => (answer.kind === "waiting" ? answer.founder.neighbors : []));
     return [...answers, ...(await Promise.all(further.map(visit))).flat()];
   };
   return (await Promise.all(neighbors.map(visit))).flat();
 }
 
-async function askNeighbor(surveyor: Surveyor, name: string): Promise<Answer[]> {
+async function askNeighbor(surveyor: Surveyor, name: string): Promise<SurveyAnswer[]> {
   const address = readNeighbor(name);
-  const isOther = (answer: Answer) => answer.kind !== "waiting" || answer.founder.machine !== surveyor.machine;
+  const isOther = (answer: SurveyAnswer) => answer.kind !== "waiting" || answer.founder.machine !== surveyor.machine;
   if (address.kind === "url") return [await askUrl(surveyor, address.url)].filter(isOther);
   const resolved = (await resolveHost(address.host)).map(hostOf);
   const hosts = resolved.length > 1 ? resolved : [address.host]; // certificates are made for names
   const answers = await Promise.all(hosts.map((host) => askGossipAddress(surveyor, { ...address, host })));
   // A name for all machines, as Kubernetes has, may not list the others yet.
   const isGroupName = addrOf(address.host) === null && address.host !== new URL(surveyor.config.CASK_BASE_URL).hostname;
-  return isGroupName && !answers.some(isOther) ? [silent(name, "it names only this machine")] : answers.filter(isOther);
+  return isGroupName && !answers.some(isOther)
+    ? [silentAnswer(name, "it names only this machine")]
+    : answers.filter(isOther);
 }
 
 /** A waiting machine speaks HTTP at its gossip port. A running one usually has its ports as far apart as this one. */
 async function askGossipAddress(
   surveyor: Surveyor,
   address: Extract<NeighborAddress, { kind: "gossip" }>,
-): Promise<Answer> {
+): Promise<SurveyAnswer> {
   const { host, port } = address;
   const { config } = surveyor;
   const name = nameOf(address);
@@ -80,7 +82,7 @@ async function askGossipAddress(
   try {
     await once(socket, "connect");
   } catch (error) {
-    return silent(name, error);
+    return silentAnswer(name, error);
   } finally {
     socket.destroy();
   }
@@ -94,16 +96,16 @@ async function askGossipAddress(
     : { kind: "gossiping", name };
 }
 
-async function askUrl({ client, config, machine }: Surveyor, url: string): Promise<Answer> {
+async function askUrl({ client, config, machine }: Surveyor, url: string): Promise<SurveyAnswer> {
   const sender = { uuid: `survey-${machine}`, base_url: config.CASK_BASE_URL };
   const { status, text: body } = await client.post(url, SURVEY_PATH, sender, undefined);
-  if (status === 403) return silent(url, "it has other root credentials, or another CASK_CLUSTER_SECRET");
-  if (status !== 200) return silent(url, `it answers ${status}: see its log`);
+  if (status === 403) return silentAnswer(url, "it has other root credentials, or another CASK_CLUSTER_SECRET");
+  if (status !== 200) return silentAnswer(url, `it answers ${status}: see its log`);
   const json = parseJsonObject(body);
   if (json["founder"]) return { kind: "waiting", name: url, founder: v.parse(FOUNDER, json["founder"]) };
   return { kind: "running", name: url, node: parseNodeInfo(json) };
 }
 
-function silent(name: string, why: unknown): Answer {
+function silentAnswer(name: string, why: unknown): SurveyAnswer {
   return { kind: "silent", name, why: messageOf(why).replace(`cannot reach ${name}: `, "") };
 }

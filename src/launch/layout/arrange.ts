@@ -17,14 +17,14 @@ export interface LayoutInput {
 }
 
 /** `node`: the name with which the drive's node starts. `problem`: why it must not start. */
-export type Verdict =
+export type DriveVerdict =
   | { readonly node: string; readonly problem?: never }
   | { readonly node?: never; readonly problem: string };
 
 export interface Arrangement {
   readonly layout: Layout;
   /** One verdict for each drive, in the order of the drives. */
-  readonly verdicts: readonly Verdict[];
+  readonly verdicts: readonly DriveVerdict[];
   /** Slots for which the command line names no folder any more. */
   readonly dropped: readonly Slot[];
 }
@@ -33,7 +33,7 @@ export function arrange(input: LayoutInput): Arrangement {
   const { drives, address, fresh } = input;
   const own = ownDrives(drives, address);
   const recorded = own[0]?.record?.layout;
-  const names = namesOfUsed(input, own);
+  const names = nodeNamesOfUsedDrives(input, own);
   const isPresent = ({ node }: Slot) => own.some((drive) => drive.node === node);
   // At a new address, some of a machine's drives may have left that machine, which still runs with the others.
   const isSameMachine = recorded && ([address, ""].includes(recorded.address) || recorded.drives.every(isPresent));
@@ -42,7 +42,7 @@ export function arrange(input: LayoutInput): Arrangement {
     drives.filter((drive) => !names.has(drive)),
     slots.filter((slot) => !isPresent(slot)),
   );
-  const verdicts = drives.map((drive): Verdict => {
+  const verdicts = drives.map((drive): DriveVerdict => {
     const node = names.get(drive);
     const slot = matched.get(drive);
     if (node) return { node };
@@ -84,7 +84,7 @@ function areOfOneCluster(a: Drive, b: Drive): boolean {
 }
 
 /** A used drive keeps its name wherever it is mounted, unless another drive runs under that name by now. */
-function namesOfUsed(input: LayoutInput, own: readonly Drive[]): Map<Drive, string> {
+function nodeNamesOfUsedDrives(input: LayoutInput, own: readonly Drive[]): Map<Drive, string> {
   const names = new Map<Drive, string>();
   for (const drive of own) {
     if (!drive.node || originalOf(drive, own)) continue;
@@ -155,7 +155,7 @@ function problemOf(drive: Drive, slot: Slot | undefined, own: readonly Drive[]):
   if (state === "used") {
     const original = originalOf(drive, own);
     if (original) return `${folder} is the same drive as ${original.folder}, or a copy of it. Mount another one there`;
-    return own.includes(drive) ? undefined : foreignDrive(drive, own);
+    return own.includes(drive) ? undefined : foreignDriveMessage(drive, own);
   }
   if (!mount || !slot || drive.isConfirmed) return drive.problem;
   if (mount.existing !== folder) {
@@ -167,7 +167,7 @@ function problemOf(drive: Drive, slot: Slot | undefined, own: readonly Drive[]):
   return `the drive ${folder} is not mounted. Mount it or a new one. To rebuild it where it is now, create the file ${marker}`;
 }
 
-export function foreignDrive({ folder }: Drive, own: readonly Drive[]): string {
+export function foreignDriveMessage({ folder }: Drive, own: readonly Drive[]): string {
   return `${folder} belongs to another server than ${own[0]?.folder}. Mount the right drive, or an empty one`;
 }
 

@@ -13,7 +13,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
-import { type Arrangement, arrange, type LayoutInput, ownDrives, type Verdict } from "./arrange.ts";
+import { type Arrangement, arrange, type DriveVerdict, type LayoutInput, ownDrives } from "./arrange.ts";
 import { cannotUse, type Drive, type DriveLocation, inspectDrive, REBUILD_MARKER } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
 import { saveLocation } from "./state-location.ts";
@@ -74,7 +74,7 @@ export class MachineLayout {
   }
 
   /** Arranges the inspected drives, and records the result on each that can be used. */
-  async enroll(enrollment: Enrollment): Promise<readonly Verdict[]> {
+  async enroll(enrollment: Enrollment): Promise<readonly DriveVerdict[]> {
     this.enrollment = enrollment;
     const { verdicts, dropped } = await this.exclusively(() => this.apply(() => true));
     this.enrollment = { ...enrollment, cluster: undefined }; // from now on, the drives know better
@@ -95,7 +95,7 @@ export class MachineLayout {
       }
       this.started.add(index);
       const { verdicts, layout } = this.arrangement as Arrangement;
-      const { node, problem } = verdicts[index] as Verdict;
+      const { node, problem } = verdicts[index] as DriveVerdict;
       if (node === undefined) throw new CaskError("BAD_ROOT", problem);
       return { node, layout, mountDepth: this.drives[index]?.mount?.depth ?? 0 };
     });
@@ -171,8 +171,8 @@ export class MachineLayout {
     const hasChanged = this.drives.some(isFormatted) || !isDeepStrictEqual(layout, this.own[0]?.record?.layout);
     const revision = Math.max(0, ...this.own.map(({ record }) => record?.revision ?? 0)) + Number(hasChanged);
     const known = this.knownCluster();
-    const verdicts = this.drives.map(async (drive, i): Promise<Verdict> => {
-      const verdict = arranged.verdicts[i] as Verdict;
+    const verdicts = this.drives.map(async (drive, i): Promise<DriveVerdict> => {
+      const verdict = arranged.verdicts[i] as DriveVerdict;
       if (!verdict.node || (drive.state === "empty" && !mayFormat(i))) return verdict;
       const record = { node: verdict.node, revision, layout };
       try {
@@ -257,14 +257,15 @@ export class MachineLayout {
   }
 
   private async bounded<T>({ folder }: DriveLocation, work: () => Promise<T>): Promise<T> {
-    const late = () => new CaskError("STORAGE_FAILED", `the drive ${folder} does not respond. Check or replace it`);
-    if (this.busy.has(folder)) throw late();
+    const timeoutError = () =>
+      new CaskError("STORAGE_FAILED", `the drive ${folder} does not respond. Check or replace it`);
+    if (this.busy.has(folder)) throw timeoutError();
     this.busy.add(folder);
     return withTimeout(
       this.services.clock,
       DRIVE_WAIT_MS,
       work().finally(() => this.busy.delete(folder)),
-      late,
+      timeoutError,
     );
   }
 }

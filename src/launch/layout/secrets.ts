@@ -62,14 +62,14 @@ export function joinSecrets(copies: readonly StoredSecrets[], current?: string) 
   return { generated: variants[0], variants, derived: [...derived].slice(0, DERIVED_MAX_COUNT) };
 }
 
-export function damagedSecret(folder: string): Error {
+export function damagedSecretError(folder: string): Error {
   const file = fileIn(folder, GENERATED_FILE);
   return cannotStart(
     `${file} is empty, damaged or unreadable. Restore it, or delete it and add the stored access keys again`,
   );
 }
 
-export function lockedSecret(folder: string, ids: readonly string[]): string {
+export function lockedSecretMessage(folder: string, ids: readonly string[]): string {
   return `the cluster secret in ${folder} is encrypted with the key ${ids.join(" or ")}. Add that key to CASK_ENCRYPTION_KEYS`;
 }
 

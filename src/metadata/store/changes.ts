@@ -27,7 +27,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import { type CheckedColumns, GONE, LIVE, type NewVersion, NONCURRENT, OPEN, type VersionRow } from "./stored-row.ts";
 import { nextChange } from "./version-vectors.ts";
 import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
-import { fixedFor, isVersioned, versioningOf } from "./versions/versioning.ts";
+import { isVersioned, versioningDetailsFor, versioningOf } from "./versions/versioning.ts";
 
 /** Changes that share one transaction. */
 const BATCH_COUNT = 1_000;
@@ -54,7 +54,7 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   if (!upload) return null;
   const { bucket, name } = upload;
   const earlier = lastRows(db, bucket, name);
-  const fixed = fixedFor(db, upload);
+  const fixed = versioningDetailsFor(db, upload);
   const atMs = Math.max(db.nowMs, latestMs(earlier) + 1); // clocks may be wrong
   if (earlier.length > 0 && !fixed.isVersioned) remove(db, bucket, name);
   const change = nextChange(db);

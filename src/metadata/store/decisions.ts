@@ -25,7 +25,7 @@ import { LIVE, type NewVersion } from "./stored-row.ts";
 import type { Change } from "./version-vectors.ts";
 import { amend, amended } from "./versions/amendments.ts";
 import { topOf } from "./versions/current-version.ts";
-import { fixedFor } from "./versions/versioning.ts";
+import { versioningDetailsFor } from "./versions/versioning.ts";
 
 /** The id of the single row that holds the proposal. Replication keeps its greatest value (see `isGreater`). */
 export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
@@ -192,7 +192,13 @@ function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot:
   const atMs = Math.max(db.nowMs, examined.publishedMs + 1, lastPublishedMs(db, bucket, name) + 1);
   // The stamp is part of the proposal, because several deciders may choose that, and all must report the same event.
   const eventStamp = newStamp(db, bucket);
-  const publication = { atMs, order, ...fixedFor(db, row), clockReadingsMs: readingsToStore(db, atMs), eventStamp };
+  const publication = {
+    atMs,
+    order,
+    ...versioningDetailsFor(db, row),
+    clockReadingsMs: readingsToStore(db, atMs),
+    eventStamp,
+  };
   return { ...row, details: publishedDetails(row, publication) };
 }
 

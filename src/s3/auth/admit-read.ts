@@ -1,4 +1,4 @@
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { hasCode } from "../../core/errors.ts";
 import { type Action, withVersion } from "../../iam/policy/actions.ts";
 import { type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
@@ -32,6 +32,6 @@ export async function admitRead(
       throw versionId !== undefined && hasCode(error, "NOT_FOUND") ? refusal : error;
     });
     if (versionId === undefined || versionId === versionIdOf(object)) return object;
-    return void checkAccess(exchange, { ...asked, ...PAST }, method);
+    return void checkAccess(exchange, { ...asked, ...NEVER_PUBLIC }, method);
   }
 }

@@ -1,4 +1,4 @@
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import {
   etagOf,
@@ -80,7 +80,7 @@ export const listVersions: Answer = async (exchange) => {
     const listing = await versions(some); // this also brings the bucket settings up to date
     if (!context.objects.buckets.hasVersioning(bucket)) return listing;
     // Permission to list a bucket anonymously does not extend to noncurrent versions.
-    const question = { action: exchange.action, bucket, ...PAST };
+    const question = { action: exchange.action, bucket, ...NEVER_PUBLIC };
     checkAccess(exchange, question);
     const visible = context.access.listFilter(exchange, question);
     return visible.isAll ? listing : visible.list(versions, some);

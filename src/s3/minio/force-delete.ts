@@ -1,6 +1,6 @@
 /** A forced deletion does only what the caller could do with one request for each version. */
 import { withConditions } from "../../access/caller.ts";
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { versionIdOf } from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
@@ -75,7 +75,7 @@ async function authorizePage(exchange: S3Exchange, scope: Scope, from: string): 
     if (name !== exchange.request.key && !listable.has(name))
       throw new S3Error(403, "AccessDenied", "the forced deletion of a prefix needs s3:ListBucket");
     checkAccess(exchange, { action: "s3:DeleteObject", bucket, scope: name });
-    if (isVersioned) checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...PAST });
+    if (isVersioned) checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...NEVER_PUBLIC });
   }
   return last === null ? null : `${last}\0`;
 }

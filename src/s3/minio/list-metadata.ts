@@ -1,4 +1,4 @@
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { type Action, withVersion } from "../../iam/policy/actions.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
@@ -25,7 +25,7 @@ export function metadataElements(exchange: S3Exchange, object: ObjectVersion & {
     context.access.may(
       reader,
       object.isLatest === false
-        ? { action: withVersion(action, id), bucket, scope, ...PAST }
+        ? { action: withVersion(action, id), bucket, scope, ...NEVER_PUBLIC }
         : { action, bucket, scope, file: { acl: details.acl } },
     );
   const headers = Object.entries({ ...metadataOf(object).userMetadata, ...masterKeyHeaders(context, object) });

@@ -1,4 +1,4 @@
-import { PAST } from "../../access/route-questions.ts";
+import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
@@ -19,7 +19,7 @@ import { checkElements, malformed } from "../xml.ts";
 export const VERSION_ID = "x-amz-version-id";
 export const DELETE_MARKER = "x-amz-delete-marker";
 
-type Place = Pick<ObjectVersion, "bucket" | "name">;
+type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 export const putVersioning: Answer = async (exchange) => {
   await configure(exchange, { versioning: versioningIn(await bodyXml(exchange, "VersioningConfiguration")) });
@@ -53,7 +53,7 @@ export function isVersionId(id: string): boolean {
 }
 
 /** Returns a version, which may be a delete marker, or null. Without versioning, `null` is the only id. */
-export async function lookUp(exchange: S3Exchange, place: Place, id: string): Promise<Version | null> {
+export async function lookUp(exchange: S3Exchange, place: ObjectLocation, id: string): Promise<Version | null> {
   const { objects } = exchange.context;
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
@@ -64,11 +64,15 @@ export async function lookUp(exchange: S3Exchange, place: Place, id: string): Pr
 }
 
 /** Returns a version that is no delete marker, by default the current one. Noncurrent versions are never public. */
-export async function findVersion(exchange: S3Exchange, place: Place, id: string | undefined): Promise<ObjectVersion> {
+export async function findVersion(
+  exchange: S3Exchange,
+  place: ObjectLocation,
+  id: string | undefined,
+): Promise<ObjectVersion> {
   const { context, response } = exchange;
   const { objects } = context;
   const { bucket, name } = place;
-  const ofPast = () => ({ action: exchange.action, bucket, scope: name, ...PAST });
+  const ofPast = () => ({ action: exchange.action, bucket, scope: name, ...NEVER_PUBLIC });
   if (id === undefined || (id === "null" && !(await hasVersioning(exchange, bucket)))) {
     return objects.find(bucket, name, "s3").catch(async (error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error;
@@ -98,7 +102,7 @@ export async function hasVersioning({ context }: S3Exchange, bucket: string): Pr
 }
 
 /** Whether this is the object in the request path, rather than a copy source. */
-function isOfRequest({ request }: S3Exchange, { bucket, name }: Place): boolean {
+function isOfRequest({ request }: S3Exchange, { bucket, name }: ObjectLocation): boolean {
   return request.headers["x-amz-copy-source"] === undefined && request.bucket === bucket && request.key === name;
 }
 

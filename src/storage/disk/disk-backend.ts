@@ -16,7 +16,7 @@ import type { KnownKeys } from "../inventory.ts";
 import { inMemory } from "../memory.ts";
 import { BlobIndex } from "../segments/blob-index.ts";
 import { type Compacted, Compaction } from "../segments/compaction.ts";
-import { type RecordPlace, seenAt } from "../segments/record-format.ts";
+import { type RecordLocation, seenAt } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
@@ -277,7 +277,7 @@ export class DiskBackend implements Backend {
 
   private async replace(
     key: Key,
-    place: RecordPlace,
+    place: RecordLocation,
     { staged, bytes }: { staged: StagedBytes; bytes: Uint8Array | undefined },
   ): Promise<CommitOutcome> {
     return commitOver(key, await this.examine(key, place, staged), {
@@ -292,7 +292,7 @@ export class DiskBackend implements Backend {
     });
   }
 
-  private async examine(key: Key, place: RecordPlace, staged: StagedBytes): Promise<"equal" | "other" | "corrupt"> {
+  private async examine(key: Key, place: RecordLocation, staged: StagedBytes): Promise<"equal" | "other" | "corrupt"> {
     let read: { readonly bytes: Buffer; readonly isIntact: boolean };
     try {
       read = await this.segments.read(key, place);
@@ -310,7 +310,7 @@ export class DiskBackend implements Backend {
     return is;
   }
 
-  private async open(key: Key, place: RecordPlace): Promise<StoredBlob> {
+  private async open(key: Key, place: RecordLocation): Promise<StoredBlob> {
     const { bytes, generation } = await this.read(key, place);
     const isInPlace = this.segments.isInPlace(this.segments.find(key) ?? place);
     return inMemory(bytes, (await isInPlace.catch(() => false)) ? generation : LOST_AT_RESTART);
@@ -319,7 +319,7 @@ export class DiskBackend implements Backend {
   /** The blob may be moved during the read. */
   private async read(
     key: Key,
-    place: RecordPlace,
+    place: RecordLocation,
     how?: typeof readPooled,
     attempts = READ_ATTEMPTS_MAX_COUNT,
   ): Promise<WholeReplica> {
@@ -339,7 +339,7 @@ export class DiskBackend implements Backend {
   }
 
   /** Writes a record again that recovery would not find. Returns whether that succeeded. */
-  private async rewrite(key: Key, place: RecordPlace): Promise<boolean> {
+  private async rewrite(key: Key, place: RecordLocation): Promise<boolean> {
     try {
       return await this.change(key, () => this.segments.move(key, place));
     } catch (error) {
@@ -349,7 +349,7 @@ export class DiskBackend implements Backend {
   }
 
   /** Returns the readable bytes of a corrupt replica, for quarantine. */
-  private async readable(key: Key, place: RecordPlace): Promise<Uint8Array> {
+  private async readable(key: Key, place: RecordLocation): Promise<Uint8Array> {
     try {
       return (await this.segments.read(key, place)).bytes;
     } catch (error) {

@@ -5,7 +5,7 @@ import type { Random } from "../../core/random.ts";
 import { BadAnswer, isRefusal, mayStillHappen } from "./errors.ts";
 import type { S3RequestKind, S3Traffic } from "./usage.ts";
 
-export interface S3Place {
+export interface S3Location {
   readonly bucket: string;
   readonly prefix: string;
   readonly region: string | undefined;
@@ -36,7 +36,7 @@ export type S3Timing = Readonly<typeof S3_TIMING>;
 const S3_MIN_BYTES_PER_MS = 200;
 
 export interface S3ConnectionOptions {
-  readonly place: S3Place;
+  readonly place: S3Location;
   readonly timing: S3Timing;
   readonly traffic: S3Traffic;
   readonly clock: Clock;
@@ -140,7 +140,7 @@ export class S3Connection {
   }
 }
 
-function clientConfig({ region, endpoint, forcePathStyle, credentials }: S3Place): S3ClientConfig {
+function clientConfig({ region, endpoint, forcePathStyle, credentials }: S3Location): S3ClientConfig {
   const config: S3ClientConfig = {
     forcePathStyle,
     maxAttempts: 1, // `send` retries, with a timeout for each attempt

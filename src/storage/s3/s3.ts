@@ -25,7 +25,7 @@ import { Staging } from "../fs/staging.ts";
 import { StateFile } from "../fs/state-file.ts";
 import { KeyTable } from "../key-table.ts";
 import { S3Replica } from "./blob-object.ts";
-import { S3_TIMING, S3Connection, type S3Place, type S3Timing } from "./client.ts";
+import { S3_TIMING, S3Connection, type S3Location, type S3Timing } from "./client.ts";
 import { S3Commit } from "./commit.ts";
 import { S3Removal } from "./delete.ts";
 import { s3Failure } from "./errors.ts";
@@ -37,7 +37,7 @@ import { S3Uploads, type UploadSource } from "./upload.ts";
 import { type S3Figures, S3Traffic } from "./usage.ts";
 
 export interface S3BackendOptions {
-  readonly place: S3Place;
+  readonly place: S3Location;
   /** The node that owns the prefix. */
   readonly uuid: string;
   /** For staged uploads, running deletions, fingerprints and the lease. */

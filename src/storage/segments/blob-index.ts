@@ -2,7 +2,7 @@ import { CaskError } from "../../core/errors.ts";
 import { KEY_BYTES, type Key, readKey } from "../../core/key.ts";
 import { isInRange, type KeyDigest, type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
 import { type KeySet, KeyTable } from "../key-table.ts";
-import { RECORD_ALIGNMENT_BYTES, type RecordPlace, type RecordTarget } from "./record-format.ts";
+import { RECORD_ALIGNMENT_BYTES, type RecordLocation, type RecordTarget } from "./record-format.ts";
 
 /** 3 bytes for the segment, 6 for offset / 8 (28 bits) and size (20 bits). Zeros: a file. */
 const PLACE_BYTES = 9;
@@ -23,7 +23,7 @@ export class BlobIndex implements KeySet {
   }
 
   /** Returns null if the blob is not in a segment. */
-  place(key: Key): RecordPlace | null {
+  place(key: Key): RecordLocation | null {
     return this.table.payload(key, decodePlace);
   }
 
@@ -36,11 +36,11 @@ export class BlobIndex implements KeySet {
     return place !== null && place.segment === segment && place.offset === offset;
   }
 
-  setPlace(key: Key, place: RecordPlace): void {
+  setPlace(key: Key, place: RecordLocation): void {
     this.table.insert(key, this.encode(place));
   }
 
-  setPlaceOf(keyBytes: Uint8Array, place: RecordPlace): void {
+  setPlaceOf(keyBytes: Uint8Array, place: RecordLocation): void {
     this.table.insertBytes(keyBytes, this.encode(place));
   }
 
@@ -87,7 +87,7 @@ export class BlobIndex implements KeySet {
     return this.table.select(WHOLE_RANGE, (bytes, at) => (placeBehind(bytes, at) ? undefined : readKey(bytes, at)));
   }
 
-  records(range: KeyRange = WHOLE_RANGE): Generator<readonly [Key, RecordPlace]> {
+  records(range: KeyRange = WHOLE_RANGE): Generator<readonly [Key, RecordLocation]> {
     return this.table.select(range, (bytes, at) => {
       const place = placeBehind(bytes, at);
       return place ? ([readKey(bytes, at), place] as const) : undefined;
@@ -95,25 +95,25 @@ export class BlobIndex implements KeySet {
   }
 
   /** `each` gets binary keys. Looks at `limit` keys and returns where to continue. */
-  walkRecords(from: Key, limit: number, each: (key: Uint8Array, place: RecordPlace) => void): Key | undefined {
+  walkRecords(from: Key, limit: number, each: (key: Uint8Array, place: RecordLocation) => void): Key | undefined {
     return this.table.walk({ from, to: undefined }, limit, (bytes, at) => {
       const place = placeBehind(bytes, at);
       if (place) each(bytes.subarray(at, at + KEY_BYTES), place);
     });
   }
 
-  private encode({ segment, offset, sizeBytes }: RecordPlace): Buffer {
+  private encode({ segment, offset, sizeBytes }: RecordLocation): Buffer {
     this.encoded.writeUIntBE(segment, 0, 3);
     this.encoded.writeUIntBE((offset / RECORD_ALIGNMENT_BYTES) * SIZE_VALUES + sizeBytes, 3, 6);
     return this.encoded;
   }
 }
 
-function placeBehind(bytes: Buffer, keyAt: number): RecordPlace | null {
+function placeBehind(bytes: Buffer, keyAt: number): RecordLocation | null {
   return decodePlace(bytes, keyAt + KEY_BYTES);
 }
 
-function decodePlace(bytes: Buffer, at: number): RecordPlace | null {
+function decodePlace(bytes: Buffer, at: number): RecordLocation | null {
   const rest = bytes.readUIntBE(at + 3, 6);
   if (rest === 0) return null;
   const units = Math.floor(rest / SIZE_VALUES);

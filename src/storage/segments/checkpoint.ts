@@ -6,7 +6,7 @@ import { KEY_BYTES, type Key } from "../../core/key.ts";
 import { FIRST_KEY } from "../../core/key-range.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
 import { type FileSystem, replaceFile, withFile, writeAll } from "../fs/file-system.ts";
-import type { RecordPlace } from "./record-format.ts";
+import type { RecordLocation } from "./record-format.ts";
 
 export const CHECKPOINT_CHUNK_ENTRIES = 8_192;
 
@@ -27,7 +27,7 @@ export interface Checkpoint {
   readonly entries: (from: Key, limit: number, each: EachEntry) => Key | undefined;
 }
 
-export type EachEntry = (key: Uint8Array, place: RecordPlace) => void;
+export type EachEntry = (key: Uint8Array, place: RecordLocation) => void;
 
 export interface StoredCheckpoint {
   readonly segments: readonly CheckpointSegment[];
@@ -160,13 +160,13 @@ async function checkOf(
   return check;
 }
 
-function encodeEntry(into: Buffer, at: number, key: Uint8Array, place: RecordPlace): void {
+function encodeEntry(into: Buffer, at: number, key: Uint8Array, place: RecordLocation): void {
   into.set(key, at);
   into.writeUInt32LE(place.segment, at + KEY_BYTES);
   into.writeUInt32LE(place.offset, at + KEY_BYTES + 4);
   into.writeUInt32LE(place.sizeBytes, at + KEY_BYTES + 8);
 }
 
-function decodePlace(bytes: Buffer, at: number): RecordPlace {
+function decodePlace(bytes: Buffer, at: number): RecordLocation {
   return { segment: bytes.readUInt32LE(at), offset: bytes.readUInt32LE(at + 4), sizeBytes: bytes.readUInt32LE(at + 8) };
 }

@@ -6,8 +6,8 @@ import { MIB } from "../../core/limits.ts";
 import { copyRoomOf, roomFor, type VolumeSpace } from "../../core/space-policy.ts";
 import {
   RECORD_HEADER_BYTES,
+  type RecordLocation,
   type RecordOf,
-  type RecordPlace,
   recordBytes,
   SEGMENT_HEADER_BYTES,
 } from "./record-format.ts";
@@ -38,7 +38,7 @@ export interface Compacted {
   readonly corrupt: readonly Key[];
 }
 
-type Moved = readonly [Key, RecordPlace];
+type Moved = readonly [Key, RecordLocation];
 
 /** A record that may have to be written again. `copyBytes`: the space that this takes at most. */
 type Remaining = { readonly offset: number; readonly copyBytes: number } & (

@@ -35,13 +35,13 @@ const BLOB = 1;
 const DELETION = 2;
 
 /** The place of a record. `offset`: of its header. `sizeBytes`: of the blob. */
-export interface RecordPlace {
+export interface RecordLocation {
   readonly segment: number;
   readonly offset: number;
   readonly sizeBytes: number;
 }
 
-export type RecordTarget = Pick<RecordPlace, "segment" | "offset">;
+export type RecordTarget = Pick<RecordLocation, "segment" | "offset">;
 
 export interface RecordOf {
   readonly key: Key;

@@ -2,7 +2,7 @@ import type { Key } from "../../core/key.ts";
 import type { BlobIndex } from "./blob-index.ts";
 import {
   RECORD_HEADER_BYTES,
-  type RecordPlace,
+  type RecordLocation,
   type RecordTarget,
   recordBytes,
   SEGMENT_HEADER_BYTES,
@@ -87,14 +87,14 @@ export class SegmentSet {
   }
 
   /** Makes this record the current one of its key. */
-  stored(key: Key, place: RecordPlace): void {
+  stored(key: Key, place: RecordLocation): void {
     this.forget(key);
     this.index.setPlace(key, place);
     this.addLive(place, 1);
   }
 
   /** Adds an entry of a checkpoint, which has each key once. `key`: in binary form. */
-  known(key: Uint8Array, place: RecordPlace): void {
+  known(key: Uint8Array, place: RecordLocation): void {
     this.index.setPlaceOf(key, place);
     this.addLive(place, 1);
   }
@@ -111,7 +111,7 @@ export class SegmentSet {
     if (before) this.addLive(before, -1);
   }
 
-  private addLive({ segment: id, sizeBytes }: RecordPlace, sign: 1 | -1): void {
+  private addLive({ segment: id, sizeBytes }: RecordLocation, sign: 1 | -1): void {
     const segment = this.segments.get(id);
     if (segment) segment.liveBytes += sign * recordBytes(sizeBytes);
   }

@@ -10,7 +10,7 @@ import type { FileSystem } from "../fs/file-system.ts";
 import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 import { type BlobIndex, INDEXED_SEGMENT_MAX_ID } from "./blob-index.ts";
 import { type Checkpoint, checkpointBytesFor, writeCheckpoint } from "./checkpoint.ts";
-import { decodeRecord, RECORD_HEADER_BYTES, type RecordOf, type RecordPlace } from "./record-format.ts";
+import { decodeRecord, RECORD_HEADER_BYTES, type RecordLocation, type RecordOf } from "./record-format.ts";
 import { type LoadedSegments, loadSegments } from "./recovery.ts";
 import { type ScannedRecord, scanSegment } from "./scan.ts";
 import { SegmentFolder } from "./segment-folder.ts";
@@ -130,18 +130,18 @@ export class Segments {
     this.writer.hasRoomForZeros = roomFor("rebalance", volume) >= MIB;
   }
 
-  find(key: Key): RecordPlace | null {
+  find(key: Key): RecordLocation | null {
     return this.set.index.place(key);
   }
 
   /** Stores a blob and deletes the previous record of its key. */
-  async store(key: Key, bytes: Uint8Array, before: RecordPlace | null): Promise<void> {
+  async store(key: Key, bytes: Uint8Array, before: RecordLocation | null): Promise<void> {
     const records: NewRecord[] = [{ kind: "blob", key, bytes }];
     if (before) records.push({ kind: "deletion", key, target: before });
     await this.writer.append(records);
   }
 
-  async delete(key: Key, target: RecordPlace): Promise<void> {
+  async delete(key: Key, target: RecordLocation): Promise<void> {
     await this.writer.append([{ kind: "deletion", key, target }]);
   }
 
@@ -168,7 +168,7 @@ export class Segments {
   }
 
   /** Reads a record without verifying it. A truncated file gives fewer bytes. `isIntact`: recovery would find the record. */
-  async read(key: Key, place: RecordPlace, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
+  async read(key: Key, place: RecordLocation, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
     const { segment, offset, sizeBytes } = place;
     const file = this.set.get(segment);
     if (!file) throw new CaskError("STORAGE_FAILED", `the segment of ${key} is missing`);
@@ -185,7 +185,7 @@ export class Segments {
   }
 
   /** False if the file was deleted or replaced: the next start would not find the record. */
-  async isInPlace({ segment: id }: RecordPlace): Promise<boolean> {
+  async isInPlace({ segment: id }: RecordLocation): Promise<boolean> {
     const segment = this.set.get(id);
     if (!segment) return false;
     try {
@@ -197,7 +197,7 @@ export class Segments {
   }
 
   /** Writes a current blob again. Returns false if its bytes are corrupt. */
-  async move(key: Key, from: RecordPlace): Promise<boolean> {
+  async move(key: Key, from: RecordLocation): Promise<boolean> {
     if (!this.set.index.isAt(key, from)) return true;
     const { bytes } = await this.read(key, from);
     if (keyOfBytes(bytes) !== key) return false;

@@ -9,7 +9,7 @@ import {
   encodeBlobHeader,
   encodeDeletion,
   RECORD_HEADER_BYTES,
-  type RecordPlace,
+  type RecordLocation,
   type RecordTarget,
   recordBytes,
 } from "./record-format.ts";
@@ -32,7 +32,7 @@ export type NewRecord =
 export interface Written {
   readonly record: NewRecord;
   readonly segment: SegmentFile;
-  readonly place: RecordPlace;
+  readonly place: RecordLocation;
 }
 
 export interface ActiveSegment {

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CreateBucketCommand, ListObjectsV2Command, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
-import type { S3Place } from "../../../src/storage/s3/client.ts";
+import type { S3Location } from "../../../src/storage/s3/client.ts";
 import { freePorts } from "../processes/free-ports.ts";
 import { until } from "../processes/processes.ts";
 import { filePlace, type ReplicaPlace } from "../storage/replica-places.ts";
@@ -43,7 +43,7 @@ export const VERSITYGW: S3ServerKind = {
 /** The real server if it is installed, otherwise the fake. */
 export const BEST_S3 = hasVersitygw ? VERSITYGW : FAKE_S3;
 
-export function placeOn(url: string, prefix: string, more: Partial<S3Place> = {}): S3Place {
+export function placeOn(url: string, prefix: string, more: Partial<S3Location> = {}): S3Location {
   return {
     bucket: BUCKET,
     prefix,

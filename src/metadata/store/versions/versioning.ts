@@ -51,7 +51,10 @@ export function versioningOf(db: SqliteFile, bucket: string): Versioning {
 }
 
 /** Returns the details that a row gets when it is published now. */
-export function fixedFor(db: SqliteFile, row: NewVersion): Pick<ObjectDetails, "isVersioned" | "retention"> {
+export function versioningDetailsFor(
+  db: SqliteFile,
+  row: NewVersion,
+): Pick<ObjectDetails, "isVersioned" | "retention"> {
   const settings = versioningOf(db, row.bucket);
   const { isFromBackup, retention, modifiedMs } = detailsOf(row.details);
   if (isFromBackup) return { isVersioned: true };
