@@ -40,8 +40,9 @@ test.each([
   ],
   [
     "how rows and records are encoded",
-    /store\/(rows|record-rows|registers)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
+    /store\/(rows|record-rows|registers|checksum|predicates)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
   ],
+  ["that details are JSON", /JSON\.(parse|stringify)\((\w+\.)*details\)/],
   ["how a row encodes its kind", /\bMARKER_SIZE\b|sizeBytes(: | [!=]== )(-\d|ABORTED|UNFINISHED)|\.sizeBytes (<|>=) 0/],
 ])("only metadata/ knows %s", (_what, pattern) => {
   const knowing = sourceFiles("src")

@@ -1,9 +1,28 @@
+import { etagOf } from "../../../src/metadata/object-version.ts";
 import { isIntact } from "../../../src/metadata/store/checksum.ts";
-import { publishedIn } from "../../../src/metadata/store/codec.ts";
-import { publishedDetails, updatedDetails } from "../../../src/metadata/store/details-updates.ts";
+import {
+  decodeObject,
+  decodeRow,
+  decodeVersion,
+  encodeListedObject,
+  newVersionOf,
+  publishedIn,
+  storedFormOf,
+} from "../../../src/metadata/store/codec.ts";
+import {
+  publishedDetails,
+  republishedDetails,
+  updatedDetails,
+  withAccessTime,
+  withAttributes,
+  withContent,
+  withEnding,
+  withoutContentHashes,
+} from "../../../src/metadata/store/details-updates.ts";
 import { mergedDetails } from "../../../src/metadata/store/merge-rule.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
 import type { StoredDetails } from "../../../src/metadata/store/stored-row.ts";
+import { GONE, LIVE, MARKER_SIZE, OPEN } from "../../../src/metadata/store/stored-row.ts";
 
 const ROW = { id: `${idAt(255)}ffff`, bucket: "docs", name: "a", expires_ms: null, size: 1, details: "{}" };
 const rowWith = (facts: Partial<StoredDetails>) => ({ ...ROW, details: updatedDetails(ROW, facts) });
@@ -37,4 +56,57 @@ test.each<[Partial<StoredDetails>, Partial<StoredDetails>, object]>([
   expect(mergedDetails(rowWith(b), rowWith(a).details)).toBe(details);
   expect({ usedMs: undefined, ...JSON.parse(details) }).toMatchObject(expected);
   expect(isIntact({ ...ROW, details })).toBe(true);
+});
+
+test.each([
+  { size: 0, state: LIVE, kind: "object" },
+  { size: -1, state: LIVE, kind: "deleteMarker" },
+  { size: -2, state: OPEN, kind: "unfinishedUpload" },
+  { size: -3, state: GONE, kind: "abortedUpload" },
+])("a stored size of $size decodes as $kind, and only an object has a size", ({ size, state, kind }) => {
+  const row = decodeRow({ ...ROW, size, state, changed_ms: 1 });
+  expect(row.kind).toBe(kind);
+  expect("sizeBytes" in row).toBe(kind === "object");
+});
+
+test("reading an object's field from a delete marker does not compile", () => {
+  const version = decodeVersion({ ...ROW, size: MARKER_SIZE, state: LIVE, changed_ms: 1 });
+  // @ts-expect-error: the version may be a delete marker
+  expect(version.sizeBytes).toBeUndefined();
+  if (version.kind !== "deleteMarker") throw new Error("expected a delete marker");
+  // @ts-expect-error: a delete marker has no size
+  expect(version.sizeBytes).toBeUndefined();
+  // @ts-expect-error: a delete marker has no parts
+  expect(version.details.parts).toBeUndefined();
+  // @ts-expect-error: a delete marker has no hash
+  expect(version.details.sha1).toBeUndefined();
+  // @ts-expect-error: a delete marker has no ETag
+  expect(etagOf(version)).toBeUndefined();
+});
+
+describe("a field of a newer release survives", () => {
+  const row = { ...ROW, state: LIVE, changed_ms: 1, details: '{"newer":{"a":[1]},"parts":[],"sha1":"a"}' };
+
+  test.each(
+    Object.entries({
+      publication: () => publishedDetails(newVersionOf(row), { atMs: 7 }),
+      "new tags": () => withAttributes(row, { tags: {} }, 7),
+      "a legal hold": () => withAttributes(row, { legalHold: true }, 7),
+      "a download": () => withAccessTime(row, 7),
+      "a deletion": () => withEnding(row, { atMs: 7, clockReadingsMs: undefined, eventStamp: "a" }),
+      "the replacement of lost blobs": () => republishedDetails(row, []),
+      "re-encryption": () => withContent(row, { parts: [], sha1: "b" }),
+      "the removal of hashes": () => withoutContentHashes(row),
+      "a merge of attributes": () => mergedDetails(row, withAttributes(row, { acl: "private" }, 7)),
+    }),
+  )("%s", (_change, update) => {
+    const details = update();
+    expect(JSON.parse(details).newer).toEqual({ a: [1] });
+    expect(isIntact({ ...row, details })).toBe(true);
+  });
+
+  test("decoding and encoding for a peer or a backup, at the same position", () => {
+    expect(encodeListedObject(decodeObject(row), true).details).toBe(row.details);
+    expect(JSON.stringify(storedFormOf(decodeObject(row)).details)).toBe(row.details);
+  });
 });
