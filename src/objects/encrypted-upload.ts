@@ -38,7 +38,7 @@ export async function receiveCiphertext(put: Receiver, body: Upload, encryption:
   return { ...(await put.receive(body)), sizeBytes, digests: undefined, encryption };
 }
 
-/** Like `Put.receive`, but only ciphertext reaches the stage. */
+/** Receives a body and encrypts it on the way, so that only ciphertext reaches the stage. */
 export async function receiveEncrypted(
   put: Receiver,
   body: Upload,

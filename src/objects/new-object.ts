@@ -23,7 +23,7 @@ export interface NewObject extends UploadAttributes {
    */
   readonly name: string | ((sha1: string) => string);
   readonly expiresMs: number | null;
-  /** Only for an object from a backup, which no quota refuses. Default: now. */
+  /** The original modification time of an object from a backup. No quota refuses such an object. */
   readonly modifiedMs?: number | undefined;
   readonly sha1?: string | undefined;
   /** Makes the write conditional on the current version. */

@@ -133,12 +133,14 @@ export class Objects {
     return !row.publication.isRecorded && row.expiresMs === byTtlMs ? null : row.expiresMs;
   }
 
-  /** See `Lookup`. CASK_STALE_READS says for each API whether an uncertain answer is better than none. */
+  /**
+   * Returns the current version. CASK_STALE_READS says for each API whether an uncertain answer is better than none.
+   */
   find(bucket: string, name: string, api: Api = "other"): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name, api);
   }
 
-  /** Like `find`, but never stale, as preconditions require. */
+  /** Returns the current version, and never a stale one, as preconditions require. */
   findLatest(bucket: string, name: string): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name);
   }
@@ -153,7 +155,7 @@ export class Objects {
     return this.options.replicator.read(() => this.options.metastore.allCurrent(withNoncurrent));
   }
 
-  /** See `Lookup`. */
+  /** Lists current versions. Rejects with DONT_KNOW if objects may be missing. */
   list(bucket: string, query: ListQuery): Promise<Listing> {
     return this.lookup.list(bucket, query);
   }
@@ -259,7 +261,7 @@ export class Objects {
     return new ObjectContent(this.options.get, { sizeBytes: object.sizeBytes, parts: object.details.parts }, cipher);
   }
 
-  /** Like `content`, but it is not decrypted. */
+  /** Returns an object's bytes as they are stored, without decrypting them. */
   storedContent(object: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent {
     const { sizeBytes, details } = asStored(object);
     return new ObjectContent(this.options.get, { sizeBytes, parts: details.parts });

@@ -37,7 +37,7 @@ export type RestoredMarker = Pick<ObjectVersion, "bucket" | "name">;
 export interface RestoreOptions {
   readonly objects: Objects;
   readonly multipart: MultipartUploads;
-  /** See NewObject. */
+  /** Makes the write conditional on the current version. */
   readonly expected: string | undefined;
   readonly signal: AbortSignal;
   readonly requested?: EncryptionRequest;
@@ -97,7 +97,7 @@ async function covered(
   if (cover) await restoreMarker({ bucket, name }, cover, objects);
 }
 
-/** Like `restoreVersion`, for a delete marker. */
+/** Stores a delete marker with its former id and position. Does nothing if the marker exists. */
 export async function restoreMarker(marker: RestoredMarker, { id, ...placement }: RestoredVersion, objects: Objects) {
   const { restored } = objects.history;
   const reserved = await restored.reserve({ ...marker, id, ...placement });

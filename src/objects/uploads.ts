@@ -41,7 +41,7 @@ export interface StoredObject {
 interface Prepared {
   readonly id: string;
   readonly object: NewObject;
-  /** Only for caches and restored versions, to which the rules of the bucket don't apply. */
+  /** Overrides the bucket's versioning and retention, which don't apply to cache entries and restored versions. */
   readonly history?: Description["history"];
   /** True if only `commit` needs the pending row: see `DeferredRows`. */
   readonly mayDeferRow?: boolean;
@@ -51,7 +51,7 @@ type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
 /** A request to make a multipart upload the current version. */
 export interface PublishRequest {
-  /** See NewObject. */
+  /** Makes the write conditional on the current version. */
   readonly expected: Expected | undefined;
   /** Completes the upload. */
   readonly upload: (known: Known) => Promise<OpenRow>;
@@ -67,7 +67,7 @@ export class Uploads {
     this.deferred = new DeferredRows(options.metastore);
   }
 
-  /** Like `Objects.put`, but does not validate the bucket and key, so it can store internal objects. */
+  /** Stores and publishes an object. It does not validate the bucket and key, so it can store internal objects. */
   async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     const { replicator, metastore, lookup, keyring, keySelector } = this.options;
     const { name, expected } = object;
@@ -89,7 +89,8 @@ export class Uploads {
       await replicator.admit(begun);
       isRefused = !hasEncryption(row.details) && keySelector.isRequired(row.bucket);
       if (isRefused) keySelector.assertOptional(row.bucket);
-      // It would create the bucket again without its restrictions, or land in that of the name's next owner.
+      // An upload must not outlive its bucket. Publishing it would create the bucket again without its restrictions, or
+      // put the object into the bucket of the name's next owner.
       isRefused = this.options.buckets.deleted.isOrphaned(row);
       if (isRefused) throw new CaskError("DONT_KNOW", "the bucket was deleted during the upload: try again");
       return this.commit(row, expected);
@@ -213,7 +214,7 @@ export class Uploads {
     await this.commit(await upload(await replicator.admit(begun)), expected);
   }
 
-  /** Like `proposeWrite`. With versioning, the response describes the new version, so its row is pulled. */
+  /** Makes a conditional write. With versioning, the response describes the new version, so its row is pulled. */
   async propose(change: ConditionalWrite): Promise<WriteOutcome> {
     const { replicator, buckets } = this.options;
     const outcome = await proposeWrite(this.options, change);

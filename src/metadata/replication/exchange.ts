@@ -79,7 +79,7 @@ export class Exchange {
     return this.options.members.everyone.map(({ uuid }) => this.link(uuid));
   }
 
-  /** Like `everyone`, without learners. */
+  /** The links to all peers that hold metadata, except learners. */
   get all(): Link[] {
     return this.options.members.nodes.map(({ uuid }) => this.link(uuid));
   }

@@ -38,7 +38,7 @@ export interface Answer {
 interface Requests {
   readonly fetch: SharedRun<void>;
   readonly announce: SharedRun<Confirmation>;
-  /** Like `announce`, and asks the node to settle the rows. */
+  /** Announces this node's rows, and asks the peer to settle them. */
   readonly settle: SharedRun<Confirmation>;
 }
 
@@ -52,7 +52,7 @@ export class Link {
   wantsCurrent: ChangesRequest["wantsCurrent"];
   /** The turn of the last answer that the peer gave after a read barrier. */
   currentTurn = 0;
-  /** As the peer last reported it. */
+  /** The changes that the peer had when it last reported them. */
   versionVector: Vector = {};
   isComplete = false;
   answer: Answer | undefined;

@@ -222,7 +222,7 @@ export class Members {
     return this.needsMajority ? Math.max(this.writeQuorum, this.majority) : this.writeQuorum;
   }
 
-  /** Like `quorum`, but a lower one counts only when all members know of it. */
+  /** The write quorum, except that a lowered one counts only when all members know of it. */
   get toldQuorum(): number {
     return Math.max(this.quorum, this.state.toldQuorum);
   }

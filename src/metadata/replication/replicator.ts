@@ -72,7 +72,10 @@ export interface Known {
 export interface Write extends Pick<Preparation, "needs"> {
   /** Stores the rows on this node. */
   readonly store?: (known: Known) => Promise<unknown>;
-  /** Default: CASK_WRITE_QUORUM. `majority`: also more than half of the members. 1: the change is not settled. */
+  /**
+   * How many nodes must store the change, by default CASK_WRITE_QUORUM. `majority` also needs more than half of the
+   * members. With 1, the change is not settled.
+   */
   readonly quorum?: 1 | "majority" | undefined;
 }
 
@@ -86,7 +89,7 @@ export const NO_CHANGE: Write = { needs: "nothing" };
 export class Replicator {
   /** CASK_STALE_READS, which may change. */
   staleReads: StaleReads;
-  /** These three are for the node's routes and workers. */
+  /** The exchange, the decider and the rounds are public for the node's routes and workers. */
   readonly exchange: Exchange;
   readonly decider: Decider;
   readonly rounds: Rounds;

@@ -35,7 +35,7 @@ const SPARE_SERIES_COUNT = 20;
 const TRACE_EVERY_MS = 60_000;
 
 export interface RoundsOptions extends ReconfigurationOptions {
-  /** Default: SPARE_SERIES_COUNT. */
+  /** How many surplus series the version vector may have before they are retired. The default is SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
   readonly settling: Pick<Settling, "spread" | "count">;
 }

@@ -27,9 +27,10 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
   const take = (version: VersionRecord) => {
     // A late answer must not bring back what was purged. But a new node may have bytes of deleted objects, and needs
     // their rows to remove these.
-    had[version.series] ??= seenOf(db, version.series);
-    const isLate = version.number <= (had[version.series] as number) && version.state !== "gone";
-    if (isLostOwn(db, version, had[version.series] as number)) markIncomplete(db);
+    const seen = had[version.series] ?? seenOf(db, version.series);
+    had[version.series] = seen;
+    const isLate = version.number <= seen && version.state !== "gone";
+    if (isLostOwn(db, version, seen)) markIncomplete(db);
     if (isLate || !merge(db, version)) return;
     changed++;
     if (version.state !== "open" && (!wasEmpty || isOfHistory(version.details))) changedKeys.add(version);
@@ -50,7 +51,7 @@ export function apply(db: SqliteFile, answer: number, versions: readonly Version
     db,
     marksIn(end.seen).filter((mark) => !(mark in had)),
   );
-  // Only now, because an earlier version may have been ended by the same answer.
+  // Current versions are chosen last, because a later row of the same answer may have ended a candidate.
   for (const { bucket, name } of changedKeys.takeAll()) keepLatest(db, bucket, name);
   return changed;
 }

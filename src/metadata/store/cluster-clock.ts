@@ -35,7 +35,7 @@ interface Compared extends Offset {
  * are unknown. A node with clock skew would otherwise delete objects on all nodes.
  */
 export class ClusterClock {
-  /** Null without a cluster: then the clock of this node counts. */
+  /** Returns the nodes whose clocks count. It is null without a cluster, where only this node's clock counts. */
   view: (() => ClockView) | null = null;
   private readonly own: Pick<Clock, "wallMs" | "nowMs">;
   private readonly others = new Map<string, Compared>();
@@ -80,7 +80,7 @@ export class ClusterClock {
     return this.middle("maxMs", (majority) => majority - 1);
   }
 
-  /** Like `newMs`, but falls back to the local clock. */
+  /** Returns the time for new objects, or the local time if too few clocks are known. */
   wallMs(): number {
     return this.newMs() ?? this.own.wallMs();
   }
@@ -99,7 +99,10 @@ export class ClusterClock {
     return [earlierMs, ...between.sort((a, b) => a - b), laterMs];
   }
 
-  /** Like `newMs`, for what a wrong time would harm. Throws DONT_KNOW unless most clocks are known and agree. */
+  /**
+   * Returns the time for decisions that a wrong time would harm. Throws DONT_KNOW unless most clocks are known and
+   * agree.
+   */
   exactMs(): number {
     this.assertAgreed();
     const nowMs = this.newMs();

@@ -41,6 +41,9 @@ import {
 
 const PARTS_BEGIN = '"parts":[';
 
+/** The columns that turn a pending row of any kind into an aborted upload. */
+export const ABORTED_COLUMNS = { state: GONE, size: ABORTED };
+
 export function kindOfSize(storedSize: number): MetadataRow["kind"] {
   if (storedSize === MARKER_SIZE) return "deleteMarker";
   if (storedSize === UNFINISHED) return "unfinishedUpload";

@@ -80,7 +80,10 @@ export interface EndedRow extends ObjectLocation {
   readonly details: Pick<ObjectDetails, "parts">;
 }
 
-/** Drops the parts of a corrupt row, which may refer to the wrong blobs. Its real blobs stay on disk. */
+/**
+ * Returns a row with the blobs to remove. A corrupt row gets none, because a damaged entry may name the blob of a live
+ * object. Its real blobs stay on disk, which only wastes space.
+ */
 function withIntactParts(row: VersionRow): EndedRow {
   const { id, bucket, name } = row;
   const isVerified = isIntactWireRow({ ...newVersionOf(row), state: STATES[row.state] });
@@ -190,7 +193,7 @@ export function beginRemoval(
   let bucket = db.get<{ bucket: string | null }>(next("TRUE"))?.bucket;
   while (typeof bucket === "string" && rows.length < limit) {
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
-    const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.timesMs[0] as number));
+    const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.earliestMs));
     const due = db.all<VersionRow>(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
     raiseHorizon(db, bucket, lastEndMs(due));
     rows.push(...due);
@@ -198,7 +201,7 @@ export function beginRemoval(
     bucket = db.get<{ bucket: string | null }>(next("bucket > ?"), bucket)?.bucket;
   }
   const dueIds = new Set(rows.map(({ id }) => id));
-  const leftovers = leftoverRows(db, horizonMs(db, LEFTOVERS, db.timesMs[0] as number), limit, settled);
+  const leftovers = leftoverRows(db, horizonMs(db, LEFTOVERS, db.earliestMs), limit, settled);
   const versions = beginRemovalOf(db, [...rows, ...leftovers.filter(({ id }) => !dueIds.has(id))].slice(0, limit));
   db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
   return versions;
@@ -290,9 +293,11 @@ function dropHashes(db: SqliteFile, part: VersionRow): void {
 
 export function* deletedBlobs(db: SqliteFile): Generator<Key> {
   const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
-  for (let hashes = [""]; hashes.length > 0; ) {
-    hashes = db.all<{ key: Key }>(next, hashes.at(-1) as string).map(({ key }) => key);
-    yield* hashes as Key[];
+  let last: string | undefined = "";
+  while (last !== undefined) {
+    const hashes: Key[] = db.all<{ key: Key }>(next, last).map(({ key }) => key);
+    yield* hashes;
+    last = hashes.at(-1);
   }
   yield* deletedByKey(db);
 }

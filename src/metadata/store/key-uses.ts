@@ -17,7 +17,10 @@ function trigger(name: string, event: string, row: "old" | "new"): string {
     END;`;
 }
 
-/** Must be called before the first encrypted row is stored. From then on, older releases refuse the database. */
+/**
+ * Upgrades the database to format 3, which must happen before the first encrypted row is stored. From then on, older
+ * releases refuse the database, because they would serve the ciphertext.
+ */
 export function allowEncryption(db: SqliteFile): void {
   if (db.defines("key_uses")) return;
   db.exec(`${WITH_HISTORY};
@@ -33,7 +36,7 @@ export function hasRewrites(db: SqliteFile): boolean {
   return db.defines("key_uses_gained");
 }
 
-/** Like `allowEncryption`, for the first row whose key changes. */
+/** Upgrades the database to format 4, which must happen before the encryption key of any row changes. */
 export function allowRewrites(db: SqliteFile): void {
   if (hasRewrites(db)) return;
   allowEncryption(db);

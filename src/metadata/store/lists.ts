@@ -39,9 +39,9 @@ export interface ListOptions {
   readonly delimiter?: string;
   /** The first object key to consider, inclusive. */
   readonly from?: string;
-  /** Without it, `details.parts` is empty, because an object may have 10,000. */
+  /** Whether to fill `details.parts`. It is empty by default, because an object may have 10,000 parts. */
   readonly withParts?: boolean;
-  /** Such objects are left out. It is only called for objects with an expiry, unless `hasRule` is true. */
+  /** Selects the objects to leave out. It is only called for objects with an expiry, unless `hasRule` is true. */
   readonly isExpired?: (object: ObjectVersion) => boolean;
   /** Listings of the past leave such versions out. */
   readonly isHidden?: ((version: Version) => boolean) | undefined;

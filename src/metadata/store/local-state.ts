@@ -12,7 +12,7 @@ export function markComplete(db: SqliteFile): void {
   if (!isComplete(db)) db.run("INSERT INTO state VALUES (1)");
 }
 
-/** For a database that was restored from an older copy. */
+/** Records that the database may lack acknowledged changes, because it was restored from an older copy. */
 export function markIncomplete(db: SqliteFile): void {
   db.run("DELETE FROM state");
 }

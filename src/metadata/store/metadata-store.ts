@@ -55,7 +55,7 @@ export interface MetadataStoreOptions {
  * the disk, so they run in a thread, with group commit.
  */
 export class MetadataStore {
-  /** For reads. It is replaced if the database file is corrupt or deleted, so don't keep a reference. */
+  /** The connection for reads. It is replaced if the database file is corrupt or deleted, so don't keep a reference. */
   table: Omit<MetadataTable, WriteName>;
   /** Called when a change is durable. */
   onChange: () => void = () => undefined;
@@ -131,7 +131,7 @@ export class MetadataStore {
     return this.ownPrefix;
   }
 
-  /** See `LookupCache`. */
+  /** A number that changes with every write. It is undefined while a write is running. */
   get revision(): number | undefined {
     return this.recent.revision;
   }
@@ -141,7 +141,7 @@ export class MetadataStore {
     return beginSlice(this.options.clock);
   }
 
-  /** A faster `table.find`, for downloads. */
+  /** Returns an object's current version from a cache that each write invalidates. Downloads use it. */
   find(bucket: string, name: string): ObjectVersion | null {
     return this.recent.find(this.table, bucket, name);
   }
@@ -325,7 +325,7 @@ export class MetadataStore {
         }
         if (!hasParts) this.longAnswers++;
         hasParts = true;
-        // Several at the same time share one sync.
+        // Parts that are staged at the same time share one sync.
         staging.push(this.write("stage", answer, versions));
         staging.at(-1)?.catch(() => undefined); // it is awaited later
         if (staging.length === STAGE_CONCURRENCY) await Promise.all(staging.splice(0));
@@ -366,7 +366,7 @@ function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableW
   };
 }
 
-/** Without a thread, for nodes that store nothing on disk. */
+/** Returns a writer that runs on the calling thread, for nodes that store nothing on disk. */
 function writerInPlace(table: MetadataTable): TableWriter {
   return {
     call: async (call) => callAlone(table, call),

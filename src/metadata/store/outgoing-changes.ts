@@ -40,7 +40,8 @@ function* partsFor(db: SqliteFile, asked: Vector, wallMs: number): Generator<Cha
     versions.push(version);
     chars += version.details.length;
   }
-  // The peer deletes whatever a full answer lacks, so it must not get one from which corruption has dropped rows.
+  // The peer takes any row that a full answer lacks for purged, and deletes it with its data. If corruption has dropped
+  // rows here, the answer must therefore not end, so that the peer discards it. The totals reveal such a loss.
   if (isWhole && objectCount !== countObjects(db)) return;
   const events = isWhole && { purgedEvents: purgedEvents(db) };
   yield { versions, end: { ...own, ...events, isComplete: isWhole, wallMs, lacksNames: !isComplete(db) } };

@@ -44,7 +44,7 @@ export const MODIFIED = "details ->> '$.modifiedMs'";
 /** When an object was last used, or stored. */
 export const LAST_USE = "ifnull(details ->> '$.usedMs', details ->> '$.modifiedMs')";
 
-/** See `events/stamps.ts`. Each stamp has an index with the same name. */
+/** The stored names of a row's two event stamps (`events/stamps.ts`). Each has an index with the same name. */
 export const STAMPS = ["born", "ended"] as const;
 export type StampName = (typeof STAMPS)[number];
 

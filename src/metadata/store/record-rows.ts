@@ -41,7 +41,7 @@ export function decodeRecord<T>({ schema }: Collection<T>, entry: Entry | undefi
   return success ? { state: "present", value: output, timesMs } : CORRUPT;
 }
 
-/** For code that runs in a transaction. All other code uses `Records`, which also detects damaged names. */
+/** Reads a record within a transaction. All other code uses `Records`, which also detects damaged names. */
 export function readRecord<T>(db: SqliteFile, kind: Collection<T>, key: string): Reading<T> {
   const exists = db.getColumns(LOOKUP, SYSTEM_BUCKET, kind.prefix + key); // faster, and each upload asks
   return decodeRecord(kind, exists && recordEntries(db, kind.prefix + key).at(-1));

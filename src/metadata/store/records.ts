@@ -23,7 +23,7 @@ interface Store {
 }
 
 export interface RecordBatch {
-  /** Also replaces a corrupt record. With `yields`, any value that only other nodes know wins against this one. */
+  /** Writes a record, even over a corrupt one. With `yields`, any value that only other nodes know wins against it. */
   put<T extends object>(kind: Collection<T>, key: string, value: NoInfer<T>, yields?: boolean): void;
   /** Writes a delete marker, which also supersedes earlier values that only unreachable nodes know. */
   delete(kind: Collection<unknown>, key: string): void;
@@ -133,7 +133,10 @@ export class Records {
     return corrupt;
   }
 
-  /** For the status. It leaves out registers and the proposal, whose ids have no time: no operator can set those. */
+  /**
+   * The number of corrupt records that the status shows. It leaves out registers and the proposal, whose ids have no
+   * time, because no operator can set those.
+   */
   get corruptCount(): number {
     return this.damage ? this.corrupt.filter(({ id }) => id >= idAt(1)).length : 0;
   }

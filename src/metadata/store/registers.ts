@@ -35,7 +35,9 @@ export function reset(db: SqliteFile, name: string, value: number): void {
   store(db, name, value, 1);
 }
 
-/** Like `reset`, for any JSON. Unlike `putRecord`, it updates its row in place, so it suits frequent changes. */
+/**
+ * Stores any JSON value in a register. Unlike `putRecord`, it updates one row in place, so it suits frequent changes.
+ */
 export function setNote(db: SqliteFile, name: string, note: unknown): void {
   const text = JSON.stringify(note);
   store(db, name, crc32(text), 1, { note: text });

@@ -60,7 +60,8 @@ export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[
   db.exec("REINDEX versions"); // a row can't be deleted while an index lacks it
   for (const version of versions) {
     db.run("DELETE FROM versions WHERE id = ?", version.id);
-    // The same row under a damaged id. If it ended, the data of the object would be removed.
+    // If the disk has damaged the id, the same row is still there under another one. It must be deleted and not ended:
+    // both rows name the same blobs, so garbage collection of the ended one would remove the data of the live object.
     const { bucket, name, details } = version;
     if (hasChecksum(details))
       db.run(`DELETE FROM versions WHERE ${LIVE_OF_KEY} AND details = ?`, bucket, name, details);

@@ -4,13 +4,13 @@ import { hasEncryption, isRewritten } from "../../peer/encryption-protocol.ts";
 import { FORMER_CONTENTS } from "../internal-objects.ts";
 import { type Ending, isProtected } from "../object-version.ts";
 import { isIntact } from "./checksum.ts";
-import { detailsOf } from "./codec.ts";
+import { ABORTED_COLUMNS, detailsOf } from "./codec.ts";
 import { withEnding } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
 import { allowEncryption, allowRewrites } from "./key-uses.ts";
 import { type RowCopy, supersedes } from "./merge-rule.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { ABORTED, GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./stored-row.ts";
+import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { type Change, nextChange } from "./version-vectors.ts";
 
 const INSERT = `INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)
@@ -96,7 +96,7 @@ export function end(
   { change, ending }: EndOptions = {},
 ): boolean {
   const row = rowOf(db, id);
-  if (row?.state === OPEN) return update(db, id, { state: GONE, size: ABORTED }, "TRUE", change);
+  if (row?.state === OPEN) return update(db, id, ABORTED_COLUMNS, "TRUE", change);
   if (!row || STATES[row.state] !== "live" || reason === "abandoned") return false;
   if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;
   const isDated = REASONS[reason].isDated && isIntact(row); // a new checksum would hide the damage
@@ -106,5 +106,5 @@ export function end(
 
 /** Returns the time and a new event stamp for a version that ends now. */
 export function endingNow(db: SqliteFile, bucket: string): Ending {
-  return { atMs: db.timesMs[0], clockReadingsMs: db.disagreeingMs, eventStamp: newStamp(db, bucket) };
+  return { atMs: db.earliestMs, clockReadingsMs: db.disagreeingMs, eventStamp: newStamp(db, bucket) };
 }

@@ -19,7 +19,7 @@ export function* takeAll(db: SqliteFile, kind: number): Generator<string> {
   clear(db, kind);
 }
 
-/** In steps, because a statement keeps in memory what it would need to undo itself. */
+/** Empties a set in batches, because a statement keeps in memory what it would need to undo itself. */
 export function clear(db: SqliteFile, kind: number): void {
   const some = `SELECT value FROM scratch WHERE kind = ? LIMIT ${IN_MEMORY_MAX_COUNT}`;
   while (db.run(`DELETE FROM scratch WHERE kind = ? AND value IN (${some})`, kind, kind).changes > 0);

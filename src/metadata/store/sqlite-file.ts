@@ -46,7 +46,7 @@ export class SqliteFile {
   isCertain = true;
   /** What the clocks show, ascending, if they disagree. `nowMs` is the last. */
   disagreeingMs: readonly number[] | undefined;
-  /** See `ownerOf` in `version-vectors.ts`. Empty without a cluster. */
+  /** The prefix of this node's series (`ownerOf` in `version-vectors.ts`). It is empty without a cluster. */
   owner = "";
   private readonly incarnation: string;
   private readonly db: DatabaseSync;
@@ -56,7 +56,7 @@ export class SqliteFile {
   private readonly opened: Stats | undefined;
   private hasSyncFailed = false;
 
-  /** Without `series`, it is read only. `image`: the content of a database in memory, as `serialize` returned it. */
+  /** Opens a database, which is read-only without `series`. `image` is a database in memory, from `serialize`. */
   constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
     this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
     this.incarnation = series ?? "";
@@ -75,11 +75,16 @@ export class SqliteFile {
     return this.disagreeingMs ?? [this.nowMs];
   }
 
+  /** The earliest time that a clock shows. */
+  get earliestMs(): number {
+    return this.disagreeingMs?.[0] ?? this.nowMs;
+  }
+
   get hasExactTime(): boolean {
     return this.isCertain && this.disagreeingMs === undefined;
   }
 
-  /** For `changed_ms`. `correctPast` replaces a time that was uncertain before it counts. */
+  /** The time to store in `changed_ms`. `correctPast` replaces a time that was uncertain before it counts. */
   get changedMs(): number {
     return this.isCertain ? this.nowMs : UNCERTAIN_MS;
   }
@@ -223,7 +228,10 @@ export class SqliteFile {
     return this.checked(() => this.statement(sql).get(...values) as Result | undefined);
   }
 
-  /** A faster `get`, for each download. Use no other method with the same statement. */
+  /**
+   * Returns the first row as an array, which is faster than `get`. Use no other method with the same SQL: the prepared
+   * statement is cached, and keeps the form of its results.
+   */
   getColumns<Columns = SQLOutputValue[]>(sql: string, ...values: SQLInputValue[]): NoInfer<Columns> | undefined {
     return this.checked(() => this.statement(sql, true).get(...values) as Columns | undefined);
   }
@@ -244,7 +252,7 @@ export class SqliteFile {
     return this.statement(sql).iterate(...(values as SQLInputValue[])) as Iterable<Result>;
   }
 
-  /** A faster `iterate`, for lists. Use no other method with the same statement. */
+  /** Reads rows one by one as arrays, for listings. As with `getColumns`, use no other method with the same SQL. */
   iterateColumns<Columns>(sql: string, ...values: SQLInputValue[]): Iterable<Columns> {
     return this.statement(sql, true).iterate(...values) as Iterable<Columns>;
   }
@@ -258,7 +266,10 @@ export class SqliteFile {
     }
   }
 
-  /** Like `checked`, on a snapshot taken at the first `next`. Nothing else may use the connection meanwhile. */
+  /**
+   * Runs a read on a snapshot taken at the first `next`, and reports damage as CORRUPT. The snapshot is an open
+   * transaction, so nothing else may use the connection until the generator ends.
+   */
   *atOneMoment<T>(read: Iterable<T>): Generator<T> {
     this.db.exec("BEGIN");
     try {

@@ -19,15 +19,15 @@ import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
 
 interface Needs {
-  /** False: a power cut may undo it, until a later change is synced. */
+  /** Whether the write is synced. If not, a power cut may undo it until a later write is synced. */
   readonly isSynced: boolean;
-  /** A client waits for it, so it has a time limit. The others may concern many objects. */
+  /** Whether the write has a time limit, because a client waits for it. The others may concern many objects. */
   readonly isLimited: boolean;
-  /** Peers must learn of it. */
+  /** Whether peers must learn of the write. */
   readonly isShared: boolean;
-  /** It renews the generation token, which detects an older copy of the database. */
+  /** Whether the write renews the generation token, which detects an older copy of the database. */
   readonly renewsToken: boolean;
-  /** It is part of each upload, and leaves valid what `MetadataStore` remembers for uploads. */
+  /** Whether the write is part of each upload, and leaves valid what `MetadataStore` caches for uploads. */
   readonly isOfUploads: boolean;
   /**
    * When it may change records. `system`: if its first argument is the system bucket. `conditions`: if one of the
@@ -112,7 +112,7 @@ export const WRITES = {
 
 export type WriteName = keyof typeof WRITES;
 
-/** These work on the files of the database. SQLite allows no transaction around them. */
+/** Whether a write works on the files of the database. SQLite allows no transaction around such a write. */
 export function isMaintenance(name: WriteName): boolean {
   return name === "vacuum" || name === "resizeLog";
 }

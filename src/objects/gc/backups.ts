@@ -23,7 +23,7 @@ export interface BackupReport {
   readonly everySeconds?: number | null | undefined;
 }
 
-/** As `/status/` shows it. */
+/** The last backup, as `/status/` shows it. */
 export interface LastBackup {
   readonly ended: string;
   readonly age_seconds: number;

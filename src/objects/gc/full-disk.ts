@@ -19,7 +19,7 @@ export class FullDisk {
     this.options = options;
   }
 
-  /** For a write that has found the disk full. Returns whether it is worth repeating. */
+  /** Frees space for a write that has found the disk full. Returns whether the write is worth repeating. */
   async freeSpace(): Promise<boolean> {
     // The ballast comes first, because the database grows when it takes over the pages of its log.
     const hasReleased = await this.options.releaseBallast();

@@ -24,7 +24,7 @@ export interface GarbageCollectorOptions
   extends Uses<"metastore" | "buckets" | "replicator" | "view" | "keepMs" | "log"> {
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
-  /** Default: PURGE_AFTER_MS. */
+  /** How long a row is kept after its data is due. The default is PURGE_AFTER_MS. */
   readonly purgeAfterMs?: number | undefined;
 }
 

@@ -21,7 +21,7 @@ import type { Sidecars } from "../versions/sidecars.ts";
 const BATCH_COUNT = 200;
 const CHECK_RETRY_MS = 60_000;
 
-/** Most footers fit into the first, all into the second. */
+/** Most footers fit into the short tail of a blob, and all fit into the long one. */
 const TAIL_BYTES = 4_096;
 const LONG_TAIL_BYTES = 131_072;
 
@@ -55,7 +55,7 @@ export interface ScanOptions {
   readonly restore: boolean;
   /** Instead of restoring, garbage-collect the orphans with these version ids on all nodes. */
   readonly discard?: readonly string[] | undefined;
-  /** Null: all. */
+  /** The bucket to scan, or null for all buckets. */
   readonly bucket: string | null;
 }
 

@@ -41,7 +41,7 @@ function blobsWithChecksum({ details }: Part, ofObject: ObjectDetails["checksums
   return details.parts.map((blob) => ({ ...blob, checksum }));
 }
 
-/** As S3 computes it: the MD5 of the MD5s, and the number of parts. */
+/** Returns a multipart ETag as S3 computes it: the MD5 of the parts' MD5s, and the number of parts. */
 function etagOfParts(parts: readonly Part[]): string {
   const hash = createHash("md5").update(parts.map(etagOf).join(""), "hex");
   return `${hash.digest("hex")}-${parts.length}`;

@@ -57,14 +57,14 @@ interface PartEncryption {
 export interface NewPart extends PartEncryption {
   readonly id: string;
   readonly number: number;
-  /** It comes from a backup, so no quota refuses it. */
+  /** Whether the part comes from a backup, so that no quota refuses it. */
   readonly isRestored?: boolean;
 }
 
 export interface PartCopy extends Omit<NewPart, "isRestored"> {
   readonly source: ObjectVersion;
   readonly sourceKey?: Cipher | undefined;
-  /** Null: the whole object. */
+  /** The bytes to copy, or null for the whole object. */
   readonly range: ByteRange | null;
   readonly observer?: ContentObserver;
 }
@@ -77,13 +77,13 @@ export interface ChosenPart {
 export interface Completion extends PartEncryption {
   readonly id: string;
   readonly parts: readonly ChosenPart[];
-  /** See `NewObject.expected`. */
+  /** Makes the completion conditional on the current version. */
   readonly expected: Expected | undefined;
   /** Checks the parts and returns the object's checksums. If it rejects, the upload can go on. */
   readonly check: (parts: readonly ObjectVersion[]) => Promise<ObjectDetails["checksums"]>;
-  /** For an object from a backup. Default: computed from the parts, and now. */
+  /** The original ETag and modification time of an object from a backup. */
   readonly restored?: Pick<ObjectDetails, "etag" | "modifiedMs">;
-  /** Default: that of `Uploads`. */
+  /** Publishes the completed upload. The default is `Uploads.publish`. */
   readonly publish?: ((publication: PublishRequest) => Promise<unknown>) | undefined;
 }
 
@@ -135,7 +135,7 @@ export class MultipartUploads {
     return unfinished(found) ?? this.reportEnded(id);
   }
 
-  /** Like `find`, but also returns an upload that was aborted: clients repeat an abort. */
+  /** Returns an unfinished or an aborted upload, because clients repeat an abort. */
   async findAbortable(id: string): Promise<MultipartUpload> {
     const aborted = () => this.aborted(id);
     return aborted() ?? this.find(id).catch((error: unknown) => aborted() ?? Promise.reject(error));
@@ -194,7 +194,7 @@ export class MultipartUploads {
     ]);
   }
 
-  /** Like `parts`, but rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
+  /** Lists parts for a client. Rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
   listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
     return this.options.replicator.read(() => this.parts(id, afterNumber, limit));
   }

@@ -14,7 +14,10 @@ export type RestoredVersionsOptions = Uses<"metastore" | "buckets" | "replicator
 
 export interface Reservation {
   readonly id: string;
-  /** See `ObjectDetails.nonce`. A second attempt takes that of the first, so it leaves no second blob. */
+  /**
+   * Tells the restored version from a deleted one with the same id. A second attempt reuses the nonce of the first, so
+   * it leaves no second blob.
+   */
   readonly nonce: string;
 }
 

@@ -37,7 +37,7 @@ interface ObjectStore {
 }
 
 export interface SidecarsOptions extends Uses<"metastore" | "replicator" | "isFirst" | "onRemoval" | "clock" | "log"> {
-  /** A function, because `Objects` needs the sidecars too. */
+  /** Returns the object store. It is resolved late, because `Objects` needs the sidecars too. */
   readonly objects: () => ObjectStore;
 }
 

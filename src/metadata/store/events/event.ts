@@ -20,7 +20,7 @@ export interface ObjectEvent {
   readonly version: Version;
   readonly stamp: string;
   readonly timeMs: number;
-  /** Like `timeMs`, but later than the object's earlier versions even under clock skew. */
+  /** The time by which events are sorted. It is later than the object's earlier versions even under clock skew. */
   readonly orderMs: number;
   /** Identifies the event. An object's later events sort after its earlier ones. */
   readonly sequencer: string;
@@ -38,9 +38,9 @@ export interface EventFilter {
 }
 
 export interface EventRule extends EventFilter {
-  /** Chosen by the client. May be empty. */
+  /** The name that the client has given the rule. It may be empty. */
   readonly id: string;
-  /** As the client spelled it. */
+  /** The ARN of the target, as the client spelled it. */
   readonly arn: string;
   /** A name in CASK_WEBHOOKS. */
   readonly target: string;

@@ -18,7 +18,7 @@ import { parseStamp, stampAt } from "./stamps.ts";
 const CHANGES_MAX_COUNT = 2_000;
 
 export interface EventPage {
-  /** Those of one series are in the order of their numbers, so a cursor can stop after any of them. */
+  /** The events of one series are in the order of their numbers, so a cursor can stop after any of them. */
   readonly events: readonly ObjectEvent[];
   readonly cursor: Vector;
   readonly hasMore: boolean;

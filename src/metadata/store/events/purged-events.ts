@@ -75,14 +75,17 @@ function select(db: SqliteFile, sql: string, ...values: string[]): PurgedEvents[
   return db.all(sql, ...values).map((row) => Object.values(row) as [string, string, number]);
 }
 
-/** For a peer that gets a full copy, and so never sees the purged rows. Too many entries are merged across buckets. */
+/**
+ * Returns the purged events for a peer that gets a full copy, and so never sees their rows. If there are too many
+ * entries, they are merged across buckets.
+ */
 export function purgedEvents(db: SqliteFile): PurgedEvents[] {
   const all = select(db, `SELECT bucket, stamp, time_ms FROM purged_events LIMIT ${PURGED_EVENTS_MAX_COUNT + 1}`);
   if (all.length <= PURGED_EVENTS_MAX_COUNT) return all;
   return select(db, "SELECT ? AS bucket, max(stamp), max(time_ms) FROM purged_events GROUP BY series", ANY_BUCKET);
 }
 
-/** Must be called for each full copy from a peer. */
+/** Records the events that a peer has purged. It must be called for each full copy from a peer. */
 export function mergePurgedEvents(db: SqliteFile, end: ChangesEnd): void {
   store(db, end.purgedEvents ?? assumedFrom(end.purged));
 }

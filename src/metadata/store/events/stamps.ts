@@ -7,7 +7,7 @@ import { SYSTEM_BUCKET } from "../../object-version.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { type Change, nextChange } from "../version-vectors.ts";
 
-/** Hexadecimal, and of fixed width, so that the stamps of a series sort as texts. */
+/** The number in a stamp has this many hexadecimal digits, so that the stamps of a series sort as texts. */
 export const NUMBER_CHARS = 10;
 
 export function stampAt(series: string, number: number): string {

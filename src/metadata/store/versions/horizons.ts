@@ -42,7 +42,7 @@ export function purgedMs(db: SqliteFile, nowMs: number): number {
   return unlessFuture(lastPurgeMs(db), nowMs);
 }
 
-/** Like `purgedMs`, but it may be in the future. */
+/** Returns the recorded time of the last purge, or 0. After clock skew, it may be in the future. */
 export function lastPurgeMs(db: SqliteFile): number {
   const purge = readRecord(db, LAST_PURGE, "");
   return purge.state === "present" ? (purge.timesMs[0] ?? 0) : 0;

@@ -56,7 +56,7 @@ export function isUntrackedContent(db: SqliteFile, found: NewVersion): boolean {
   return [NEW_CONTENTS, FORMER_CONTENTS].every((kind) => !rowOf(db, idOf(kind, first)));
 }
 
-/** For a rebuild, which finds the contents of a version in any order. Keeps the later one, and retires the other. */
+/** Keeps the later of two contents of a version, and retires the other. A rebuild finds them in any order. */
 export function adoptContent(db: SqliteFile, found: NewVersion): void {
   if (!isUntrackedContent(db, found)) return;
   const row = rowOf(db, found.id) as VersionRow;

@@ -15,7 +15,7 @@ const ENDED = `FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND 
 export interface EndedTotals {
   readonly files: number;
   readonly bytes: number;
-  /** False: extrapolated from the first keys of large buckets. */
+  /** False if the figures are extrapolated from the first keys of large buckets. */
   readonly isExact: boolean;
   /** There are too many to count: the figures are those of the first ones. */
   readonly hasMore?: boolean;

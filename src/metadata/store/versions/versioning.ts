@@ -28,7 +28,7 @@ export interface Versioning {
   readonly objectLock?: { readonly byDefault?: DefaultRetention | undefined } | undefined;
 }
 
-/** See `ObjectDetails.isVersioned`. */
+/** Returns true if versioning is enabled, false if it is suspended, and undefined if the bucket never had it. */
 export function isVersioned({ versioning, objectLock }: Versioning): boolean | undefined {
   return objectLock ? true : versioning && versioning === "Enabled";
 }

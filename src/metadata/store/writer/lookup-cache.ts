@@ -38,7 +38,8 @@ export class LookupCache {
     if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
-    // A copy. If the original lived long, V8 would allocate all versions in its old generation, also those of lists.
+    // The cache keeps a copy. If the decoded object itself lived long, V8 would allocate all decoded objects in its old
+    // generation, including the short-lived ones of listings.
     const version = { ...found };
     this.versions.set(id, { version, writes });
     return version;

@@ -11,7 +11,7 @@ export interface TableCall {
   readonly nowMs: number;
   /** False if the clock of this node may be wrong. */
   readonly isCertain: boolean;
-  /** For these two, see `SqliteFile`. */
+  /** `SqliteFile` explains this field and the next one, which it takes over for the call. */
   readonly disagreeingMs?: readonly number[] | undefined;
   readonly owner?: string;
 }

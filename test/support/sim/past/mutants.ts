@@ -44,7 +44,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "old-copy-noticed",
     "a node that receives a change of its own which it lacks stays complete",
-    ["metadata/store/apply-answer.ts", "as number)) markIncomplete(db);", "as number)) db.owner.trim();"],
+    ["metadata/store/apply-answer.ts", "seen)) markIncomplete(db);", "seen)) db.owner.trim();"],
   ],
   [
     "trace-left",
