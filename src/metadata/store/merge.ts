@@ -1,12 +1,12 @@
 /** Stores one row of a peer, as `merge-rule.ts` decides. */
 
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
-import { isIntactWireRow } from "./checksum.ts";
+import { isIntact, isIntactWireRow } from "./checksum.ts";
 import { detailsOf } from "./codec.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { noteDeletedBlobs } from "./gc.ts";
-import { type MergeOutcome, mergeRows } from "./merge-rule.ts";
-import { end, put, rowOf, update } from "./rows.ts";
+import { mergeRows } from "./merge-rule.ts";
+import { end, put, putOver, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { GONE, STATES } from "./stored-row.ts";
 import { type Change, changeOf } from "./version-vectors.ts";
@@ -17,12 +17,13 @@ export function merge(db: SqliteFile, theirs: VersionRecord): boolean {
   const change = changeOf(db, theirs);
   const isVerified = isIntactWireRow(theirs);
   if (theirs.id === PROPOSAL_ID) return isVerified && mergeProposal(db, theirs, change);
-  const mergeCopy = (copy: VersionRecord) =>
-    carryOut(db, mergeRows(rowOf(db, copy.id), copy, isVerified), copy, change);
-  return isVerified ? mergeContent(db, theirs, mergeCopy) : mergeCopy(theirs);
+  if (!isVerified) return mergeCopy(db, theirs, isVerified, change);
+  return mergeContent(db, theirs, (copy) => mergeCopy(db, copy, isVerified, change));
 }
 
-function carryOut(db: SqliteFile, outcome: MergeOutcome, theirs: VersionRecord, change: Change): boolean {
+function mergeCopy(db: SqliteFile, theirs: VersionRecord, isVerified: boolean, change: Change): boolean {
+  const own = rowOf(db, theirs.id);
+  const outcome = mergeRows(own, theirs, isVerified);
   switch (outcome.action) {
     case "ignore":
       return false;
@@ -36,7 +37,10 @@ function carryOut(db: SqliteFile, outcome: MergeOutcome, theirs: VersionRecord, 
     case "offer": {
       const goneMs = outcome.state === "gone" ? theirs.goneMs : undefined;
       if (outcome.isRestored) removeFormerIncarnation(db, theirs);
-      return put(db, theirs, STATES.indexOf(outcome.state), change, goneMs);
+      const state = STATES.indexOf(outcome.state);
+      // A corrupt local copy may not parse as it was read, so `put` reads it again.
+      if (own && isIntact(own)) return putOver(db, own, theirs, state, change, goneMs);
+      return put(db, theirs, state, change, goneMs);
     }
   }
 }

@@ -35,18 +35,39 @@ export function liveRowOf(db: SqliteFile, id: string): VersionRow | undefined {
 /** Stores a row if it is new, or if it `supersedes` the local copy. Returns whether it did. */
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
-  if (hasEncryption(details)) allowEncryption(db);
-  if (isRewritten(details) || FORMER_CONTENTS.keyOf(row) !== null) allowRewrites(db);
+  upgradeFormatFor(db, row);
   const { seriesId, number } = change;
   const inserted = db.run(INSERT, id, bucket, name, state, ms, expiresMs, sizeBytes, details, seriesId, number);
   if (inserted.changes === 1) return true;
 
-  const stored = db.get<RowCopy & Pick<VersionRow, "removed">>(STORED_COPY, id);
+  const stored = db.get<StoredCopy>(STORED_COPY, id);
+  return stored !== undefined && putOver(db, stored, row, state, change, ms);
+}
+
+type StoredCopy = RowCopy & Pick<VersionRow, "removed">;
+
+/** Replaces a copy that the caller has read already, if `row` supersedes it. Returns whether it did. */
+export function putOver(
+  db: SqliteFile,
+  stored: StoredCopy,
+  row: NewVersion,
+  state: number,
+  { seriesId, number }: Change,
+  ms = db.changedMs,
+): boolean {
+  const { id, expiresMs, sizeBytes, details } = row;
+  upgradeFormatFor(db, row);
   const offered = { id, state, changed_ms: ms, size: sizeBytes, details };
-  if (!stored || !db.checked(() => supersedes(offered, stored))) return false;
+  if (!db.checked(() => supersedes(offered, stored))) return false;
   // A restored version has new blobs, which must be removed when it ends again.
-  const removed = detailsOf(details).nonce === detailsOf(stored.details).nonce ? stored.removed : 0;
+  const hasDataAgain = stored.removed !== 0 && detailsOf(details).nonce !== detailsOf(stored.details).nonce;
+  const removed = hasDataAgain ? 0 : stored.removed;
   return db.run(REPLACE, state, ms, expiresMs, sizeBytes, details, seriesId, number, removed, id).changes === 1;
+}
+
+function upgradeFormatFor(db: SqliteFile, row: NewVersion): void {
+  if (hasEncryption(row.details)) allowEncryption(db);
+  if (isRewritten(row.details) || FORMER_CONTENTS.keyOf(row) !== null) allowRewrites(db);
 }
 
 /** Sets columns of a row. Returns false if it is missing, or does not meet the condition `onlyIf`. */
