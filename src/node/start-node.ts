@@ -15,7 +15,7 @@ export interface StartedNode {
 }
 
 export interface StartSettings {
-  /** The same variables as for a process. */
+  /** Settings, named like the environment variables of a node process. */
   readonly [name: `CASK_${string}`]: string;
   /** Created at the start. Also turns the S3 API on. */
   readonly buckets?: readonly string[];

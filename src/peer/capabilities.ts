@@ -13,6 +13,7 @@ const CAPABILITIES = {
   membership: { versions: /^0\.1\./ },
   /** Keeps noncurrent versions and deleted objects as long as the bucket's settings say. */
   versioning: { role: "older" },
+  /** Understands version vectors in which one mark replaces series of changes that all members have. */
   retiredSeries: { field: "answers" },
   /** Merges versions that were re-encrypted in place. */
   rewrites: { field: "hasRewrites", role: "older" },

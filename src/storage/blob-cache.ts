@@ -51,7 +51,7 @@ export class BlobCache {
 
   /**
    * `bytes` must match `key`. A blob is added only at its second request if it displaces others, or is in a pooled
-   * buffer. Otherwise one pass over many files would empty the cache, and keep the garbage collector busy.
+   * buffer. Otherwise one pass over many objects would empty the cache, and keep the garbage collector busy.
    */
   put(key: Key, bytes: Buffer): void {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
