@@ -2,7 +2,7 @@ import { Cask } from "../client/cask-on-node.ts";
 import type { Environment } from "../config/config.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { settingsOf } from "../launch/start-plan.ts";
+import { planLocalNodes } from "../launch/start-plan.ts";
 import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -23,7 +23,7 @@ export async function start(
   env: Environment,
 ): Promise<void> {
   const folders = given.length > 0 ? given : Array.from({ length: count }, (_, i) => `data/node${i}`);
-  const settings = await settingsOf(folders, env);
+  const settings = await planLocalNodes(folders, env);
   terminal.note(`Starting ${formatCount(folders.length, "node")}:`);
   const cluster = new LocalCluster(settings, env, (node) => reportEnd(terminal, cluster, node));
   const stopped = new Promise<void>((resolve) => {

@@ -1,6 +1,6 @@
 import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { etagOf, exactly, type ObjectVersion } from "../metadata/object-version.ts";
+import { etagOf, exactVersionCondition, type ObjectVersion } from "../metadata/object-version.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ConditionalChange } from "../peer/replication-protocol.ts";
 import { hasCustomerKey, needsKey } from "./hashes.ts";
@@ -19,7 +19,7 @@ export async function wasRewritten({ replicator, metastore, keyring }: Parts, ob
   const [newest] = keyring.ids;
   if (!newest || !needsKey(object, newest)) return false;
   try {
-    await replicator.propose({ bucket, name, id, expected: exactly(object) });
+    await replicator.propose({ bucket, name, id, expected: exactVersionCondition(object) });
     return false;
   } catch (error) {
     if (!hasCode(error, "PRECONDITION_FAILED")) throw error;

@@ -145,18 +145,18 @@ export class Keyring {
   }
 
   /** Like `reveal`, but throws DONT_KNOW for a missing key. A key declared lost passes, so its objects can be deleted. */
-  listed<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
+  revealForListing<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const id = object.details.encryption?.key ?? CUSTOMER_KEY;
     if (id !== CUSTOMER_KEY && !this.lost.includes(id)) this.master(id);
     return this.reveal(object, customerKey);
   }
 
-  /** Applies `listed` to many versions, yielding to other requests in between. */
+  /** Applies `revealForListing` to many versions, yielding to other requests in between. */
   async revealAll<Entry extends Described>(versions: readonly Entry[], customerKey?: Cipher): Promise<Entry[]> {
     const all: Entry[] = [];
     let count = 0;
     for (const object of versions) {
-      all.push(this.listed(object, customerKey));
+      all.push(this.revealForListing(object, customerKey));
       if (object.details.encryption && ++count % STEP_COUNT === 0) await turn();
     }
     return all;

@@ -16,7 +16,7 @@ type Settings = Record<string, string>;
  * `env/node0`. Variables of `env` apply to all nodes. Ports count up from those in `env`, or are the
  * next free ones.
  */
-export async function settingsOf(places: readonly string[], env: Environment): Promise<Environment[]> {
+export async function planLocalNodes(places: readonly string[], env: Environment): Promise<Environment[]> {
   loadConfig(env); // reports invalid settings
   const shared = places.length === 1 ? undefined : NOT_SHARED.find((name) => env[name] !== undefined);
   if (shared) throw new CaskError("BAD_CONFIG", `${shared} can't apply to several nodes: start them one by one`);

@@ -269,6 +269,6 @@ export function versionIdOf(version: Pick<Version, "id" | "bucket" | "name" | "d
  * A value of `NewObject.expected` that matches only this version, with its present tags, ACL and lock. Releases without
  * encryption don't understand it.
  */
-export function exactly({ id, attributeTimesMs }: ObjectVersion): string {
+export function exactVersionCondition({ id, attributeTimesMs }: ObjectVersion): string {
   return `${id},${Object.values(attributeTimesMs ?? {})}`; // no ETag in a header has a comma
 }

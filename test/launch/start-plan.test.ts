@@ -3,7 +3,7 @@ import { Server } from "node:net";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { loadConfig } from "../../src/config/config.ts";
-import { settingsOf } from "../../src/launch/start-plan.ts";
+import { planLocalNodes } from "../../src/launch/start-plan.ts";
 
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -13,7 +13,7 @@ afterAll(() => folders.removeAll());
 const FOLDERS = ["data/node0", "data/node1", "data/node2"];
 
 test("several nodes get their own ports and names, and know each other", async () => {
-  const all = await settingsOf(
+  const all = await planLocalNodes(
     FOLDERS.map((folder) => `unused/${folder}`),
     { CASK_FILES_KEEP: "1h" },
   );
@@ -35,7 +35,7 @@ test("nodes for the disks of one machine join other machines, at ports that coun
     CASK_NEIGHBORS: "http://10.0.0.2:8080",
     CASK_CLUSTER_SECRET: "a secret of the cluster",
   };
-  const [first, second] = await settingsOf(["/mnt/a", "/mnt/b"], env);
+  const [first, second] = await planLocalNodes(["/mnt/a", "/mnt/b"], env);
   expect(first).toMatchObject({
     CASK_BASE_URL: "http://10.0.0.1:8080",
     CASK_NEIGHBORS: "http://10.0.0.2:8080,http://10.0.0.1:8081",
@@ -51,7 +51,7 @@ describe("the files in env/", () => {
 
   test("give nodes the same names, folders and ports as `--nodes 3`, and the secret of this folder", async () => {
     const port = { CASK_PORT: "28080", CASK_S3_API_PORT: "29000", CASK_GOSSIP_PORT: "27946" };
-    expect(await settingsOf(files, port)).toEqual(await settingsOf(FOLDERS, port));
+    expect(await planLocalNodes(files, port)).toEqual(await planLocalNodes(FOLDERS, port));
   });
 
   test("have the settings with which a node starts alone, without a warning", () => {
@@ -64,7 +64,7 @@ describe("the files in env/", () => {
     const folder = await folders.make();
     const file = join(folder, "node7");
     writeFileSync(file, "CASK_FILES_KEEP=1h\nCASK_ZONE=file\nCASK_DISK_BACKEND_ROOT=/srv/7");
-    const [node] = await settingsOf([file, "data/other"], { CASK_ZONE: "shell" });
+    const [node] = await planLocalNodes([file, "data/other"], { CASK_ZONE: "shell" });
     expect(node).toMatchObject({ CASK_UUID: "node7", CASK_DISK_BACKEND_ROOT: "/srv/7" });
     expect(node).toMatchObject({ CASK_FILES_KEEP: "1h", CASK_ZONE: "shell" });
   });
@@ -73,39 +73,41 @@ describe("the files in env/", () => {
 test("a file keeps its access keys, whatever its encoding and the base URL", async () => {
   const file = join(await folders.make(), "node");
   writeFileSync(file, "\uFEFFCASK_ACCESS_KEYS=a:secret-of-a:admin\r\nCASK_HOST=127.0.0.1\r\n", "utf16le");
-  const [node] = await settingsOf([file], { CASK_BASE_URL: "http://10.0.0.1:8080" });
+  const [node] = await planLocalNodes([file], { CASK_BASE_URL: "http://10.0.0.1:8080" });
   expect(node?.["CASK_ACCESS_KEYS"]).toBe("a:secret-of-a:admin");
   expect(node?.["CASK_HOST"]).toBeUndefined();
   writeFileSync(file, "CASK_ACCESS_KEYS: a:secret-of-a:admin\n");
-  await expect(settingsOf([file], {})).rejects.toThrow("line 1: write CASK_ACCESS_KEYS=VALUE");
+  await expect(planLocalNodes([file], {})).rejects.toThrow("line 1: write CASK_ACCESS_KEYS=VALUE");
 });
 
 test("invalid settings are explained before anything starts", async () => {
   const env = { CASK_BASE_URL: "foo", CASK_PORT: "many" };
-  await expect(settingsOf(FOLDERS, env)).rejects.toThrow(/CASK_BASE_URL(.|\n)*CASK_PORT|CASK_PORT(.|\n)*CASK_BASE_URL/);
+  await expect(planLocalNodes(FOLDERS, env)).rejects.toThrow(
+    /CASK_BASE_URL(.|\n)*CASK_PORT|CASK_PORT(.|\n)*CASK_BASE_URL/,
+  );
 });
 
 test("one node needs no secret, and folders can't share a state folder", async () => {
-  const [alone] = await settingsOf(["data/node0"], {});
+  const [alone] = await planLocalNodes(["data/node0"], {});
   expect(loadConfig(alone ?? {}).config).toMatchObject({ CASK_NEIGHBORS: [], CASK_CLUSTER_SECRET: undefined });
-  await expect(settingsOf(FOLDERS, { CASK_STATE_DIR: "state" })).rejects.toThrow("CASK_STATE_DIR");
+  await expect(planLocalNodes(FOLDERS, { CASK_STATE_DIR: "state" })).rejects.toThrow("CASK_STATE_DIR");
 });
 
 test("a node that ran before keeps its name, so that it leaves no dead member behind", async () => {
   const used = await folders.make();
   writeFileSync(join(used, "node.json"), '{"uuid":"generated"}');
-  const all = await settingsOf([used, join(used, "new")], {});
+  const all = await planLocalNodes([used, join(used, "new")], {});
   expect(all.map((settings) => settings["CASK_UUID"])).toEqual([undefined, "new"]);
 });
 
 test("a given UUID names one node, or begins the names of several", async () => {
   const names = async (...places: string[]) =>
-    (await settingsOf(places, { CASK_UUID: "x" })).map((each) => each["CASK_UUID"]);
+    (await planLocalNodes(places, { CASK_UUID: "x" })).map((each) => each["CASK_UUID"]);
   expect([await names("a"), await names("a", "b")]).toEqual([["x"], ["x-a", "x-b"]]);
 });
 
 test("two replicas are enough in a local cluster", async () => {
-  expect(await settingsOf(["a", "b"], {})).toMatchObject([{ CASK_WRITE_QUORUM: "2" }, { CASK_WRITE_QUORUM: "2" }]);
+  expect(await planLocalNodes(["a", "b"], {})).toMatchObject([{ CASK_WRITE_QUORUM: "2" }, { CASK_WRITE_QUORUM: "2" }]);
 });
 
 test("nodes take the usual ports, or the next free ones", async () => {
@@ -113,12 +115,12 @@ test("nodes take the usual ports, or the next free ones", async () => {
     process.nextTick(() => (port === 8081 ? this.emit("error", new Error("in use")) : this.emit("listening")));
     return this;
   });
-  expect(await settingsOf(["a", "b"], {}).finally(() => listen.mockRestore())).toMatchObject([
+  expect(await planLocalNodes(["a", "b"], {}).finally(() => listen.mockRestore())).toMatchObject([
     { CASK_PORT: "8080", CASK_S3_API_PORT: "9000", CASK_GOSSIP_PORT: "7946" },
     { CASK_PORT: "8082", CASK_S3_API_PORT: "9001", CASK_GOSSIP_PORT: "7947" },
   ]);
 });
 
 test("one node may have a state folder", async () => {
-  expect(await settingsOf(["a"], { CASK_STATE_DIR: "state" })).toMatchObject([{ CASK_STATE_DIR: "state" }]);
+  expect(await planLocalNodes(["a"], { CASK_STATE_DIR: "state" })).toMatchObject([{ CASK_STATE_DIR: "state" }]);
 });

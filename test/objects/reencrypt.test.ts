@@ -1,4 +1,4 @@
-import { exactly } from "../../src/metadata/object-version.ts";
+import { exactVersionCondition } from "../../src/metadata/object-version.ts";
 import { Members } from "../../src/metadata/replication/members.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { keyOf } from "../support/sim/names/encryption.ts";
@@ -17,7 +17,7 @@ test.each([1, 2, 3])("a file that node %i makes private while it is stored again
     const file = { bucket: "docs", name, type: null, headers: {}, metadata: {}, expiresMs: null };
     const put = (more = {}) => rewriter.put({ ...file, ...more }, stub({ sha1: "a".repeat(40) }));
     const [{ version }] = await Promise.all([put(), stage.wait(300)]);
-    const rewriting = succeeds(put({ expected: exactly(version), copyOf: version.id }));
+    const rewriting = succeeds(put({ expected: exactVersionCondition(version), copyOf: version.id }));
     await stage.wait(delayMs);
     const setting = succeeds(objects.setAttributes(() => objects.findLatest("docs", name), { acl: "private" }));
     await stage.wait(500);

@@ -3,7 +3,7 @@
 import { type Ballot, compareBallots, type VersionChange } from "../../peer/replication-protocol.ts";
 import {
   etagOf,
-  exactly,
+  exactVersionCondition,
   isDeleteMarker,
   isExpired,
   type ObjectDetails,
@@ -24,7 +24,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import { LIVE, type NewVersion } from "./stored-row.ts";
 import type { Change } from "./version-vectors.ts";
 import { amend, amended } from "./versions/amendments.ts";
-import { topOf } from "./versions/current-version.ts";
+import { latestVersionOf } from "./versions/current-version.ts";
 import { versioningDetailsFor } from "./versions/versioning.ts";
 
 /** The id of the single row that holds the proposal. Replication keeps its greatest value (see `isGreater`). */
@@ -40,7 +40,7 @@ const PROPOSERS_MAX_COUNT = 16;
 export interface Condition {
   readonly bucket: string;
   readonly name: string;
-  /** `absent`, `present`, the ETag as stored in the row, or a result of `exactly`. */
+  /** `absent`, `present`, the ETag as stored in the row, or a result of `exactVersionCondition`. */
   readonly expected: string;
   /** If set, an unencrypted object with none of these ETags is accepted too. */
   readonly excludedEtags?: readonly string[] | undefined;
@@ -144,7 +144,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
       }
       continue;
     }
-    const examined = () => current.get(path) ?? currentOf(topOf(db, bucket, name));
+    const examined = () => current.get(path) ?? currentOf(latestVersionOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
       ? amended(db, id, ofVersion, expiredMs, condition.by)
@@ -257,6 +257,6 @@ function refusalOf({ id, expected, excludedEtags, rule, expiredMs }: Condition, 
   if (excludedEtags && object && !object.details.encryption && !excludedEtags.includes(etagOf(object)))
     return undefined;
   const etag = object && etagOf(object);
-  const holds = object ? [etag, "present", exactly(object)].includes(expected) : expected === "absent";
+  const holds = object ? [etag, "present", exactVersionCondition(object)].includes(expected) : expected === "absent";
   return holds ? undefined : { etag };
 }

@@ -6,7 +6,7 @@ import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { recordEntries, revisionOf } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import type { NewVersion } from "./stored-row.ts";
-import { topOf } from "./versions/current-version.ts";
+import { latestVersionOf } from "./versions/current-version.ts";
 
 export interface RecordUpdate {
   /** The name of the record that was read. */
@@ -33,7 +33,7 @@ export function updateRecord(db: SqliteFile, update: RecordUpdate): boolean {
 
 /** Orders a row right after the one that it replaces, so that a deletion which is still on its way wins. */
 function asSuccessor(db: SqliteFile, row: NewVersion): NewVersion {
-  const replaced = topOf(db, SYSTEM_BUCKET, row.name);
+  const replaced = latestVersionOf(db, SYSTEM_BUCKET, row.name);
   const order = orderAfter(replaced?.publication.order ?? LOWEST_ORDER);
   const atMs = Math.max(db.nowMs, lastPublishedMs(db, SYSTEM_BUCKET, row.name) + 1);
   return { ...row, details: publishedDetails(row, { atMs, order, clockReadingsMs: readingsToStore(db, atMs) }) };

@@ -9,7 +9,7 @@ import { rowOf } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { OPEN } from "../stored-row.ts";
 import { expanded, marksIn, versionVector } from "../version-vectors.ts";
-import { topOf } from "../versions/current-version.ts";
+import { latestVersionOf } from "../versions/current-version.ts";
 import { eventOf, type ObjectEvent } from "./event.ts";
 import { lastPurgedEvent } from "./purged-events.ts";
 import { parseStamp, stampAt } from "./stamps.ts";
@@ -138,7 +138,7 @@ function* eventsIn(db: SqliteFile, { bucket, after: begin, last }: Range): Gener
 function wasNoncurrent(db: SqliteFile, ended: Version): boolean {
   const { bucket, name, ending } = ended;
   if (ending?.wasNoncurrent !== undefined) return ending.wasNoncurrent;
-  const top = topOf(db, bucket, name);
+  const top = latestVersionOf(db, bucket, name);
   return top !== null && compareOrders(top, ended) > 0 && top.publication.atMs < (ending?.atMs ?? 0);
 }
 

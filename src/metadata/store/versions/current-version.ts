@@ -23,7 +23,7 @@ export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): 
 }
 
 /** Returns an object's latest version, which may be a delete marker. */
-export function topOf(db: SqliteFile, bucket: string, name: string): Version | null {
+export function latestVersionOf(db: SqliteFile, bucket: string, name: string): Version | null {
   const live = top(db, bucket, name);
   const noncurrent = live ? undefined : latestNoncurrent(db, bucket, name);
   return noncurrent ? decodeVersion(noncurrent) : live;

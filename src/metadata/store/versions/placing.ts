@@ -11,7 +11,7 @@ import { IS_NULL_VERSION } from "../predicates.ts";
 import { liveRowOf, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { LIVE, type NewVersion, NONCURRENT, OPEN, type StoredDetails } from "../stored-row.ts";
-import { topOf } from "./current-version.ts";
+import { latestVersionOf } from "./current-version.ts";
 
 /** A version's position among those of its object. Snapshots and restore requests carry it in the stored spelling. */
 export interface Placement extends Pick<StoredDetails, "isVersioned" | "timesMs" | "foreignId" | "order"> {
@@ -25,7 +25,7 @@ export function place(db: SqliteFile, row: NewVersion, placement: Placement): bo
   const state = rowOf(db, id)?.state ?? OPEN;
   if (state !== OPEN) return state === LIVE || state === NONCURRENT;
   if (!isVersioned && hasNullVersion(db, bucket, name)) return false;
-  const latest = topOf(db, bucket, name);
+  const latest = latestVersionOf(db, bucket, name);
   const saved = decodePublication(id, placement);
   const hidesNewer =
     latest && latest.publication.atMs > saved.atMs && compareOrders({ id, publication: saved }, latest) > 0;
