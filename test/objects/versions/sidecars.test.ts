@@ -54,7 +54,8 @@ async function scan(method: "GET" | "POST"): Promise<Record<string, unknown>[]> 
   return (await answer.text())
     .trimEnd()
     .split("\n")
-    .map((line) => JSON.parse(line));
+    .map((line) => JSON.parse(line))
+    .filter((line) => !("checked" in line) || line.done || line.error); // a slow scan also reports its progress
 }
 
 async function rebuild() {
