@@ -6,18 +6,23 @@ import { inNetworks } from "../core/networks.ts";
 /** Each of these headers reveals a proxy, even if it does not name the client. */
 const FORWARDING_HEADER = /^(x-forwarded-.+|x-real-ip|forwarded|via)$/;
 
+const SINGLE_ADDRESS = /^[^/]+$|^[\d.]+\/32$|\/128$/;
+
 /** Any client can send a forwarding header, and must not be able to fill the log with it. */
 const WARNED_PEERS_MAX_COUNT = 100;
 
 /** Finds the address of a client behind reverse proxies, for the policy condition `aws:SourceIp`. */
 export class Proxies {
   private readonly isTrusted: (address: string) => boolean;
+  /** A single trusted address is certainly a proxy. A trusted network may also have clients that connect directly. */
+  private readonly isListedSingly: (address: string) => boolean;
   private readonly log: Logger;
   private readonly warnedPeers = new Set<string>();
 
   /** `trusted` is CASK_TRUSTED_PROXIES. */
   constructor(trusted: readonly string[], log: Logger) {
     this.isTrusted = inNetworks(trusted);
+    this.isListedSingly = inNetworks(trusted.filter((entry) => SINGLE_ADDRESS.test(entry)));
     this.log = log;
   }
 
@@ -27,7 +32,8 @@ export class Proxies {
    */
   clientAddress(peer: string, headers: IncomingHttpHeaders): string | undefined {
     if (!isIP(peer)) return undefined;
-    if (!Object.keys(headers).some((name) => FORWARDING_HEADER.test(name))) return peer;
+    const isForwarded = Object.keys(headers).some((name) => FORWARDING_HEADER.test(name));
+    if (!isForwarded && !this.isListedSingly(peer)) return peer;
     if (this.isTrusted(peer)) return this.forwardedAddress(peer, headers);
     this.warnOnce(peer, "If that is your proxy, add it to CASK_TRUSTED_PROXIES, and let it set X-Forwarded-For");
     return undefined;

@@ -66,9 +66,10 @@ export const SETTINGS_TABLE = {
     ifCorrupt: null,
     byDefault: null,
   }),
-  /** Uploads are refused if the objects would exceed this size. Null: no limit. Older backups lack it. */
+  /** Uploads are refused if the objects would exceed this size. Null: no limit. */
   quotaBytes: withDefault({
     record: "bucket-quota/",
+    // Older backups lack it. A restore only checks against this schema, so it then leaves the quota as it is.
     schema: v.nullish(count(), null),
     storedShape: anyNumber,
     ifCorrupt: null,

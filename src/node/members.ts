@@ -62,7 +62,6 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       cluster,
       client,
       identity,
-
       onRefused,
       onConflict,
       onClusterId,

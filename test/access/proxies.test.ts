@@ -10,7 +10,7 @@ test.each([
   [OTHER, { "x-forwarded-proto": "https" }, undefined],
   [OTHER, { "x-real-ip": "10.0.0.7" }, undefined],
   [OTHER, { forwarded: "for=10.0.0.7" }, undefined],
-  [PROXY, {}, PROXY],
+  [PROXY, {}, undefined],
   [PROXY, { "x-forwarded-proto": "https" }, undefined],
   [PROXY, { "x-forwarded-for": "10.0.0.7, 192.0.2.1" }, "192.0.2.1"],
   [PROXY, { "x-forwarded-for": PROXY }, PROXY],
@@ -25,4 +25,10 @@ test("the log names the setting once for each peer", () => {
   for (const peer of [PROXY, PROXY, OTHER]) proxies.clientAddress(peer, { "x-forwarded-for": "192.0.2.1" });
   expect(log.warn).toHaveBeenCalledTimes(2);
   expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("CASK_TRUSTED_PROXIES"));
+});
+
+test("a client within a trusted network has its own address, unless a header reveals a proxy", () => {
+  const proxies = new Proxies(["10.0.0.0/8"], spyLog());
+  expect(proxies.clientAddress("10.0.0.7", {})).toBe("10.0.0.7");
+  expect(proxies.clientAddress("10.0.0.7", { "x-forwarded-proto": "https" })).toBeUndefined();
 });

@@ -93,6 +93,7 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     ['MINIO_VOLUMES="/data" # disk', "/data"],
     ["MINIO_VOLUMES=/a /b  # two's enough", "/a /b"],
     ['MINIO_VOLUMES="/a #b"', "/a #b"],
+    ['MINIO_VOLUMES="/data"# disk', "/data"],
     ["MINIO_VOLUMES=/a#b", "/a#b"],
     ["MINIO_ROOT_PASSWORD=one # two", "one # two"],
   ])("allows a comment after any value but a credential: %s", (line, value) => {

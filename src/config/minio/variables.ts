@@ -116,7 +116,7 @@ function parseConfigFile(text: string): Environment {
     const [, name, value = ""] = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s.exec(line) ?? [];
     // The message omits the line, which may have a secret.
     if (!name) throw cannotStart(`MINIO_CONFIG_ENV_FILE, line ${index + 1}: expected NAME=VALUE, or # for a comment`);
-    const [, beforeComment = value] = /^("[^"]*"|'[^']*'|[^"']*?)(?:^|\s+)#/.exec(value) ?? [];
+    const [, beforeComment = value] = /^("[^"]*"|'[^']*'|[^"']*?)(?:^|\s+|(?<=["']))#/.exec(value) ?? [];
     variables[name] = (CREDENTIAL.test(name) ? value : beforeComment).replace(/^(["'])(.*)\1$/s, "$2");
   }
   return variables;
