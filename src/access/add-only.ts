@@ -15,13 +15,13 @@ import type { Completion, MultipartUploads } from "../objects/multipart/multipar
 import type { NewObject } from "../objects/new-object.ts";
 import type { Objects } from "../objects/objects.ts";
 import type { StoredObject } from "../objects/uploads.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { chunksOf, closeOpened, copiesOf } from "../replica/opened.ts";
 import type { BodyDigests } from "../replica/staged-upload.ts";
 import type { Access } from "./access.ts";
 import type { Caller } from "./caller.ts";
 
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 type Asked = ObjectLocation & Lock & Partial<Pick<NewObject, "expected" | "expiresMs" | "tags">>;
 type Stored = Pick<StoredObject, "version" | "isNew">;
 

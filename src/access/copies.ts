@@ -1,10 +1,10 @@
 /** Limits what a copy or a restored version inherits, so that it cannot bypass a policy on ACLs or tags. */
+
 import type { Action } from "../iam/policy/actions.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import type { Access } from "./access.ts";
 import { type Caller, withConditions } from "./caller.ts";
-
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 /** Whether the caller could upload this object with the ACL `public-read`. */
 export function mayPublish(access: Access, caller: Caller, { bucket, name: scope }: ObjectLocation): boolean {

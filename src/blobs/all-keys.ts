@@ -27,7 +27,7 @@ export async function* allKeys(view: ClusterView, signal: AbortSignal): AsyncGen
       }
     });
     const pages = await Promise.all(asks);
-    // Behind the end of the shortest page, that node may have more keys.
+    // Stop where the first truncated page ends, because its node may have further keys that are not listed yet.
     const ends = pages.flatMap(({ keys, more }) => (more ? (keys.at(-1) as Key) : []));
     const end = ends.sort()[0];
     const known = new Set(pages.flatMap(({ keys }) => (end ? keys.filter((key) => key <= end) : keys)));

@@ -136,7 +136,10 @@ export class Put {
     if (keyOfBytes(bytes) === key) cache.put(key, bytes);
   }
 
-  /** Each attempt would leave useless replicas on the nodes that still have room, until these are full too. */
+  /**
+   * Throws NO_SPACE if full nodes make the quorum unreachable. Otherwise each failed upload would leave useless
+   * replicas on the nodes that still have room, until these are full too.
+   */
   private refuseIfTooManyAreFull(quorum: number | undefined): void {
     const { nodes, writeQuorum } = this.options.view();
     const fullCount = nodes.filter(({ writeable, shortage }) => !writeable && isShortOf("upload", shortage)).length;

@@ -2,7 +2,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { shortenKeys } from "../core/key.ts";
 import { UPLOADS_FAILING_COUNT, UPLOADS_FAILING_MS } from "../core/limits.ts";
 
-/** Remembers whether clients' uploads succeed: `/readyz` and the pages say what clients see. */
+/** Remembers whether clients' uploads succeed, so that `/readyz` and the console can report failures. */
 export class UploadOutcomes {
   private readonly clock: Pick<Clock, "nowMs">;
   private failedCount = 0;

@@ -154,7 +154,7 @@ export class Buckets {
   }
 
   settings(bucket: string): BucketSettings {
-    const { isForAll: _scope, corrupt: _corrupt, ...settings } = this.stored(bucket);
+    const { coversLegacyObjects: _scope, corrupt: _corrupt, ...settings } = this.stored(bucket);
     return settings;
   }
 
@@ -279,7 +279,7 @@ export class Buckets {
     if (isCorrupt(events)) corrupt.push({ prefix: EVENT_RULES.prefix, ifCorrupt: {} });
     const saysAll =
       common.state === "present" && (isMirrored ? common.value.ttlFor === "all" : common.timesMs.length > 0);
-    return { ...settings, corrupt, isForAll: saysAll || (isMirrored && this.has(TTL, bucket)) };
+    return { ...settings, corrupt, coversLegacyObjects: saysAll || (isMirrored && this.has(TTL, bucket)) };
   }
 
   /** The rules' record outlives them while it has a backlog, so it is the common record that makes the bucket exist. */
@@ -342,7 +342,7 @@ export class Buckets {
     await records.atomically((batch) => {
       for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {
         const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
-        const more = kind === COMMON && { ttlFor: all.isForAll ? "all" : "new" };
+        const more = kind === COMMON && { ttlFor: all.coversLegacyObjects ? "all" : "new" };
         batch.put(kind, bucket, { settings, ...more }, yields);
       }
     });

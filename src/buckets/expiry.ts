@@ -60,10 +60,10 @@ export async function endExpired(
   bucket: string,
   nextTtlSeconds: number | null,
 ): Promise<void> {
-  const { ttlSeconds, isForAll } = buckets.rule(bucket);
+  const { ttlSeconds, coversLegacyObjects } = buckets.rule(bucket);
   const nowMs = metastore.clock.certainMs();
   if (ttlSeconds === null || nowMs === null || (nextTtlSeconds !== null && nextTtlSeconds <= ttlSeconds)) return;
-  const rule = { untilMs: nowMs - 1_000 * ttlSeconds, isForAll };
+  const rule = { untilMs: nowMs - 1_000 * ttlSeconds, coversLegacyObjects };
   do {
     const ids = metastore.table.expired(bucket, rule, ENDED_BATCH_COUNT);
     if (ids.length > 0) await withinLimit(clock, metastore.endObjects(ids));
@@ -78,8 +78,8 @@ export function conditionOf(
   { bucket, name, expected, excludedEtags, id, markerId, ofVersion, recordIds, by }: ConditionalChange,
   { metastore, buckets }: Pick<ExpiryDependencies, "metastore" | "buckets">,
 ): Condition {
-  const { ttlSeconds, isForAll } = buckets.rule(bucket);
-  const rule = { ttlSeconds, isForAll };
+  const { ttlSeconds, coversLegacyObjects } = buckets.rule(bucket);
+  const rule = { ttlSeconds, coversLegacyObjects };
   const expiredMs = metastore.clock.certainMs() ?? 0;
   const change = { bucket, name, expected, id: id ?? markerId ?? metastore.newId(), isDeletion: id === null };
   return {

@@ -107,7 +107,7 @@ async function saveAndRemove(
   }
 }
 
-/** The backup has succeeded, so a reason to wait is no error. */
+/** Prunes old snapshots. The backup itself has succeeded, so a refusal to prune is only printed as a note. */
 async function removeSnapshots(terminal: Terminal, remove: () => Promise<RemovalResult>): Promise<void> {
   try {
     const { kept, snapshots, contents } = await remove();

@@ -104,7 +104,7 @@ export async function getFolder(
   });
 }
 
-/** Deletes the objects that it has counted for the question, and no later ones. */
+/** Deletes the objects below a prefix. Keys that appear after the confirmation prompt are left alone. */
 export async function removeFolder(cask: Cask, terminal: Terminal, given: string, isSure: boolean): Promise<void> {
   const place = given.endsWith("/") ? given : `${given}/`;
   const { bucket, name: prefix } = placeIn(place);

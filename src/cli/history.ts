@@ -7,8 +7,8 @@ import type { Terminal } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
 import { placeIn } from "./transfers.ts";
 
-/** Returns the time of an option. Says which one it is, and whether objects of then may be gone. */
-export async function pastIn(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
+/** Parses a point in time by the server's clock and prints it. Warns if it lies before the retained history. */
+export async function resolvePointInTime(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
   const { bucket, name } = placeIn(place);
   const { now, keptSince } = await cask.bucket(bucket).times(name);
   const at = timeIn(text, now.getTime());
@@ -47,10 +47,10 @@ export interface RollbackOptions {
 
 const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
 
-/** Undoes the changes that it has counted for the question, and no later ones. */
+/** Rolls objects back to a point in time. Only the steps that were planned before the confirmation prompt are run. */
 export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
-  const at = await pastIn(cask, terminal, place, options.to);
+  const at = await resolvePointInTime(cask, terminal, place, options.to);
   const files = cask.bucket(bucket);
   if ((await files.versions({ prefix }).next()).done) {
     throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the bucket and key`);

@@ -147,7 +147,7 @@ async function remove(cask: Cask, terminal: Terminal, name: string): Promise<voi
   await terminal.result(result, `removed ${name}: no node accepts it any more`);
 }
 
-/** A repeated change would have another result. So a request that changes nothing finds a node that responds. */
+/** Sends a change that is not idempotent, and so can't fail over. A health check first finds a node that responds. */
 async function post<T>({ requests }: Cask, path: string, fields: object): Promise<T> {
   await (await requests.send(pathTo("healthz")))?.arrayBuffer();
   const body = () => new Blob([JSON.stringify(fields)], { type: "application/json" });

@@ -159,6 +159,6 @@ export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): 
 export function post<T>(cask: Cask, path: string, form: object): Promise<T> {
   const headers = { accept: "application/json", "content-type": "application/json" };
   const body = () => new Blob([JSON.stringify(form)]);
-  // Another node must not be asked instead.
+  // The request is meant for this very node, so it must not fail over to another one.
   return cask.requests.json<T>(path, { method: "POST", headers, body, isRepeatable: false });
 }

@@ -10,7 +10,7 @@ import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
 import { addEventCommands, type CommandContext } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
-import { listVersions, pastIn, rollBack } from "./history.ts";
+import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
 import { retire } from "./retire.ts";
@@ -132,7 +132,7 @@ function addReading(cask: Command, { terminal, client }: CommandContext): void {
   const timeOf = async (place: string | undefined, text: string | undefined) => {
     if (text === undefined) return undefined;
     if (place === undefined || isKey(place)) throw new CaskError("BAD_REQUEST", "--at is for the objects of a bucket");
-    return pastIn(client(), terminal(), place, text);
+    return resolvePointInTime(client(), terminal(), place, text);
   };
   cask
     .command("get <object> [to]")

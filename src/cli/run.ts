@@ -17,7 +17,7 @@ export async function run(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** Nodes don't know how this command gets its address and credentials. */
+/** Returns the error's message with advice on CASK_URL and CASK_TOKEN, of which the server knows nothing. */
 function explained({ code, message }: CaskError, hasToken: boolean): string {
   if (message.startsWith(`${USUAL_NODE} did not respond`))
     return `${message}. CASK_URL names another node, such as http://127.0.0.1:9001 for \`cask server\``;

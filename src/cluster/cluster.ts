@@ -11,7 +11,7 @@ import { compareKeys, type KeyComparison } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import {
   isLive,
-  isUnaware,
+  isUnawareOfNewDisk,
   type KnownMember,
   leastReplicasOf,
   type Member,
@@ -169,7 +169,7 @@ export class Cluster {
     return isFixed || hasRoom ? this.maxReplication : this.replication;
   }
 
-  /** Before this node has met its neighbors, at least one other node is missing. */
+  /** Counts the nodes that are not draining. Until this node has met its neighbors, it assumes at least one other. */
   private membersThatStay(): number {
     const others = this.membership.all().filter(({ nodeInfo }) => !nodeInfo.draining).length;
     return Math.max(others, this.joined ? 0 : 1) + (this.options.state().draining ? 0 : 1);
@@ -488,7 +488,7 @@ export class Cluster {
       suspect: member.state === "suspect",
       awaited,
       draining,
-      unaware: isUnaware(member),
+      unaware: isUnawareOfNewDisk(member),
       knownStore: member.knownStore,
     };
   }

@@ -45,7 +45,7 @@ export class Coordinator {
 
   async step(signal?: AbortSignal): Promise<StepResult> {
     if (!this.options.placements.usesTable) return "idle";
-    await this.fetchLater(signal);
+    await this.adoptNewerTables(signal);
     if (this.isCoordinator && this.mayMake()) await this.makeNext();
     return "idle";
   }
@@ -74,7 +74,7 @@ export class Coordinator {
     if (!placements.usesTable) {
       throw new CaskError("BAD_REQUEST", "this node places blobs by the ring: set CASK_PLACEMENT=table on all nodes");
     }
-    await this.fetchLater(); // the new one must be later than all others
+    await this.adoptNewerTables(); // the new table's version must exceed that of every other node
     if (given)
       await this.use(givenTable(given, (placements.table?.version ?? 0) + 1, this.wanted()), "given by an operator");
     else await this.makeNext();
@@ -97,7 +97,7 @@ export class Coordinator {
     return view.order(COORDINATED_KEY)[0]?.uuid === view.self;
   }
 
-  private async fetchLater(signal?: AbortSignal): Promise<void> {
+  private async adoptNewerTables(signal?: AbortSignal): Promise<void> {
     const { cluster, placements, log } = this.options;
     for (const { nodeInfo, state } of cluster.members()) {
       if (state !== "alive" || !isLater(nodeInfo.placement, placements.reported)) continue;

@@ -7,8 +7,8 @@ export function disagreementsOf(own: NodeInfo, members: readonly Member[]): stri
   const away = members.filter((member) => !isLive(member)).map(({ nodeInfo }) => nodeInfo);
   return [
     ...live.flatMap((nodeInfo) => [...differing(own, nodeInfo), ...otherPlacement(own, nodeInfo)]),
-    ...away.flatMap((nodeInfo) => promisingMore(own, nodeInfo)),
-    ...sameVolumes(own, live),
+    ...away.flatMap((nodeInfo) => replicationWarnings(own, nodeInfo)),
+    ...clonedVolumeWarnings(own, live),
   ].sort();
 }
 
@@ -42,8 +42,8 @@ function shown(replication: number, range: string | number): string {
   return replication === ALL_NODES ? "a replica on every node" : `${range} replicas`;
 }
 
-/** A member that is away may have acknowledged uploads with its own, higher number. */
-function promisingMore(
+/** Returns a warning if a member that is down has guaranteed more replicas than this node would keep. */
+function replicationWarnings(
   { max_replication: maxReplication }: NodeInfo,
   { base_url: url, replication }: NodeInfo,
 ): string[] {
@@ -54,8 +54,8 @@ function promisingMore(
   ];
 }
 
-/** Nodes that were started from copies of one disk image. */
-function sameVolumes(own: NodeInfo, live: readonly NodeInfo[]): string[] {
+/** Returns a warning for each node that shares its volume id with another, as clones of one disk image do. */
+function clonedVolumeWarnings(own: NodeInfo, live: readonly NodeInfo[]): string[] {
   const urls = new Map([[own.store, own.base_url]]);
   return live.flatMap(({ store, base_url: url }) => {
     if (store === "") return []; // a Go node

@@ -71,7 +71,7 @@ export class GossipMembers {
       event.kind === "conflict" ? event.otherMeta : event.member.meta,
     );
     if (!nodeInfo) return;
-    if (event.kind === "conflict") this.twice(nodeInfo);
+    if (event.kind === "conflict") this.handleDuplicateUuid(nodeInfo);
     else if (nodeInfo.uuid !== this.options.cluster.uuid) this.observe(nodeInfo, event.kind, event.member);
   }
 
@@ -91,7 +91,10 @@ export class GossipMembers {
     if (kind === "joined") this.introduce(nodeInfo);
   }
 
-  /** An empty node is asked too, also one with a new disk: its response binds it to one cluster. */
+  /**
+   * Whether a node must prove its cluster in a handshake before it becomes a member. That includes an empty node if
+   * this one has data, because the handshake binds it to one cluster.
+   */
   private mayBeOfOtherCluster(nodeInfo: NodeInfo): boolean {
     const { cluster } = this.options;
     const store = cluster.member(nodeInfo.uuid)?.nodeInfo.store;
@@ -174,7 +177,7 @@ export class GossipMembers {
   }
 
   /** If the UUID is that of this node, the two processes decide over HTTP which one stops. */
-  private twice(nodeInfo: NodeInfo): void {
+  private handleDuplicateUuid(nodeInfo: NodeInfo): void {
     const { cluster, heartbeat, log } = this.options;
     if (nodeInfo.uuid !== cluster.uuid) {
       log.warn({}, `two nodes have the UUID ${nodeInfo.uuid}, one of them at ${nodeInfo.base_url}`);

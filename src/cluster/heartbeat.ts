@@ -6,7 +6,7 @@ import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import { isFormerAddress } from "./former-addresses.ts";
 import type { Identity } from "./identity.ts";
-import { isLive, isSameProcess, isUnaware } from "./membership.ts";
+import { isLive, isSameProcess, isUnawareOfNewDisk } from "./membership.ts";
 
 export interface HeartbeatOptions {
   readonly cluster: Cluster;
@@ -21,7 +21,10 @@ export interface HeartbeatOptions {
   readonly log: Logger;
 }
 
-/** Two nodes that meet exchange addresses, and notice replaced disks and duplicate UUIDs. */
+/**
+ * The HTTP handshake between two nodes, named after its route `/heartbeat/`. They exchange members, and notice replaced
+ * disks and duplicate UUIDs. It is not a periodic liveness check: gossip does that.
+ */
 export class Heartbeat {
   private readonly options: HeartbeatOptions;
   private readonly bySender = new KeyedMutex();
@@ -40,7 +43,7 @@ export class Heartbeat {
       if (answer.removals) await cluster.learnRemovals(answer.removals, answer.neighbors);
       // includes the other node itself, because gossip may report it later
       await cluster.learn([...answer.neighbors, answer]);
-      if (knownStore !== undefined && isUnaware({ nodeInfo: answer, knownStore })) {
+      if (knownStore !== undefined && isUnawareOfNewDisk({ nodeInfo: answer, knownStore })) {
         await client.exchange(baseUrl, { ...cluster.nodeInfo(), known_store: knownStore }, signal);
       }
       return answer;
@@ -97,7 +100,10 @@ export class Heartbeat {
     throw this.conflict(answer, `${answer.base_url} has the UUID of this node, ${answer.uuid}`);
   }
 
-  /** Returns the volume known before. Serialised by UUID, so that one of two processes is first. */
+  /**
+   * Rejects a node with a duplicate UUID or from another cluster. Returns the volume id that it was known with before.
+   * Calls are serialized by UUID, so that of two processes with one UUID, one is checked first.
+   */
   private check(nodeInfo: NodeInfo, signal?: AbortSignal): Promise<string | undefined> {
     return this.bySender.run(nodeInfo.uuid, async () => {
       const known = this.options.cluster.member(nodeInfo.uuid);
@@ -134,7 +140,7 @@ export class Heartbeat {
     await identity.markIncomplete();
   }
 
-  /** Whether a known UUID is used twice, or its node has restarted or moved. */
+  /** Whether another process with this UUID still answers at the known address. False after a restart or a move. */
   private async livesElsewhere(known: NodeInfo, nodeInfo: NodeInfo, signal?: AbortSignal): Promise<boolean> {
     if (isSameProcess(known, nodeInfo) || known.start_nonce === "" || known.base_url === nodeInfo.base_url)
       return false;

@@ -155,7 +155,7 @@ export function isSameProcess(a: NodeInfo, b: NodeInfo): boolean {
 }
 
 function notMet(known: Partial<NodeInfo>, nowMs: number): Member {
-  // The default of `version` would mean a Go node.
+  // An omitted `version` would be parsed as that of a Go node, so it is set to "", which means unknown.
   const nodeInfo = parseNodeInfo({
     version: "",
     joined: false,
@@ -189,7 +189,7 @@ export function leastReplicasOf(nodeInfo: NodeInfo): number {
 }
 
 /** True if the member's disk was replaced and it has not acknowledged that. */
-export function isUnaware({ nodeInfo, knownStore }: Pick<Member, "nodeInfo" | "knownStore">): boolean {
+export function isUnawareOfNewDisk({ nodeInfo, knownStore }: Pick<Member, "nodeInfo" | "knownStore">): boolean {
   return knownStore !== "" && nodeInfo.store !== knownStore && !nodeInfo.incomplete;
 }
 

@@ -51,7 +51,7 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
   const json = { uuid, base_url, writeable, neighbors: null, secret: plainSecret, ...short };
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
-    // The limit on the settings reserves no room for these.
+    // Drop optional fields until it fits. The size check of the settings at the start reserves no room for them.
     if (nodeInfo.shortage) return encodeMetadata({ ...nodeInfo, shortage: undefined }, plainSecret);
     if (nodeInfo.spread) return encodeMetadata({ ...nodeInfo, spread: undefined }, plainSecret);
     if (nodeInfo.machine)

@@ -7,7 +7,7 @@ const SHOWN_MS = 60_000;
 
 interface Refusal {
   readonly why: string;
-  /** Whether it is the first one for this node. */
+  /** Whether this is the first refusal that concerns the other node. */
   readonly isNew: boolean;
 }
 
@@ -58,7 +58,7 @@ export class OtherClusters {
     return { why, isNew };
   }
 
-  /** Why nodes were refused lately, for the pages. */
+  /** Why nodes were refused lately, for the console. */
   shown(): readonly string[] {
     const sinceMs = this.clock.nowMs() - SHOWN_MS;
     return [...this.refused.values()].filter(({ atMs }) => atMs > sinceMs).map(({ why }) => why);

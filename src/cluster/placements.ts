@@ -8,7 +8,7 @@ import { TablePlacement } from "../placement/table-placement.ts";
 import type { FileSystem } from "../storage/fs/file-system.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
 
-/** Includes the one without nodes that are expected to return. */
+/** How many placements are cached. A view needs one with, and one without, the nodes that are expected to return. */
 const KEPT_COUNT = 4;
 
 /** What a node reports that has no table yet. */

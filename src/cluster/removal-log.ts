@@ -35,7 +35,7 @@ export class RemovalLog {
     return this.retired.get(store);
   }
 
-  /** The removal follows all that is known of the node, whatever the clocks say. */
+  /** Records a removal. It is dated no earlier than the node's last record, so that clock skew can't void it. */
   remove(uuid: string, atMs: number): void {
     const knownMs = this.alive.get(uuid) ?? this.removed.get(uuid) ?? 0;
     this.removed.delete(uuid);

@@ -10,7 +10,7 @@ const BLANK = String.raw`[\s\u200B\u2060]*`;
 const BLANKS_AROUND = new RegExp(`^${BLANK}|${BLANK}$`, "g");
 const ASSIGNMENT = new RegExp(String.raw`^(?:export\s+)?([A-Za-z_][\w.-]*)${BLANK}=${BLANK}(.*)$`, "s");
 /** Node.js and the libraries of a node read these. */
-const OF_RUNTIME = /^(NODE_|UV_|AWS_|PG|TZ$)/;
+const RUNTIME_VARIABLES = /^(NODE_|UV_|AWS_|PG|TZ$)/;
 const COMMENT = /^([#;]|$)/;
 
 /** What `node --env-file`, Docker Compose and systemd read as the same value. */
@@ -66,7 +66,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
     numbers.set(name, number);
     env[name] = read;
     if (!name.startsWith("CASK_")) {
-      if (!OF_RUNTIME.test(name)) foreignLines.push(number);
+      if (!RUNTIME_VARIABLES.test(name)) foreignLines.push(number);
       continue;
     }
     if (/^['"]/.test(value)) quotedLines.push(number);

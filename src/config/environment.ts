@@ -24,7 +24,7 @@ export function readEnvironment(variables: Environment, options: readonly string
   return { ...meant, ...withUsualNames(Object.fromEntries(ofShell)) };
 }
 
-/** A pipe can't be read a second time. */
+/** Returns the files that Node.js has loaded variables from. Skips pipes, which can't be read a second time. */
 function filesIn(args: readonly string[]): string[] {
   const { tokens } = parseArgs({ args, options: FILE_OPTIONS, strict: false, tokens: true });
   return tokens

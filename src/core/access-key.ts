@@ -75,7 +75,7 @@ function rightOf(text: string): Right | undefined {
 
 function checkUnique({ name, secret }: AccessKey, others: readonly AccessKey[]): void {
   if (others.some((other) => other.name === name)) throw new Error("expected each name once");
-  // Its owner could use both keys, and a bearer token would not say which one is meant.
+  // Whoever knows a shared secret could use both keys, and as a bearer token it would be ambiguous.
   const same = others.find((other) => other.secret === secret);
   if (same) throw new Error(`expected another secret than that of ${same.name}`);
 }

@@ -32,7 +32,10 @@ export function grantsOf({ right, buckets, grants }: Rights): readonly Grant[] {
   return grants ?? (buckets ?? [null]).map((bucket) => ({ bucket, prefix: "", right }));
 }
 
-/** A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. */
+/**
+ * Whether an object key lies within a prefix. A key with a `..` segment never does, because a program that copies the
+ * bucket into a folder would write `uploads/../x` outside of `uploads/`.
+ */
 export function isBelow(prefix: string, name: string): boolean {
   return name.startsWith(prefix) && !/(^|[/\\])\.\.([/\\]|$)/.test(name);
 }

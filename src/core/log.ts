@@ -145,7 +145,7 @@ export function readableLine(json: string): string {
   return `${time.slice(11, 19)} ${shown} ${msg}${rest === "" ? "" : `  ${styleText("gray", rest)}`}\n`;
 }
 
-/** The process and its host are for programs that collect logs. */
+/** Splits a JSON log line for display. Drops the process id and the host name, which only log collectors need. */
 function partsOf(json: string) {
   const { level, time, msg, pid: _pid, hostname: _hostname, ...fields } = JSON.parse(json) as Record<string, string>;
   const rest = Object.keys(fields).length > 0 ? JSON.stringify(fields) : "";

@@ -51,7 +51,7 @@ export class Metrics {
     if (result === "whole") this.rebalanceNoops.inc();
   }
 
-  /** Adds a metric that is read for each page, and omitted while `read` returns null. */
+  /** Adds a metric that is read at each scrape, and omitted while `read` returns null. */
   gauge(name: string, help: string, read: () => number | null | Promise<number | null>): void {
     new Gauge({
       name,

@@ -96,7 +96,7 @@ export class Gossip {
     const { swim, encryption, clock } = this.options;
     return {
       address: formatEndpoint(swim.own().endpoint),
-      encrypted: encryption.isSecret,
+      encrypted: encryption.isRequired,
       ...swim.status(),
       ...this.stats.snapshot(),
       members: swim.members().map(({ name, endpoint, state, stateSinceMs, incarnation }) => ({
@@ -291,7 +291,7 @@ export class Gossip {
   /** Sends the reason, as memberlist does, but nothing to a client that may not have the key. */
   private explain(stream: GossipStream, error: unknown): void {
     const { encryption, random } = this.options;
-    if (!(error instanceof Refused) || encryption.isSecret) {
+    if (!(error instanceof Refused) || encryption.isRequired) {
       stream.destroy();
       return;
     }

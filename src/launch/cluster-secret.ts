@@ -62,7 +62,7 @@ export async function chooseSecrets(sources: SecretSources): Promise<ChosenSecre
   if (current === undefined) {
     current = await generateSecret(sources, copies);
     stored.generated = current;
-    // The operator must copy it to the machines for which this one is about to wait.
+    // Save the secret now: the operator must copy it to the machines for which this one is about to wait.
     if (isSet(start.env, "CASK_NEIGHBORS")) await save(start.folders[0]);
   }
 

@@ -9,7 +9,7 @@ import { localHost, parsePort, planNodes } from "./planner.ts";
 const MOVE_FIRST = "move that folder's contents into .cask on the first drive, and only then remove the setting";
 
 /** The settings that only a server with one drive may have, and what to do about each. */
-const OF_ONE_NODE = [
+const SINGLE_DRIVE_SETTINGS = [
   { name: "CASK_DISK_BACKEND_ROOT", advice: MOVE_FIRST },
   { name: "CASK_STATE_DIR", advice: MOVE_FIRST },
   { name: "CASK_COCKATIEL_PORT", advice: "remove it, or start each node itself" },
@@ -21,7 +21,7 @@ const NAME_MAX_CHARS = 64;
 export async function planAddresses(start: LocalCommand): Promise<Environment[]> {
   const { env, folders } = start;
   if (folders.length === 1) return [env];
-  const refused = OF_ONE_NODE.find(({ name }) => isSet(env, name));
+  const refused = SINGLE_DRIVE_SETTINGS.find(({ name }) => isSet(env, name));
   if (refused) throw cannotStart(`${refused.name} can't apply to several folders: ${refused.advice}`);
   const base = firstNodeUrl(start);
   const hasPeers = isSet(env, "CASK_BASE_URL");

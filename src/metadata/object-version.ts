@@ -222,7 +222,7 @@ export type Api = "s3" | "other";
 export interface Rule {
   readonly ttlSeconds: number | null;
   /** The TTL also applies to objects that older releases stored. */
-  readonly isForAll: boolean;
+  readonly coversLegacyObjects: boolean;
 }
 
 export type Expiring = Pick<ObjectVersion, "expiresMs" | "details"> & {
@@ -230,10 +230,13 @@ export type Expiring = Pick<ObjectVersion, "expiresMs" | "details"> & {
 };
 
 /** Returns an object's own expiry time, or else the one that follows from the bucket's TTL. Null: never. */
-export function expiryOf({ expiresMs, details, publication }: Expiring, { ttlSeconds, isForAll }: Rule): number | null {
+export function expiryOf(
+  { expiresMs, details, publication }: Expiring,
+  { ttlSeconds, coversLegacyObjects }: Rule,
+): number | null {
   if (expiresMs !== null) return expiresMs;
   // Older releases wrote the expiry into the row, and their rules applied to new objects only.
-  const applies = ttlSeconds !== null && (isForAll || publication.isRecorded);
+  const applies = ttlSeconds !== null && (coversLegacyObjects || publication.isRecorded);
   return applies ? details.modifiedMs + 1_000 * ttlSeconds : null;
 }
 

@@ -32,7 +32,7 @@ export function buildBlobs(options: BlobsOptions) {
     clock,
     log,
   });
-  // Ahead of all other blobs with the same number of replicas.
+  // Counting one replica less gives a new upload priority over other blobs with the same number of replicas.
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
   const put = new Put({ view, backend, writes, cache, maxUploadBytes, onUnderReplicated, clock });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });

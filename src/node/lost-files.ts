@@ -11,7 +11,7 @@ const LOOK_EVERY_MS = 1_000;
 export function buildLostFiles({ config, objectLayer, members, replicas, foreground, clock, random, log }: NodeParts) {
   const { objects } = objectLayer;
   const lostFiles = new LostFiles({
-    // Builds make entries again, and one copy is enough for them.
+    // Build caches are skipped: their entries need only one replica, and the next build replaces a lost one.
     pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
     isCurrent: ({ bucket, name, id }) => objects.current(bucket, name)?.id === id || objects.history.isOld(id),
     view: () => members.cluster.view(),

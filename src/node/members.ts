@@ -85,7 +85,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       departures: new Departures({ cluster, heartbeat, forget, identity, clock, log }),
       /** Null without CASK_CLUSTER_SECRET, or if CASK_GOSSIP_PORT is off: the node is on its own. */
       gossip,
-      /** Sends and announces the new ones from now on. */
+      /** Switches to the cluster secrets and access keys of the reloaded settings, and announces that by gossip. */
       renewSecrets(now: Config) {
         if (now.CASK_CLUSTER_SECRET !== undefined) derived = deriveNodeSecret(now.CASK_CLUSTER_SECRET);
         keyDigests.splice(0, keyDigests.length, ...digestsOf(now));

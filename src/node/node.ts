@@ -44,13 +44,13 @@ const loadCockatielApi = () => import("../api/objects/cockatiel.ts");
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
 
-/** The main thread can't feed more. 0 turns the threads off. */
+/** The main thread can't keep more hash threads busy than this. With 0, it hashes everything itself. */
 const HASH_THREADS_MAX_COUNT = 4;
 
 const DAY_MS = 86_400_000;
 
-/** These workers look often, because other nodes may change. A node that must stay alone lets them sleep. */
-const FOR_CLUSTERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
+/** The workers that poll for changes on other nodes. A node that can't have peers runs them less often. */
+const CLUSTER_WORKERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
 const ALONE_WAIT_MS = 60_000;
 /** A lone node waits this long between scrub passes, because even a pass without blobs takes 40 ms of CPU time. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
@@ -127,7 +127,7 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
   if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) {
-    for (const each of workers) if (FOR_CLUSTERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
+    for (const each of workers) if (CLUSTER_WORKERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
     const scrub = workers.find(({ name }) => name === "scrub");
     // With CASK_AAE_INTERVAL, the worker also waits between two blobs.
     if (scrub && built.config.CASK_AAE_INTERVAL === 0) scrub.leastWaitMs = ALONE_SCRUB_WAIT_MS;

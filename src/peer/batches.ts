@@ -14,7 +14,7 @@ export interface BatchesOptions<Item, Result> {
   readonly waitsForTurn?: boolean;
 }
 
-const CROWD_KEPT = 0.75;
+const BATCH_SIZE_DECAY = 0.75;
 
 interface Waiting<Item, Result> {
   readonly item: Item;
@@ -30,8 +30,8 @@ export class Batches<Item, Result> {
   private waitingBytes = 0;
   private active = 0;
   private isScheduled = false;
-  /** Recent size of batches. A busy period starts each round with a single item. */
-  private crowd = 0;
+  /** A decaying maximum of batch sizes. The last size would mislead: even under load, a round starts with one item. */
+  private recentBatchSize = 0;
 
   constructor(options: BatchesOptions<Item, Result>) {
     this.options = options;
@@ -39,7 +39,7 @@ export class Batches<Item, Result> {
 
   /** True also after large batches, because their callers are likely to return together. */
   get isBusy(): boolean {
-    return this.active > 0 || this.crowd > 1;
+    return this.active > 0 || this.recentBatchSize > 1;
   }
 
   get waitingCount(): number {
@@ -73,7 +73,7 @@ export class Batches<Item, Result> {
       const items = this.take();
       if (items.length === 0) return;
       this.active++;
-      this.crowd = Math.max(items.length, this.crowd * CROWD_KEPT);
+      this.recentBatchSize = Math.max(items.length, this.recentBatchSize * BATCH_SIZE_DECAY);
       void this.carry(items);
     }
   }
@@ -82,7 +82,7 @@ export class Batches<Item, Result> {
     if (this.active === 0) return true;
     if (this.active >= BATCHES_CONCURRENCY) return false;
     if (this.waiting.length >= BATCH_MAX_COUNT || this.waitingBytes >= BATCH_MAX_BYTES) return true;
-    return this.active < this.options.fewCount && this.crowd <= this.options.fewCount;
+    return this.active < this.options.fewCount && this.recentBatchSize <= this.options.fewCount;
   }
 
   private async carry(batch: readonly Waiting<Item, Result>[]): Promise<void> {

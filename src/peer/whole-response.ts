@@ -13,7 +13,7 @@ export interface WholeAnswerOptions {
   readonly tooLong: () => Error;
 }
 
-/** undici's `request` creates a stream, which takes longer than everything else for small ones. */
+/** Sends a request and buffers its response. undici's `request` creates a stream, which is slow for small bodies. */
 export async function wholeAnswer(
   dispatcher: Dispatcher,
   request: Dispatcher.DispatchOptions,

@@ -138,7 +138,9 @@ class Balance {
     }
   }
 
-  /** Finds the shortest chain of replacements from a node of one kind to one of the other. */
+  /**
+   * Moves a replica from a node that meets `isFrom` to one that meets `isTo`, by the shortest chain of replacements.
+   */
   private moveOne(isFrom: (node: number) => boolean, isTo: (node: number) => boolean): boolean {
     const reachedBy = new Map<number, Slot | null>();
     let edge = [...this.uuids.keys()].filter(isFrom);

@@ -65,7 +65,7 @@ export class Ring implements Placement {
   }
 }
 
-/** Null unless every node has a zone: a part of the zones would only move blobs. */
+/** Returns each node's zone, or null unless all have one: incomplete zones would move blobs for no gain. */
 export function zonesOf(nodes: readonly PlacedNode[]): ReadonlyMap<string, string> | null {
   const zones = nodes.flatMap(({ uuid, zone }) => (zone ? [[uuid, zone] as const] : []));
   return zones.length === nodes.length ? new Map(zones) : null;

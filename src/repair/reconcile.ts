@@ -61,7 +61,10 @@ interface Findings {
   postponed: number;
   /** Replicas on this node of blobs that have CASK_REPLICATION others, in better places. */
   extra: number;
-  /** The least number of failure domains that hold a blob which some owner is not going to get. */
+  /**
+   * The fewest failure domains that any blob will be in after repair. Only blobs that an owner lacks in a range with
+   * read-only or nearly full owners count. Infinite if there are none.
+   */
   spread: number;
 }
 

@@ -53,7 +53,7 @@ export class Scrub {
   private keys: AsyncGenerator<Key> | null = null;
   private savedMs = 0;
   private bytes = 0;
-  /** Replicas with these bytes. */
+  /** How many replicas `bytes` adds up. Together they give the average size of a replica. */
   private read = 0;
   private corrupt = 0;
   private unreadable = new Set<Key>();
@@ -108,7 +108,7 @@ export class Scrub {
       this.place = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
       this.begunHere = { atMs: clock.nowMs(), visited: this.place.visited };
     }
-    // The time before it does not belong to this pass.
+    // A pass begins with its first read, so that the preceding pause does not count toward its duration.
     if (!this.keys && this.place.visited === 0) this.place = { ...this.place, passBegunMs: clock.wallMs() };
     this.keys ??= this.options.backend
       .keys(this.place.next ?? undefined)

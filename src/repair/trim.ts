@@ -44,7 +44,10 @@ function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode
   return [...new Set([...firstOfEachZone, ...holders])].slice(0, view.keptReplicas);
 }
 
-/** docs/architecture.md explains why this can't delete the last replica. */
+/**
+ * Deletes this node's surplus replicas once enough other nodes have vouched for theirs. docs/architecture.md explains
+ * why this can't delete the last replica.
+ */
 export class Trim {
   private readonly options: TrimOptions;
   private readonly startedMs: number;

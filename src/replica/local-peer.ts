@@ -32,7 +32,7 @@ import type { WriteState } from "./write-state.ts";
 
 const VERIFIED_TIMES_MAX_COUNT = 100_000;
 
-/** Keys of one such request that are looked up concurrently. */
+/** How many keys of one `has` request are looked up concurrently. */
 const HAS_CONCURRENCY = 16;
 
 export interface LocalPeerOptions {

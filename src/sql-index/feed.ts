@@ -97,7 +97,7 @@ export class Feed {
     return { rows, gone };
   }
 
-  /** The database may not have got them. */
+  /** Queues the ids of a failed batch again, because the database may not have stored it. */
   putBack({ rows, gone }: Changes): void {
     for (const [id] of rows) this.note(id as string);
     for (const id of gone) this.note(id);

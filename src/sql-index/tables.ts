@@ -39,7 +39,7 @@ export interface Batch {
 export interface Written {
   /** The number of this transaction: one more than the last one, unless the database lost some. */
   readonly batch: number;
-  /** One node writes the objects, which all know. When this one begins, `files` was ignored. */
+  /** Whether this node is the one that writes the object rows. If not, the batch's `files` were ignored. */
   readonly writesFiles: boolean;
 }
 

@@ -10,7 +10,7 @@ import { type CaskError, messageOf } from "../core/errors.ts";
 import { Blocker, type Problems, refusal } from "./problems.ts";
 
 /** What a node writes. The folder may be a whole disk, with other files. */
-const OF_NODE =
+const NODE_FILES =
   /^((cask|node|members|placement|scrub)\.json|files\.sqlite|(sha1|segments|fingerprints|stage|quarantine)$)/;
 
 /** Rejects with BAD_CONFIG unless a copy may begin or go on there. */
@@ -22,7 +22,8 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
   if (state) return;
   const [file] = await nodeFilesOf(config);
   if (file) throw bothHaveData(folder, path.dirname(file));
-  // It has the cluster secret, wherever the data is. An unmounted disk looks like an empty one.
+  // `.cask` shows an earlier run even if the data was elsewhere, because it holds the cluster secret. The empty data
+  // folder may then be an unmounted disk.
   const usual = path.join(folder, OWN_FOLDER);
   if (existsSync(own.includes(usual) ? path.join(usual, "cluster-secret") : usual)) {
     const advice = `Mount its disk and set CASK_DISK_BACKEND_ROOT as before, or move ${usual} away to copy MinIO's data again`;
@@ -59,7 +60,7 @@ async function nodeFilesOf({ CASK_DISK_BACKEND_ROOT, CASK_STATE_DIR }: Config): 
   const lists = [CASK_DISK_BACKEND_ROOT, CASK_STATE_DIR]
     .filter(existsSync)
     .map(async (folder) =>
-      (await readdir(folder)).filter((name) => OF_NODE.test(name)).map((name) => path.join(folder, name)),
+      (await readdir(folder)).filter((name) => NODE_FILES.test(name)).map((name) => path.join(folder, name)),
     );
   return (await Promise.all(lists)).flat();
 }

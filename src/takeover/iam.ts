@@ -31,7 +31,7 @@ const claimsIn = jsonParser(
 type Credentials = ReturnType<typeof identityIn>["credentials"];
 
 /** cask's policies can't allow administration, so only the S3 part of `consoleAdmin` is left. */
-const OF_MINIO = new Map([...BUILT_IN, ["consoleAdmin", BUILT_IN.get("readwrite") as string]]);
+const MINIO_POLICIES = new Map([...BUILT_IN, ["consoleAdmin", BUILT_IN.get("readwrite") as string]]);
 
 export interface SourceIam {
   readonly policies: ReadonlyMap<string, string>;
@@ -117,7 +117,7 @@ class Translation implements SourceIam {
     try {
       if (this.policies.size >= POLICIES_MAX_COUNT) throw new Error(`cask has at most ${POLICIES_MAX_COUNT} policies`);
       const file = readable(this.files.policies, name, "its file");
-      const stored = fromMinio(file ? JSON.stringify(file["Policy"] ?? file) : (OF_MINIO.get(name) as string));
+      const stored = fromMinio(file ? JSON.stringify(file["Policy"] ?? file) : (MINIO_POLICIES.get(name) as string));
       checkPolicy(name, stored);
       this.policies.set(name, stored);
     } catch (error) {
@@ -128,7 +128,7 @@ class Translation implements SourceIam {
   addUser(name: string, credentials: Credentials): void {
     const attached = this.attachedTo(name);
     // MinIO ignores a policy that was removed.
-    const policies = attached.filter((each) => this.files.policies.has(each) || OF_MINIO.has(each));
+    const policies = attached.filter((each) => this.files.policies.has(each) || MINIO_POLICIES.has(each));
     if (policies.length > ATTACHED_MAX_COUNT) throw new Error(`it has more than ${ATTACHED_MAX_COUNT} policies`);
     for (const policy of policies) this.addPolicy(policy);
     // Recent releases lock out the members of a disabled group, and earlier ones don't.

@@ -87,7 +87,7 @@ export async function intactVersions(object: SourceObject, problems: Problems): 
   return intact;
 }
 
-interface ObjectLocation {
+interface LocationInVolume {
   readonly volume: Volume;
   readonly folder: string;
   readonly bucket: string;
@@ -98,7 +98,7 @@ function noncurrent({ bucket, name }: Pick<SourceObject, "bucket" | "name">, { f
   return `${bucket}/${name}: the noncurrent version ${foreignId}`;
 }
 
-function readObject(location: ObjectLocation, settings: SourceBucket["settings"], problems: Problems): SourceObject {
+function readObject(location: LocationInVolume, settings: SourceBucket["settings"], problems: Problems): SourceObject {
   const { volume, folder, bucket, name } = location;
   checkObjectKey(name);
   const bytes = volume.read(`${folder}/xl.meta`);
@@ -126,7 +126,7 @@ function readObject(location: ObjectLocation, settings: SourceBucket["settings"]
 }
 
 function readVersion(
-  { volume, folder, bucket, name }: ObjectLocation,
+  { volume, folder, bucket, name }: LocationInVolume,
   version: XlVersion,
   position: RestoredVersion,
 ): SourceVersion {

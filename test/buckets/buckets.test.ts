@@ -57,11 +57,11 @@ test("a rule of an older release counts, and applies to older objects only when 
   const buckets = new Buckets(metastore);
   await buckets.set("photos", { ttlSeconds: 1 });
   await setAsOlderVersion(metastore, 60);
-  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, isForAll: false });
+  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, coversLegacyObjects: false });
   await buckets.set("photos", { cors: CORS });
-  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, isForAll: false });
+  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 60, coversLegacyObjects: false });
   await buckets.set("photos", { ttlSeconds: 90 });
-  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 90, isForAll: true });
+  expect(buckets.rule("photos")).toMatchObject({ ttlSeconds: 90, coversLegacyObjects: true });
   const common = metastore.table.find("", "buckets/photos")!.details.metadata["settings"]!;
   expect(JSON.parse(common)).toEqual({ ttlSeconds: 90, maxBytes: null, createdMs: null, cors: CORS });
 });

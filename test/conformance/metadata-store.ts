@@ -257,8 +257,8 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await put("new", "docs", { details: details(3_000) });
     await put("with an expiry of its own", "docs", { details: details(1_000), expiresMs: 9_000 });
     const untilMs = Date.now() + 1_000;
-    expect(metastore.table.expired("docs", { untilMs, isForAll: false }, 9)).toHaveLength(2);
-    expect(metastore.table.expired("photos", { untilMs, isForAll: false }, 9)).toEqual([]);
+    expect(metastore.table.expired("docs", { untilMs, coversLegacyObjects: false }, 9)).toHaveLength(2);
+    expect(metastore.table.expired("photos", { untilMs, coversLegacyObjects: false }, 9)).toEqual([]);
     expect(await metastore.write("endAll", [old])).toBeUndefined();
     expect(names("").files).toEqual(["new", "with an expiry of its own"]);
   });

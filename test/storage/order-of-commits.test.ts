@@ -15,7 +15,7 @@ import type { DiskStageOptions, StagedBytes } from "../../src/storage/fs/staged-
 import { DiskStage } from "../../src/storage/fs/staged-file.ts";
 import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
-import { seenAt } from "../../src/storage/segments/record-format.ts";
+import { generationOfRecord } from "../../src/storage/segments/record-format.ts";
 import { SegmentFolder } from "../../src/storage/segments/segment-folder.ts";
 import { SegmentSet } from "../../src/storage/segments/segment-set.ts";
 import { Segments } from "../../src/storage/segments/segments.ts";
@@ -167,13 +167,13 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   const commit = (sizeBytes: number) => steps.of(async () => (await backend.stage(sizeBytes)).commit(KEY));
   expect(await commit(3)).toBe("read read quarantineBytes store");
   expect(await commit(4)).toBe("read read quarantineBytes commit delete");
-  expect(await steps.of(() => backend.quarantine(KEY, seenAt(place)))).toBe("read quarantineBytes delete");
+  expect(await steps.of(() => backend.quarantine(KEY, generationOfRecord(place)))).toBe("read quarantineBytes delete");
   expect([steps.args["quarantineBytes"], segments.set.index.mayBeFile(KEY)]).toEqual([[KEY, new Uint8Array()], true]);
   steps.answer("read", { bytes: BYTES, isIntact: true }, { bytes: BYTES, isIntact: false });
   expect(await commit(3)).toBe("read isInPlace move");
   expect(await commit(3)).toBe("read move");
   expect(await steps.answer("move", EIO).of(async () => backend.tryReadSmall(KEY, 3))).toBe("read move onNotice");
-  expect(steps.result).not.toHaveProperty("generation", seenAt(place));
+  expect(steps.result).not.toHaveProperty("generation", generationOfRecord(place));
   expect(await steps.of(() => backend.compact(new AbortController().signal))).toBe("checkpointIfDue deleteLeftovers");
   expect(await steps.of(() => backend.close())).toBe("abortAll close release");
 });

@@ -14,6 +14,7 @@ import { rawUpload } from "../../http/transfer/upload.ts";
 import { COCKATIEL_BUCKET, etagOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { noSuchObject } from "../../objects/lookup.ts";
 import type { StoredObject } from "../../objects/uploads.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../protocol/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
@@ -110,11 +111,6 @@ function checkHeaders({ headers }: IncomingMessage, known: readonly string[]): v
   const isOwn = (name: string) =>
     name === HEADER.contentSha1 || (name.startsWith("x-cask-") && !name.startsWith(METADATA_PREFIX));
   assertKnown("header", Object.keys(headers).filter(isOwn), [...known, HEADER.secret]);
-}
-
-interface ObjectLocation {
-  readonly bucket: string;
-  readonly name: string;
 }
 
 /** Returns the bucket and object key in the path. Each is decoded exactly once, so that any key can be expressed. */

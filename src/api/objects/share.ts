@@ -4,15 +4,13 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { damagedPolicy } from "../../iam/stored-keys.ts";
-import type { ObjectVersion } from "../../metadata/object-version.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { SharedLink } from "../../protocol/files.ts";
 import { pathOfFile } from "../../protocol/routes.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
 const LINK_MAX_DAYS = 365;
-
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 /** `GET /files/<bucket>/?share=<name>&for=7d`. The access key of the request signs the URL, so nothing is stored. */
 export async function answerShare({ context, req, res }: ObjectExchange, bucket: string, query: URLSearchParams) {

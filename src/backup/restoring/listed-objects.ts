@@ -1,5 +1,6 @@
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import { decodePublication } from "../../metadata/store/codec.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import type { SavedNoncurrent, SavedObject } from "../snapshot.ts";
 
@@ -18,11 +19,6 @@ export function savedVersionOf(object: ListedObject): SavedNoncurrent["version"]
   const hadClockSkew = clockReadingsMs.some((ms) => Math.abs(ms - atMs) > DIFFERENCE_MAX_MS);
   const timesMs = hadClockSkew ? clockReadingsMs : undefined;
   return { shownMs: atMs, timesMs, order, isVersioned, foreignId, retention, legalHold };
-}
-
-interface ObjectLocation {
-  readonly bucket: string;
-  readonly name: string;
 }
 
 /**

@@ -103,7 +103,7 @@ export async function storeAlias(call: Call, name: string, alias?: Alias): Promi
   if (await isOwn(spare)) await rm(join(spare, name), { force: true });
 }
 
-/** A health check may read the file at any moment. */
+/** Replaces the file atomically, because a health check may read it at any moment. */
 async function replace(file: string, text: string): Promise<void> {
   const temporary = `${file}.${process.pid}`;
   try {

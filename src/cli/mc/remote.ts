@@ -16,7 +16,10 @@ export interface Remote {
 
 export type Listed = _Object & { readonly Key: string };
 
-/** Rejects if an obsolete form would reach a server that has taken over a MinIO volume. */
+/**
+ * Connects to an alias. Rejects if mc syntax that MinIO has dropped would reach a server that has taken over a MinIO
+ * volume: a script line that has long done nothing must not begin to publish or delete objects.
+ */
 export async function clientOf(call: Call, alias: Alias): Promise<S3> {
   const s3 = await connect(call, alias);
   const form = alias.isObsolete ? OBSOLETE_ALIAS : call.obsoleteForm;

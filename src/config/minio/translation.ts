@@ -80,7 +80,7 @@ const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | u
 };
 
 /** Variables that promise what cask does not do. They stop the start unless they are `off`. */
-const PROMISES: readonly { readonly names: RegExp; readonly why: string }[] = [
+const UNSUPPORTED_VARIABLES: readonly { readonly names: RegExp; readonly why: string }[] = [
   {
     names: /^MINIO_(SSE_|KMS_(?!(SECRET_KEY(_FILE)?|AUTO_ENCRYPTION)$))/,
     why: "cask uses no KMS: set MINIO_KMS_SECRET_KEY",
@@ -102,7 +102,7 @@ const PROMISES: readonly { readonly names: RegExp; readonly why: string }[] = [
 ];
 
 /** These are translated, or concern only the login to MinIO's console. */
-const OF_OPEN_ID =
+const ACCEPTED_OIDC_VARIABLES =
   /^MINIO_IDENTITY_OPENID_(ENABLE|CONFIG_URL|CLIENT_(ID|SECRET)|CLAIM_NAME|SCOPES|REDIRECT_URI(_DYNAMIC)?|DISPLAY_NAME|COMMENT)$/;
 
 const OF_AUDIT_TARGET =
@@ -185,8 +185,8 @@ function* brokenPromises(minio: MinioVariables): Iterable<string> {
     yield "MINIO_STORAGE_CLASS_STANDARD: cask stores whole replicas (CASK_REPLICATION), without parity";
   }
   for (const name of minio.unread()) {
-    const why = PROMISES.find(({ names }) => names.test(name))?.why;
-    if (why !== undefined && !OF_OPEN_ID.test(name) && !minio.isOff(name) && !isSwitchedOff(minio, name))
+    const why = UNSUPPORTED_VARIABLES.find(({ names }) => names.test(name))?.why;
+    if (why !== undefined && !ACCEPTED_OIDC_VARIABLES.test(name) && !minio.isOff(name) && !isSwitchedOff(minio, name))
       yield `${name}: ${why}`;
   }
 }
@@ -212,7 +212,7 @@ function adminKey({ env, minio, warn }: TranslationInput): string | undefined {
     if (needsQuotes && name.includes('"')) throw cannotStart(`${ofName}: expected a name without double quotes`);
     if (Buffer.byteLength(secret) < SECRET_MIN_CHARS)
       throw cannotStart(`${ofSecret}: expected at least ${SECRET_MIN_CHARS} characters`);
-    // It stays, because clients may use it and cluster secrets are derived from it.
+    // The password is not trimmed, because clients may use it as it is, and cluster secrets are derived from it.
     if (secret !== secret.trim()) warn(`${ofSecret} begins or ends with white space, which MinIO drops and cask keeps`);
     return needsQuotes ? `"${name}":${secret}` : `${name}:${secret}`;
   }
@@ -250,7 +250,7 @@ function certsFolder({ env, flags, minio }: TranslationInput) {
   return { isRequired, named, folder };
 }
 
-/** MinIO creates this folder, so it is often empty. */
+/** Returns MinIO's `CAs` folder if it has certificates. MinIO creates the folder itself, so it is often empty. */
 function authoritiesFolder(start: TranslationInput): string | undefined {
   const folder = path.join(certsFolder(start).folder, "CAs");
   try {

@@ -9,10 +9,9 @@ import {
   versionIdOf,
 } from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { time, utcText } from "../time.ts";
-
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 export const VERSION_ACTIONS = ["hold", "release", "retention", "delete-version"] as const;
 export type VersionAction = (typeof VERSION_ACTIONS)[number];

@@ -13,7 +13,7 @@ export async function lossBy(
   const { bytes } = await objects.bucketRequests.describe(bucket);
   const former = objects.buckets.rule(bucket);
   const isHarmless = ttlSeconds
-    ? former.isForAll && ttlSeconds > (former.ttlSeconds ?? ttlSeconds)
+    ? former.coversLegacyObjects && ttlSeconds > (former.ttlSeconds ?? ttlSeconds)
     : bytes <= (maxBytes as number);
   if (isHarmless) return null;
   const untilMs = ttlSeconds ? clock.wallMs() - 1_000 * ttlSeconds : null;

@@ -14,7 +14,8 @@ import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
-import { etagOf, type ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf } from "../../metadata/object-version.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import { checkExpiring } from "../../serving/authorize.ts";
@@ -52,8 +53,6 @@ const NEEDED: Readonly<Record<(typeof OBJECT_ACTIONS)[number], Action>> = {
   retention: "s3:PutObjectRetention",
   "delete-version": "s3:DeleteObjectVersion",
 };
-
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 /** `/files/<bucket>/?details=<name>`: GET shows the object, and POST carries out a form of that page. */
 export async function answerDetails(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {

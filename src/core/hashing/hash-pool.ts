@@ -44,7 +44,7 @@ export class HashPool {
   open(algorithm: string, sizeBytes = 0): RunningHash {
     if (sizeBytes < IN_THREAD_MIN_BYTES) return new LocalHash(algorithm);
     let hash: RunningHash | undefined;
-    // Other memory would have to be copied for the thread.
+    // Use a thread only if the first chunk is pooled, and so in shared memory. Other chunks would have to be copied.
     const chosen = (first?: Uint8Array) =>
       (hash ??= (first && isPooled(first) && this.inThread(algorithm)) || new LocalHash(algorithm));
     return {
@@ -105,7 +105,7 @@ class ThreadHash implements RunningHash {
   }
 
   private async ask<Answer>(call: HashQuestion["call"]): Promise<Answer> {
-    // The thread would begin a new hash, and return a wrong digest.
+    // The thread forgets a hash that has ended. A further call would begin a new one, and return a wrong digest.
     if (this.hasEnded) throw new Error("the hash has ended");
     return (await this.slot.thread.ask({ id: this.id, algorithm: this.algorithm, call })) as Answer;
   }

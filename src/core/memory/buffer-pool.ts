@@ -71,7 +71,7 @@ function endUse(loan: Loan): void {
   loan.pool.free.push(loan.memory);
 }
 
-/** Reusable buffers in shared memory, which the garbage collector does not count: so limited. */
+/** Reusable buffers in shared memory. Their number is limited, because the garbage collector does not count it. */
 export class BufferPool {
   /** Set by tests: code that reads a buffer after its release then gets wrong bytes at once. */
   static erasesReleased = false;

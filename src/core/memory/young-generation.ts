@@ -1,9 +1,9 @@
 import { setFlagsFromString } from "node:v8";
 
-/** From so many files on, their objects cost more than the buffers of transfers. */
+/** After this many files, collecting their JavaScript objects costs more than freeing buffers early saves. */
 const MANY_FILES_COUNT = 200;
 
-/** V8 frees the buffers of a transfer when the young generation is full. At its first size, that is early. */
+/** V8 frees unused transfer buffers when its young generation is full, so a small one frees them sooner. */
 export function keepYoungGenerationSmall(): void {
   setFlagsFromString("--semi-space-growth-factor=1");
 }

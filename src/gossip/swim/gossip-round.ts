@@ -34,13 +34,15 @@ export class GossipRound {
       (member.shown.state === "alive" ||
         member.shown.state === "suspect" ||
         (member.shown.state === "dead" && nowMs - member.shown.stateSinceMs <= profile.gossipToTheDeadMs));
-    const toldSome = [...this.nextOnes(profile.gossipNodesCount, listens)].filter((member) => outbox.sendNews(member));
+    const recipients = [...this.nextRecipients(profile.gossipNodesCount, listens)].filter((member) =>
+      outbox.sendNews(member),
+    );
     // Nobody is left to inform: a node that joins later gets the full state anyway.
-    if (toldSome.length === 0) queue.clear();
+    if (recipients.length === 0) queue.clear();
   }
 
   /** Takes members in turn. memberlist draws them at random, which can miss one of a few. */
-  private nextOnes(count: number, eligible: (member: Member) => boolean): Set<Member> {
+  private nextRecipients(count: number, eligible: (member: Member) => boolean): Set<Member> {
     const chosen = new Set<Member>();
     for (let rounds = 0; rounds < 2 && chosen.size < count; rounds++) {
       if (rounds > 0) this.round.again();

@@ -31,7 +31,7 @@ export class ByteQueue {
     return this.bytes.subarray(this.start, this.end);
   }
 
-  /** Removes up to `bytes` bytes and returns them as such a view. */
+  /** Removes up to `bytes` bytes, and returns them as a view that is valid until the next call of `append`. */
   take(bytes: number): Buffer {
     const view = this.bytes.subarray(this.start, this.start + bytes);
     this.start += bytes;

@@ -14,12 +14,12 @@ export type Encryption = "true" | "accept" | "false";
 export class EncryptionMode {
   readonly keyring: Keyring | null;
   /** True if nodes without the key must get no response at all. */
-  readonly isSecret: boolean;
+  readonly isRequired: boolean;
   private readonly secureEndpoints = new Set<string>();
 
   constructor(encryption: Encryption, secrets: readonly string[]) {
     this.keyring = encryption === "false" ? null : new Keyring(secrets.map(deriveGossipKey));
-    this.isSecret = encryption === "true";
+    this.isRequired = encryption === "true";
   }
 
   renew(secrets: readonly string[]): void {
@@ -34,13 +34,13 @@ export class EncryptionMode {
       this.answered(from, this.keyring);
       return messages;
     } catch (error) {
-      if (!(error instanceof Refused) || this.isSecret || !this.keyring) throw error;
+      if (!(error instanceof Refused) || this.isRequired || !this.keyring) throw error;
       return decodePacket(null, bytes, onRefusedPart);
     }
   }
 
   to(endpoint: Endpoint): Keyring | null {
-    return this.isSecret || this.secureEndpoints.has(formatEndpoint(endpoint)) ? this.keyring : null;
+    return this.isRequired || this.secureEndpoints.has(formatEndpoint(endpoint)) ? this.keyring : null;
   }
 
   /** The modes to try: a member that requires encryption closes connections in clear. */
@@ -51,12 +51,12 @@ export class EncryptionMode {
 
   /** Must be called when the endpoint has sent something that this keyring decrypted. */
   answered(endpoint: Endpoint, keyring: Keyring | null): void {
-    if (keyring && !this.isSecret && this.secureEndpoints.size < MEMBERS_MAX_COUNT)
+    if (keyring && !this.isRequired && this.secureEndpoints.size < MEMBERS_MAX_COUNT)
       this.secureEndpoints.add(formatEndpoint(endpoint));
   }
 
   /** The mode of an incoming connection, which its first byte shows. */
   ofStream(firstByte: number): Keyring | null {
-    return this.isSecret || firstByte === MESSAGE_TYPE.encrypt ? this.keyring : null;
+    return this.isRequired || firstByte === MESSAGE_TYPE.encrypt ? this.keyring : null;
   }
 }

@@ -166,7 +166,7 @@ function* takeBytes(queue: ByteQueue, count: number): Parse<Buffer> {
   return queue.take(count);
 }
 
-/** Returns one MessagePack value, as such a view. */
+/** Returns one MessagePack value, as a view that is valid until the next yield. */
 function* takeValue(queue: ByteQueue, maxBytes = STREAM_VALUE_MAX_BYTES): Parse<Buffer> {
   const scanner = new MsgpackScanner(maxBytes);
   for (;;) {

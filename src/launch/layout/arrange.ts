@@ -116,7 +116,7 @@ function slotsKnownToCluster({ members, drives, address }: LayoutInput, recorded
     // The nodes of a lone server may get other ports at each start.
     return store !== "" && (folder || address === "") ? { node: uuid, path: folder ?? "", mountDepth } : [];
   });
-  // These may still be unmounted drives of this machine.
+  // Recorded drives that were not found may only be unmounted, so their folders keep a slot.
   const absent = recorded?.drives.filter((slot) => !drives.some(({ node }) => node === slot.node)) ?? [];
   const named = absent.filter((slot) => drives.some(({ folder }) => folder === slot.path));
   return [...known, ...named.map((slot) => ({ ...slot, node: null }))];

@@ -206,10 +206,11 @@ export class MachineLayout {
         log.warn({}, `${folder} has a cluster secret but no data, and starts empty. ${advice}`);
       }
       await mkdir(stateFolder, { recursive: true });
-      // Before the record: a node that knows these members can never found another cluster with other empty nodes.
+      // Save the members before the layout record. A node that knows them can never found another cluster with other
+      // empty nodes.
       if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);
     }
-    // Before the record, which is about to lose the former address.
+    // Save the node's former address first, because the new layout record overwrites it.
     const ownUrl = this.lastUrlOf(drive);
     if (drive.known && ownUrl !== drive.known.ownUrl)
       await new KnownMembers(stateFolder).save({ ...drive.known, ownUrl });

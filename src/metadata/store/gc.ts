@@ -117,14 +117,14 @@ export function ended(
   ];
 }
 
-/** Returns the versions without their own expiry that were modified by `untilMs`. `isForAll`: see `Rule`. */
+/** Returns the versions without their own expiry that were modified by `untilMs`. `coversLegacyObjects`: see `Rule`. */
 export function expired(
   db: SqliteFile,
   bucket: string,
-  { untilMs, isForAll }: { readonly untilMs: number; readonly isForAll: boolean },
+  { untilMs, coversLegacyObjects }: { readonly untilMs: number; readonly coversLegacyObjects: boolean },
   limit: number,
 ): string[] {
-  const isIncluded = isForAll ? "TRUE" : `${PUBLISHED_MS} IS NOT NULL`;
+  const isIncluded = coversLegacyObjects ? "TRUE" : `${PUBLISHED_MS} IS NOT NULL`;
   const sql = `SELECT * FROM versions WHERE ${FOLLOWS_RULE} AND bucket = ? AND ${MODIFIED} <= ? AND ${isIncluded}
     ORDER BY ${MODIFIED}`;
   // The time in the id confirms the age, except after a restore or clock skew.

@@ -44,7 +44,8 @@ export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
   const other = columnsOf(theirs);
   const row = rowOf(db, id);
   if (row?.state === GONE && kindOfSize(row.size) !== "abortedUpload") return false;
-  // Only a version that was published has a checksum.
+  // The peer's row is live, but the local one is not. That counts as damage only if the peer's row has a valid
+  // checksum, which proves that the version was published.
   if (row && STATES[row.state] !== "live") return hasChecksum(details) && isIntact(other);
   const isSame = Object.entries(other).every(([column, value]) => row?.[column as keyof CheckedColumns] === value);
   const index =

@@ -134,9 +134,13 @@ export class GarbageCollector {
     if (ended.length > 0) await metastore.write("endAll", ended);
     let count = ended.length;
     for (const bucket of buckets.list()) {
-      const { ttlSeconds, isForAll } = buckets.rule(bucket);
+      const { ttlSeconds, coversLegacyObjects } = buckets.rule(bucket);
       if (ttlSeconds === null) continue;
-      const ids = metastore.table.expired(bucket, { untilMs: nowMs - 1_000 * ttlSeconds, isForAll }, BATCH_COUNT);
+      const ids = metastore.table.expired(
+        bucket,
+        { untilMs: nowMs - 1_000 * ttlSeconds, coversLegacyObjects },
+        BATCH_COUNT,
+      );
       await metastore.endObjects(ids);
       count += ids.length;
     }

@@ -36,7 +36,7 @@ export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "c
 export class SpaceReclaimer {
   private readonly options: SpaceReclaimerOptions;
   private round: Promise<void> | undefined;
-  private compactedMs = Number.NEGATIVE_INFINITY;
+  private compactionDueMs = Number.NEGATIVE_INFINITY;
   private leftoversDueMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -72,7 +72,7 @@ export class SpaceReclaimer {
   private isHopeless(sizeBytes: number): boolean {
     const { metastore, buckets, writes, clock } = this.options;
     const lackingBytes = writes.lackingBytes(sizeBytes) - Math.max(writes.soonFreeBytes, writes.lackingBytes(0));
-    if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactedMs) return false;
+    if (lackingBytes <= MIB || this.round || clock.nowMs() < this.compactionDueMs) return false;
     const untilMs = (metastore.clock.certainMs() ?? 0) - KEPT_MIN_MS;
     return !metastore.table.mayFree(lackingBytes, untilMs, [...buckets.ownKeepMs().keys()]);
   }
@@ -98,8 +98,8 @@ export class SpaceReclaimer {
     const { writes, clock } = this.options;
     const sizeBytes = this.wantedBytes(uploadBytes) - writes.soonFreeBytes;
     // Compaction may free enough, also of what the last round has removed.
-    if (sizeBytes <= 0 || clock.nowMs() < this.compactedMs) await clock.sleep(PAUSE_MS);
-    else if (await this.removeOldest(sizeBytes)) this.compactedMs = clock.nowMs() + COMPACTION_MS;
+    if (sizeBytes <= 0 || clock.nowMs() < this.compactionDueMs) await clock.sleep(PAUSE_MS);
+    else if (await this.removeOldest(sizeBytes)) this.compactionDueMs = clock.nowMs() + COMPACTION_MS;
     else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
   }
 

@@ -10,6 +10,7 @@ import {
   type Version,
   versionIdOf,
 } from "../../metadata/object-version.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -18,8 +19,6 @@ import { checkElements, malformed } from "../xml.ts";
 
 export const VERSION_ID = "x-amz-version-id";
 export const DELETE_MARKER = "x-amz-delete-marker";
-
-type ObjectLocation = Pick<ObjectVersion, "bucket" | "name">;
 
 export const putVersioning: Answer = async (exchange) => {
   await configure(exchange, { versioning: versioningIn(await bodyXml(exchange, "VersioningConfiguration")) });

@@ -16,7 +16,7 @@ import type { KnownKeys } from "../inventory.ts";
 import { inMemory } from "../memory.ts";
 import { BlobIndex } from "../segments/blob-index.ts";
 import { type Compacted, Compaction } from "../segments/compaction.ts";
-import { type RecordLocation, seenAt } from "../segments/record-format.ts";
+import { generationOfRecord, type RecordLocation } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
@@ -138,7 +138,7 @@ export class DiskBackend implements Backend {
   async stat(key: Key): Promise<Stat | null> {
     const place = this.segments.find(key);
     return this.track(async () =>
-      place ? { sizeBytes: place.sizeBytes, generation: seenAt(place) } : this.disk.stat(key),
+      place ? { sizeBytes: place.sizeBytes, generation: generationOfRecord(place) } : this.disk.stat(key),
     );
   }
 
@@ -146,7 +146,7 @@ export class DiskBackend implements Backend {
     return this.change(key, async () => {
       const place = this.segments.find(key);
       if (!place) return this.removeFile(key, () => this.disk.delete(key, generation));
-      if (seenAt(place) !== generation) return false;
+      if (generationOfRecord(place) !== generation) return false;
       await this.disk.ballast.spendOn(() => this.segments.delete(key, place));
       return true;
     });
@@ -156,7 +156,7 @@ export class DiskBackend implements Backend {
     return this.change(key, async () => {
       const place = this.segments.find(key);
       if (!place) return this.removeFile(key, () => this.disk.quarantine(key, generation));
-      if (seenAt(place) !== generation) return false;
+      if (generationOfRecord(place) !== generation) return false;
       await this.disk.quarantineBytes(key, await this.readable(key, place));
       await this.segments.delete(key, place);
       return true;
@@ -325,12 +325,12 @@ export class DiskBackend implements Backend {
   ): Promise<WholeReplica> {
     const movedTo = () => {
       const now = this.segments.find(key);
-      return now && attempts > 1 && seenAt(now) !== seenAt(place) ? now : null;
+      return now && attempts > 1 && generationOfRecord(now) !== generationOfRecord(place) ? now : null;
     };
     try {
       const { bytes, isIntact } = await this.segments.read(key, place, how);
       const isLost = !isIntact && keyOfBytes(bytes) === key && !(await this.rewrite(key, place));
-      return { bytes, generation: isLost ? LOST_AT_RESTART : seenAt(place) };
+      return { bytes, generation: isLost ? LOST_AT_RESTART : generationOfRecord(place) };
     } catch (error) {
       const now = movedTo();
       if (now) return this.read(key, now, how, attempts - 1);

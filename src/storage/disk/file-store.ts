@@ -109,18 +109,18 @@ export class FileStore {
 
   /** Puts bytes into quarantine that were not a file. */
   quarantineBytes(key: Key, bytes: Uint8Array): Promise<void> {
-    return this.writeApart(bytes, `moving a replica of ${key} to quarantine`, async (staged) => {
+    return this.withStagedBytes(bytes, `moving a replica of ${key} to quarantine`, async (staged) => {
       await this.quarantined.take(key, await staged.toDurableFile());
       staged.moved();
     });
   }
 
   probe(): Promise<void> {
-    return this.writeApart(Buffer.from("probe"), "writing a test file", (staged) => staged.toDurableFile());
+    return this.withStagedBytes(Buffer.from("probe"), "writing a test file", (staged) => staged.toDurableFile());
   }
 
   /** The file is deleted afterwards, unless `use` has moved it. */
-  private async writeApart(bytes: Uint8Array, doing: string, use: (staged: StagedBytes) => Promise<unknown>) {
+  private async withStagedBytes(bytes: Uint8Array, doing: string, use: (staged: StagedBytes) => Promise<unknown>) {
     const stage = await this.staging.begin(async (_key, staged) => {
       await use(staged);
       return "stored";

@@ -90,7 +90,7 @@ async function makeFolder(files: FileSystem, folder: string): Promise<void> {
   }
 }
 
-/** This process holds the lock, so their process is dead. */
+/** Deletes staged uploads. This process holds the folder's lock, so the one that wrote them has ended. */
 async function removeLeftovers(files: FileSystem, layout: Layout): Promise<void> {
   for (const entry of await files.readdir(layout.stage, { withFileTypes: true })) {
     if (!entry.isDirectory()) await files.unlink(layout.staged(entry.name));

@@ -7,7 +7,7 @@ import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
 export class DirectFiles {
   private readonly files: FileSystem;
   /** False once the filesystem has rejected O_DIRECT. */
-  private areHad = constants.O_DIRECT !== undefined;
+  private isSupported = constants.O_DIRECT !== undefined;
 
   constructor(files: FileSystem) {
     this.files = files;
@@ -16,7 +16,7 @@ export class DirectFiles {
   /** Returns null if not possible. Does not sync. */
   async create(path: string, bytes: Uint8Array): Promise<FileHandle | null> {
     const blocks = paddedForDirectIo(bytes);
-    if (!this.areHad || bytes.length === 0 || !blocks) return null;
+    if (!this.isSupported || bytes.length === 0 || !blocks) return null;
     let handle: FileHandle | undefined;
     try {
       handle = await this.files.open(
@@ -30,7 +30,7 @@ export class DirectFiles {
     } catch (error) {
       await handle?.close();
       if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
-      this.areHad = false;
+      this.isSupported = false;
       await removeIfThere(this.files, path); // Linux creates the file even if it then rejects the flag
       return null;
     }

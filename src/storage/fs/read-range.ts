@@ -10,7 +10,7 @@ import { storageFailure } from "./storage-error.ts";
 /** Reusable buffers for blobs that are read whole. Further readers allocate their own. */
 export const READ_WHOLE_BUFFERS_MAX_COUNT = 32;
 
-/** Reusable buffers of that size. */
+/** Limits each of the two pools for streamed reads: that for first chunks, and that for large ones. */
 const READ_LARGE_BUFFERS_MAX_COUNT = 48;
 
 /** Shared by all readers: the memory is always overwritten before it is returned. */
@@ -49,7 +49,7 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
       try {
         const bytes = await chunk.bytes;
         at += chunk.sizeBytes;
-        // Among many readers, each needs one large buffer more than anybody needs a second.
+        // Read ahead only while half of the budget is free, so that other readers still get their first large buffer.
         const isRoomy = 2 * options.readBudget.freeBytes >= options.readBudget.maxBytes;
         if (chunk.isLarge && at <= end && isRoomy) ahead = beginLarge(options, at);
         yield bytes;

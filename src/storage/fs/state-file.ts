@@ -81,12 +81,12 @@ export class StateFile {
   }
 }
 
-/** Such a file is refused, not replaced by an older copy. */
+/** Whether a later release wrote the file. It is then refused, rather than replaced by an older copy. */
 function isLater({ format }: { format?: unknown }): boolean {
   return Number(format) > FORMAT;
 }
 
-/** The first element of a list, or a field of an object. */
+/** Adds the format version, as the first element of a list or as a field of an object. */
 function withFormat(value: object): object {
   return Array.isArray(value) ? [`format ${FORMAT}`, ...value] : { format: FORMAT, ...value };
 }

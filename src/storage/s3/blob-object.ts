@@ -16,7 +16,7 @@ export interface S3ReplicaOptions {
   readonly clock: Clock;
 }
 
-/** One more interruption is tolerated for each of these. */
+/** A download gets one more retry for each multiple of this in the blob's size. */
 const BYTES_PER_RETRY = 64 * 1024 * 1024;
 
 /** Serves the first reader from the first request, and continues interrupted bodies. */

@@ -152,6 +152,6 @@ function encode(
 }
 
 /** Unique, because ids of segments are never reused and records never overwritten. */
-export function seenAt({ segment, offset }: RecordTarget): Generation {
+export function generationOfRecord({ segment, offset }: RecordTarget): Generation {
   return `segment-${segment}-${offset}` as Generation;
 }

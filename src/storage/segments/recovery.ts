@@ -67,7 +67,7 @@ class SegmentLoading {
     const { present, gone } = await folder.list();
     const checkpoint = await readCheckpoint(files, folder.checkpoint);
     for (const segment of checkpoint?.segments ?? []) this.checkpointed.set(segment.id, segment);
-    this.missNone(new Set([...present, ...gone]));
+    this.detectLostSegments(new Set([...present, ...gone]));
     const sizes = new Map<number, number>();
     for (const id of present) await this.meet(id, sizes);
     const withoutSegment = checkpoint ? await this.take(checkpoint, sizes, new Set(gone)) : 0;
@@ -88,7 +88,7 @@ class SegmentLoading {
   }
 
   /** Ids are consecutive, and compaction leaves a marker: a gap means a lost segment. */
-  private missNone(known: ReadonlySet<number>): void {
+  private detectLostSegments(known: ReadonlySet<number>): void {
     const first = Math.max(0, ...this.checkpointed.keys()) + 1;
     const last = Math.max(this.options.lastSegment, ...known);
     // No entry of the checkpoint would reveal the loss of a segment that had no blobs yet.

@@ -78,7 +78,7 @@ test("does not date an object by the id of an upload that failed", async () => {
 
 test("an object expires at its millisecond, and an older release's TTL spares older objects", () => {
   const expiry = new Expiry(
-    { rule: () => ({ ttlSeconds: 2, isForAll: false }), history: () => ({}) },
+    { rule: () => ({ ttlSeconds: 2, coversLegacyObjects: false }), history: () => ({}) },
     { certainMs: () => 2_005 },
   );
   const files: Partial<StoredDetails>[] = [

@@ -316,7 +316,7 @@ describe("a step of the removal", () => {
           list: () => ["docs"],
           retainAll: async () => undefined,
           ownKeepMs: () => new Map(),
-          rule: () => ({ ttlSeconds: 2, isForAll: true }),
+          rule: () => ({ ttlSeconds: 2, coversLegacyObjects: true }),
           settings: () => ({ maxBytes: 9 }),
         },
         replicator: { ...replicatorStub(steps), nodesWith: ({ a = 0 }) => (a > 1 ? [] : others) },
@@ -330,7 +330,7 @@ describe("a step of the removal", () => {
     const { steps, table, step } = setUp();
     await step();
     expect(table.ended.mock.lastCall).toEqual([NOW_MS, NOW_MS - DAY_MS, 200, expect.any(Function)]);
-    expect(table.expired.mock.lastCall).toEqual(["docs", { untilMs: NOW_MS - 2_000, isForAll: true }, 200]);
+    expect(table.expired.mock.lastCall).toEqual(["docs", { untilMs: NOW_MS - 2_000, coversLegacyObjects: true }, 200]);
     expect(steps.args).toMatchObject({
       correctPast: ["all"],
       endAll: [["old"]],
