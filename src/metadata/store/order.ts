@@ -1,3 +1,5 @@
+/** The order of an object's versions, defined in TypeScript and in SQL. A property test checks that the two agree. */
+
 import type { Order, Version } from "../object-version.ts";
 
 /** A version id begins with its time in milliseconds, in this many hexadecimal digits. */

@@ -1,3 +1,8 @@
+/**
+ * Up to version 0.5, an UploadPartCopy could write its footer into memory from which other requests were reading the
+ * same source. A copy that was hashed after that matches all of its own hashes, so the footer is the only evidence.
+ */
+
 import { timeOfId } from "../../metadata/store/order.ts";
 
 /** Follows the id in the footer of a part. Only a part can end, and so have its footer, in the middle of its source. */

@@ -1,3 +1,5 @@
+/** Computes the current version of an object in a versioned bucket. */
+
 import { isProtected, type Version } from "../../object-version.ts";
 import { isIntact } from "../checksum.ts";
 import { decodeVersion, detailsOf, isMarkerRow, isObjectSize } from "../codec.ts";
