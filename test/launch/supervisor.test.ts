@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { silentLogger } from "../../src/core/log.ts";
 import { Supervisor } from "../../src/launch/supervisor.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { until } from "../support/processes/processes.ts";
 
 const REPORTS_WHEN_ASKED = `
   const report = () => process.send({ kind: "report" });
@@ -14,10 +15,8 @@ async function supervised(count: number) {
   const nodes = Array.from({ length: count }, () => ({ folder: "drive", command }));
   const supervisor = new Supervisor(nodes, { clock, log: silentLogger(), restarts: true });
   const exitCode = supervisor.run();
-  await clock.advance(0);
-  const processes = supervisor.children.map((child) => child.process!);
-  await Promise.all(processes.map((each) => once(each, "message")));
-  return { clock, supervisor, exitCode, first: processes[0]! };
+  await until("all nodes have reported", async () => supervisor.children.every(({ report }) => report));
+  return { clock, supervisor, exitCode, first: supervisor.children[0]!.process! };
 }
 
 test("replaces a node that has not reported for a minute", async () => {
