@@ -36,6 +36,26 @@ export const STAGED = {
     },
   ],
 
+  "a conditional write hides no earlier upload that is acknowledged after it was decided": [
+    3,
+    2,
+    async ({ world, links, wait, until, put, putIf, get, expect }) => {
+      let arrivesMs = 0;
+      world.afterWrite = (_host, call) => {
+        if (call !== "publish" || arrivesMs > 0) return;
+        arrivesMs = world.time.nowMs + 1_500;
+        links((from, to, method) => (method !== "gossip" && [from, to].includes("3") ? arrivesMs : undefined));
+      };
+      const upload = await put(3, "a", "v1", 0);
+      await until(() => arrivesMs > 0);
+      await wait(50);
+      const conditional = await putIf(1, "a", ["absent", "v2"]);
+      await wait(4_000);
+      expect(upload.answer === "done" && conditional.answer === "done", "one of the writes is not acknowledged");
+      await get(1, "a");
+    },
+  ],
+
   "a lease ends earlier for a slow clock than for the fast one that gave it": [
     3,
     2,
