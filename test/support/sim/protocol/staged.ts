@@ -161,7 +161,7 @@ export const STAGED = {
     3,
     2,
     async ({ world, links, put, get, wait }) => {
-      const untilMs = world.time.nowMs + 2_400;
+      const untilMs = world.time.nowMs + 1_500;
       const late = (a: string, isAnswer: boolean) => (a === "3" && isAnswer ? untilMs : undefined);
       links((a, _b, _method, isAnswer) => late(a, isAnswer));
       await wait(700);
