@@ -38,9 +38,7 @@ export class LookupCache {
     if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
-    // The cache keeps a copy. If the decoded object itself lived long, V8 would allocate all decoded objects in its old
-    // generation, including the short-lived ones of listings.
-    const version = { ...found };
+    const version = copyOf(found);
     this.versions.set(id, { version, writes });
     return version;
   }
@@ -48,4 +46,15 @@ export class LookupCache {
   clear(): void {
     this.versions.clear();
   }
+}
+
+/**
+ * The cache keeps a copy of each object that the codec has built. If those objects themselves lived long, V8 would allocate
+ * all of their kind in its old generation, including the short-lived ones of listings.
+ */
+function copyOf(version: ObjectVersion): ObjectVersion {
+  const { publication } = version;
+  const order = { ...publication.order };
+  const clockReadingsMs = publication.clockReadingsMs.slice();
+  return { ...version, publication: { ...publication, order, clockReadingsMs } };
 }
