@@ -42,6 +42,7 @@ function impliedValue(name: string, headers: S3Request["headers"]): string {
 }
 
 function canonicalQuery(parameters: S3Request["parameters"], keepsOrder: boolean): string {
+  if (parameters.length === 0) return "";
   const pairs = parameters.filter(([name]) => name !== "X-Amz-Signature").map((pair) => pair.map(encoded));
   pairs.sort(([nameA = "", valueA = ""], [nameB = "", valueB = ""]) => {
     if (nameA !== nameB) return nameA < nameB ? -1 : 1;

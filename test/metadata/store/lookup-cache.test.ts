@@ -3,10 +3,14 @@ import { LookupCache } from "../../../src/metadata/store/writer/lookup-cache.ts"
 import type { TableCall } from "../../../src/metadata/store/writer/thread.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
+const publication = { order: {}, clockReadingsMs: [] };
+
 function setUp() {
   const recent = new LookupCache();
   let reads = 0;
-  const table = { find: () => ({ id: String(++reads), details: { parts: [] } }) as unknown as ObjectVersion };
+  const table = {
+    find: () => ({ id: String(++reads), publication, details: { parts: [] } }) as unknown as ObjectVersion,
+  };
   return { recent, find: (bucket = "docs", name = "a") => recent.find(table, bucket, name)?.id };
 }
 
@@ -38,7 +42,7 @@ test.each([
 ])("remembers objects with %i parts up to a number of %i", (parts, count) => {
   const recent = new LookupCache();
   const details = { parts: Array(parts) };
-  const find = (name: number) => recent.find({ find: () => stub({ details }) }, "docs", `${name}`);
+  const find = (name: number) => recent.find({ find: () => stub({ details, publication }) }, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
   expect(find(1) === second).toBe(true);
   expect(find(0) === first).toBe(false);
