@@ -99,6 +99,14 @@ export const SETTINGS_TABLE = {
     ifCorrupt: "private",
     byDefault: "private",
   }),
+  /** The bucket policy. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
+  policy: withDefault({
+    record: POLICY_PREFIX,
+    schema: v.nullable(text),
+    storedShape: v.nullable(text),
+    ifCorrupt: null,
+    byDefault: null,
+  }),
   /** Everybody may read the objects under these prefixes. */
   publicPrefixes: withDefault({
     record: POLICY_PREFIX,
@@ -114,14 +122,6 @@ export const SETTINGS_TABLE = {
     storedShape: v.array(text),
     ifCorrupt: undefined,
     ifNotInBackup: "keep",
-  }),
-  /** The bucket policy. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
-  policy: withDefault({
-    record: POLICY_PREFIX,
-    schema: v.nullable(text),
-    storedShape: v.nullable(text),
-    ifCorrupt: null,
-    byDefault: null,
   }),
   tags: withDefault({
     record: "bucket-tags/",
