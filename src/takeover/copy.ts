@@ -98,7 +98,9 @@ export class Copy {
     const { object, position } = version;
     if (!object) {
       await restoreMarker({ bucket, name }, position, objects);
-      return this.node.sidecars.add(objects.history.restored.finished(position.id));
+      const marker = this.node.metastore.table.version(position.id);
+      if (marker?.kind !== "deleteMarker") throw new Error(`the delete marker of ${bucket}/${name} was not stored`);
+      return this.node.sidecars.add(marker);
     }
     const requested = version.isEncrypted ? ("master" as const) : undefined;
     const options = {
