@@ -39,7 +39,7 @@ export interface NodesOptions {
 export interface NodeRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Creates the request body anew for each attempt. */
+  /** Creates a new request body for each attempt. */
   readonly body?: () => Blob | AsyncIterable<Uint8Array>;
   /** Why the last body could not be read, if it could not. */
   readonly readError?: () => CaskError | null;

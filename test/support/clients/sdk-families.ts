@@ -153,5 +153,5 @@ async function checkSamtools(run: ClientRun): Promise<string> {
   await sendSigned(s3[0], { method: "PUT", path: "/genomes" }, { name: key, secret });
   await samtools(s3[1], "sort", "-o", "s3+http://genomes/sorted.bam", "reads.sam");
   mustEqual(await samtools(s3[2], "view", "s3+http://genomes/sorted.bam"), read);
-  return "upload in parts, read";
+  return "multipart upload, read";
 }
