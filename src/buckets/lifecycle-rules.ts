@@ -99,8 +99,10 @@ export function endOfUpload(rules: readonly LifecycleRule[], upload: MultipartUp
 /** The time to live that clients of `/files/` see. It may come from the only rule, if that lets all objects expire. */
 export function effectiveTtl(settings: { ttlSeconds: number | null; lifecycle?: Lifecycle | undefined }) {
   const [rule, ...others] = settings.lifecycle?.rules ?? [];
-  const isForAll = rule !== undefined && isForAllObjects(rule);
-  return settings.ttlSeconds ?? (isForAll && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null);
+  const coversAllObjects = rule !== undefined && isForAllObjects(rule);
+  return (
+    settings.ttlSeconds ?? (coversAllObjects && others.length === 0 && rule.days ? (rule.days * DAY_MS) / 1_000 : null)
+  );
 }
 
 export function isForAllObjects({ isEnabled, prefix, tags, aboveBytes, belowBytes }: LifecycleRule): boolean {

@@ -7,14 +7,14 @@ type Share = ShownPlacement["moves"];
 
 /** Shows what each node has, and what the next placement table would change. */
 export function placementPage({ placement, id, nodes, zones, moves }: ShownPlacement): Html {
-  const hasZones = zones.some(({ zone }) => zone !== null);
+  const showsZones = zones.some(({ zone }) => zone !== null);
   const rows = nodes.map(
     ({
       uuid,
       zone,
       now,
       next,
-    }) => html`<tr><th scope="row">${uuid}</th>${hasZones && html`<td data-label="Zone">${zone ?? "none"}</td>`}
+    }) => html`<tr><th scope="row">${uuid}</th>${showsZones && html`<td data-label="Zone">${zone ?? "none"}</td>`}
 <td class="number" data-label="Now">${shown(now)}</td><td class="number" data-label="Next">${shown(next)}</td></tr>`,
   );
   const tableName = id === null ? "the ring until there is a table" : `table ${id}`;
@@ -25,7 +25,7 @@ export function placementPage({ placement, id, nodes, zones, moves }: ShownPlace
 <p>${basis}
 Blob hashes are divided into partitions. Bytes are estimated from the replicas of this node.</p>
 <section>
-<table class="cards"><thead><tr><th>Node</th>${hasZones && html`<th>Zone</th>`}${shareHeaders}</tr></thead>
+<table class="cards"><thead><tr><th>Node</th>${showsZones && html`<th>Zone</th>`}${shareHeaders}</tr></thead>
 <tbody>${rows}</tbody></table>
 <p>The next table moves ${shown(moves)}.</p>
 ${placement === "table" && html`<form method="post"><button formaction="${pathTo("placement")}">Make the next table now</button></form>`}

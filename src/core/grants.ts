@@ -64,8 +64,8 @@ export function rightsFrom(grants: readonly Grant[]): Rights {
   if (right === "add" || grants.some((grant) => grant.prefix !== "" || grant.right !== right)) {
     return { right: "read", buckets: [], grants };
   }
-  const isForAll = grants.length === 1 && grants[0]?.bucket === null;
-  return { right, buckets: isForAll ? null : grants.map(({ bucket }) => bucket ?? "*") };
+  const coversAllBuckets = grants.length === 1 && grants[0]?.bucket === null;
+  return { right, buckets: coversAllBuckets ? null : grants.map(({ bucket }) => bucket ?? "*") };
 }
 
 /** For lists of keys: each right, and where it applies. */

@@ -53,12 +53,12 @@ export class KeySelector {
   }
 
   /** Whether any node has CASK_ENCRYPT_ALL. */
-  get isForAll(): boolean {
+  get clusterEncryptsAll(): boolean {
     return this.options.encryptsAll === true || this.flags().has(ENCRYPT_ALL_ROW);
   }
 
   isRequired(bucket: string): boolean {
-    return !isInternal({ bucket }) && (this.options.buckets.encrypts(bucket) || this.isForAll);
+    return !isInternal({ bucket }) && (this.options.buckets.encrypts(bucket) || this.clusterEncryptsAll);
   }
 
   /** Throws DONT_KNOW if the bucket requires encryption, for an upload that began without it. */
@@ -175,9 +175,9 @@ export class KeySelector {
     const rows = this.flags();
     const own = [...keyring.ids, ...(this.wantsCustomerKeys ? [CUSTOMER_KEY] : [])];
     const shared = own.filter((id) => reports.every((report) => hasKey(report, id))).map((id) => KEY_ROWS + id);
-    const isForAll = encryptsAll || reports.some((report) => report?.isForAll);
+    const anyNodeEncryptsAll = encryptsAll || reports.some((report) => report?.isForAll);
     const hasKeyInUse = shared.length > 0 || this.inUse !== undefined;
-    const wanted = isForAll && hasKeyInUse ? [ENCRYPT_ALL_ROW, ...shared] : shared;
+    const wanted = anyNodeEncryptsAll && hasKeyInUse ? [ENCRYPT_ALL_ROW, ...shared] : shared;
     // A node with outdated settings must not use a key again that the others have given up.
     const kept = [CUSTOMER_KEY, ...own, ...metastore.table.keyUses().keys()].map((id) => KEY_ROWS + id);
     if (encryptsAll || !reports.every((report) => report?.isForAll === false)) kept.push(ENCRYPT_ALL_ROW);

@@ -8,7 +8,7 @@ const KEYS_MAX_COUNT = 1_000;
 export const ENCRYPT_ALL_ROW = "encryption-of-all";
 export const ENCRYPT_BUCKET_ROW = "bucket-encryption/";
 
-/** The ids of a node's master keys, and its CASK_ENCRYPT_ALL. */
+/** What a node tells its peers: `keys` has the ids of its master keys, and `isForAll` is its CASK_ENCRYPT_ALL. */
 const REPORT = v.object({ keys: listOf(text, KEYS_MAX_COUNT), isForAll: v.boolean() });
 export type EncryptionReport = Parsed<typeof REPORT>;
 export const parseEncryptionReport = parserOf(REPORT, (field) => `encryption: ${field} is malformed`);

@@ -15,7 +15,7 @@ export async function store(
   res: ServerResponse,
   named?: Key,
 ): Promise<PutResult> {
-  if (context.objects.keySelector.isForAll) {
+  if (context.objects.keySelector.clusterEncryptsAll) {
     throw new CaskError(
       "BAD_REQUEST",
       "a blob by its hash can't be encrypted (CASK_ENCRYPT_ALL): store it in a bucket",

@@ -11,7 +11,7 @@ const RECENT_STEPS = 60 / STEP_SECONDS;
 const STATE_CLASS: Record<MemberStatus["state"], string> = { alive: "good", suspect: "warn", dead: "bad", left: "" };
 
 export function nodesSection({ status, nodes }: DashboardSnapshot): Html {
-  const hasZones = nodes.some(({ zone }) => zone !== null);
+  const showsZones = nodes.some(({ zone }) => zone !== null);
   const zones = [...Map.groupBy(nodes, ({ zone }) => zone ?? "")].sort(([a], [b]) =>
     a.localeCompare(b, "en", { numeric: true }),
   );
@@ -21,7 +21,7 @@ export function nodesSection({ status, nodes }: DashboardSnapshot): Html {
 <h2>Nodes</h2>
 <table class="cards">
 <thead><tr><th>Node</th><th>State</th><th>Disk</th><th class="number">Replicas</th>${trafficHeaders}</tr></thead>
-${zones.map(([zone, own]) => html`<tbody>${hasZones && zoneRow(zone, own)}${own.map((node) => nodeRow(node, status))}</tbody>`)}
+${zones.map(([zone, own]) => html`<tbody>${showsZones && zoneRow(zone, own)}${own.map((node) => nodeRow(node, status))}</tbody>`)}
 </table>
 </section>`;
 }

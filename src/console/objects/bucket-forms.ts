@@ -90,7 +90,7 @@ export async function showSettings(
     s3Origins: context.s3Origins,
     webhooks: context.targets.names,
     hasMasterKey: !objects.keyring.isEmpty,
-    encryptsAll: objects.keySelector.isForAll,
+    encryptsAll: objects.keySelector.clusterEncryptsAll,
     hasEncryptedDisks: context.hasEncryptedDisks,
     ...outcome,
   });

@@ -149,10 +149,10 @@ export class Replicator {
     const { metastore } = this.options;
     // Nodes read settings, access keys and the build cache without a read barrier, so learners must be told.
     const { recordChanges } = metastore;
-    const isForAll = () => (store ? recordChanges !== metastore.recordChanges : quorum !== undefined);
+    const mustReachLearners = () => (store ? recordChanges !== metastore.recordChanges : quorum !== undefined);
     if (quorum === 1) {
       await store?.({ silent: [] });
-      return this.settling.spread(isForAll() ? exchange.everyone : exchange.all);
+      return this.settling.spread(mustReachLearners() ? exchange.everyone : exchange.all);
     }
     if (store) await store(await this.admit(await this.begin({ needs }), quorum));
     else {
@@ -161,7 +161,7 @@ export class Replicator {
       await this.members.saveOwnQuorum();
     }
     const copies = await this.settle(quorum);
-    if (members.learners.length === 0 || !isForAll()) return copies;
+    if (members.learners.length === 0 || !mustReachLearners()) return copies;
     return Math.max(copies, await this.settling.spread(exchange.everyone));
   }
 

@@ -38,11 +38,11 @@ export function pickResigning(members: readonly Applicant[], wanted: readonly st
 
 /** The best node of each zone, then the second best, and so on. With a single zone, each node is its own zone. */
 function layersOf(nodes: readonly Applicant[]): string[][] {
-  const hasZones = new Set(nodes.map(({ zone }) => zone)).size > 1;
+  const hasSeveralZones = new Set(nodes.map(({ zone }) => zone)).size > 1;
   const counts = new Map<string, number>();
   const layers: string[][] = [];
   for (const { uuid, zone } of nodes.toSorted((a, b) => a.rank - b.rank || (a.uuid < b.uuid ? -1 : 1))) {
-    const depth = hasZones && zone ? (counts.get(zone) ?? 0) : 0;
+    const depth = hasSeveralZones && zone ? (counts.get(zone) ?? 0) : 0;
     counts.set(zone, depth + 1);
     layers[depth] = [...(layers[depth] ?? []), uuid];
   }

@@ -44,7 +44,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "settings-to-learners",
     "learners are not told of settings",
-    ["metadata/replication/replicator.ts", "members.learners.length === 0 || !isForAll()", "members"],
+    ["metadata/replication/replicator.ts", "members.learners.length === 0 || !mustReachLearners()", "members"],
   ],
   [
     "announce-once",
