@@ -21,7 +21,7 @@ export interface Mutant {
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
   readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity";
-  /** The test file that must find the defect, if no simulator has the situation. */
+  /** The test file that must find the defect, if the simulators reach the situation rarely or never. */
   readonly test?: string;
 }
 
@@ -352,7 +352,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "row purged early",
     what: "a deleted version is forgotten before all members know of its deletion",
-    seeds: "names",
+    test: "test/metadata/store/table-limits.test.ts",
     edits: [
       {
         file: "src/metadata/store/gc.ts",
@@ -411,8 +411,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "old list not noticed",
-    what: "a node does not notice that an older copy of its list of names was put back",
-    seeds: "names",
+    what: "a node does not notice that an older copy of its metadata database was put back",
+    test: "test/metadata/replication/generation-token.test.ts",
     edits: [
       {
         file: "src/metadata/replication/generation-token.ts",
@@ -447,8 +447,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "deleted name used again",
-    what: "a file that was deleted through Cockatiel's API returns if another client sent it again meanwhile",
-    seeds: "names",
+    what: "an object that was deleted through Cockatiel's API returns if another client sent it again meanwhile",
+    test: "test/metadata/store/unique-keys.test.ts",
     edits: [
       {
         file: "src/metadata/store/changes.ts",
