@@ -32,3 +32,11 @@ test("a client within a trusted network has its own address, unless a header rev
   expect(proxies.clientAddress("10.0.0.7", {})).toBe("10.0.0.7");
   expect(proxies.clientAddress("10.0.0.7", { "x-forwarded-proto": "https" })).toBeUndefined();
 });
+
+test.each([
+  ["10.0.0.7/32", "::ffff:10.0.0.7", undefined],
+  ["2001:db8::7/128", "2001:db8::7", undefined],
+  ["2001:db8::/32", "2001:db8::7", "2001:db8::7"],
+])("with %s trusted, a request from %s without headers has the address %s", (trusted, peer, address) => {
+  expect(new Proxies([trusted], spyLog()).clientAddress(peer, {})).toBe(address);
+});
