@@ -117,7 +117,16 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     ]);
   });
 
-  test("refuses a line that sets nothing", () => {
+  test.each([
+    ["[minio]\nset -a\n; about MINIO_VOLUMES\nMINIO_VOLUMES=/a", "/a"],
+    ['MINIO_VOLUMES="/a\n  /b" # two drives\nMINIO_REGION="here"', "/a\n  /b"],
+  ])("reads %j as version 0.5 did", (text, value) => {
+    const variables = new MinioVariables(withFile(text));
+    expect(variables.get("MINIO_VOLUMES")).toBe(value);
+    expect(variables.asDotenv().get("MINIO_VOLUMES")).toBe(value);
+  });
+
+  test("refuses a line that names a variable but sets nothing", () => {
     expect(() => load(withFile("\nMINIO_KMS_AUTO_ENCRYPTION: on"))).toThrow("line 2: expected NAME=VALUE");
   });
 });

@@ -104,22 +104,47 @@ export class MinioVariables {
 /** The variables whose value may be any text. */
 const CREDENTIAL = /_(PASSWORD|USER|ACCESS_KEY|(?<!KMS_)SECRET_KEY)$|_AUTH_TOKEN/;
 
+const ASSIGNMENT = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s;
+
+/** A line such as `MINIO_KMS_AUTO_ENCRYPTION: on`, which was meant to set a variable. */
+const MALFORMED_ASSIGNMENT = /^[^#;]*MINIO_/;
+
+/** A quoted value may continue on further lines, unless one of them could be an assignment itself. */
+const MULTILINE_VALUE = /^(["'])[^"'\n]*\n[^"'=]*\1/;
+
 /**
- * As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. Unlike MinIO, cask
- * allows a comment after a value that is no credential: `MINIO_VOLUMES="/data" # disk` would name three empty drives.
+ * As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. cask also reads
+ * what is common in `.env` files: quoted values of several lines, and comments after values that are no credentials.
  */
 function parseConfigFile(text: string): Environment {
   const variables: Record<string, string> = {};
-  for (const [index, untrimmed] of text.split("\n").entries()) {
+  const lines = text.split(/\r?\n/);
+  for (const [index, untrimmed] of lines.entries()) {
     const line = untrimmed.trim();
-    if (line === "" || line.startsWith("#")) continue;
-    const [, name, value = ""] = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s.exec(line) ?? [];
-    // The message omits the line, which may have a secret.
-    if (!name) throw cannotStart(`MINIO_CONFIG_ENV_FILE, line ${index + 1}: expected NAME=VALUE, or # for a comment`);
-    const [, beforeComment = value] = /^("[^"]*"|'[^']*'|[^"']*?)(?:^|\s+|(?<=["']))#/.exec(value) ?? [];
-    variables[name] = (CREDENTIAL.test(name) ? value : beforeComment).replace(/^(["'])(.*)\1$/s, "$2");
+    if (line.startsWith("#")) continue;
+    const [, name, restOfLine = ""] = ASSIGNMENT.exec(line) ?? [];
+    if (name) {
+      const restOfFile = [restOfLine, ...lines.slice(index + 1)].join("\n");
+      const value = MULTILINE_VALUE.exec(restOfFile)?.[0] ?? restOfLine;
+      variables[name] = withoutQuotes(CREDENTIAL.test(name) ? value : withoutComment(value));
+    } else if (MALFORMED_ASSIGNMENT.test(line)) {
+      // Skipping the line could leave the default password, or switch encryption off. It may have a secret, so the
+      // message omits it.
+      throw cannotStart(`MINIO_CONFIG_ENV_FILE, line ${index + 1}: expected NAME=VALUE, or # for a comment`);
+    }
   }
   return variables;
+}
+
+/** With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. */
+function withoutComment(value: string): string {
+  const quoted = /^("[^"]*"|'[^']*')\s*#/.exec(value);
+  const unquoted = /^([^"']*?)(?:^|\s+)#/.exec(value);
+  return (quoted ?? unquoted)?.[1] ?? value;
+}
+
+function withoutQuotes(value: string): string {
+  return value.replace(/^(["'])(.*)\1$/s, "$2");
 }
 
 export function cannotStart(why: string): CaskError {
