@@ -150,6 +150,7 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
   const live = [node, ...members.filter((member) => member.state === "alive")];
   const writers = live.filter(({ writeable }) => writeable).length;
   if (writers >= replication.wanted) return [];
+  if (writers === 0) return [{ level: "bad", text: "No node accepts uploads." }];
   const nodes = writers === 1 ? "1 node accepts" : `${writers} nodes accept`;
   const fails = writers < replication.needed;
   const effect = fails ? `${replication.needed} are needed: uploads fail with 503` : "new blobs have fewer replicas";

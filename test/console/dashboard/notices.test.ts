@@ -217,6 +217,7 @@ describe("notices", () => {
       /started with a new data folder and a new UUID.*cask remove former/,
     ],
     ["too few writers", { members: [] }, "bad", /^Only 1 node accepts uploads, and 2/],
+    ["no writer", { node: { writeable: false }, members: [] }, "bad", /^No node accepts uploads/],
     ["mismatched settings", { disagreements: ["http://b keeps 1"] }, "warn", /^http:\/\/b keeps 1.*no surplus/],
     ["a node without a zone", { node: { zone: "a" } }, "warn", /no effect until all nodes have one.*http:\/\/b/],
     [
