@@ -69,7 +69,7 @@ export const SETTINGS_TABLE = {
   /** Uploads are refused if the objects would exceed this size. Null: no limit. */
   quotaBytes: withDefault({
     record: "bucket-quota/",
-    // Older backups lack it. A restore only checks against this schema, so it then leaves the quota as it is.
+    // Older backups lack it. Restoring one keeps the bucket's current quota, unless `--replace` is given.
     schema: v.nullish(count(), null),
     storedShape: anyNumber,
     ifCorrupt: null,
