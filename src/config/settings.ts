@@ -26,7 +26,7 @@ export const SETTINGS = {
   CASK_ALLOWED_HOSTS: v.hostNames({
     default: "",
     example: "files.example.com",
-    desc: "Further host names for browsers, CORS and virtual-hosted style, separated by commas; `*`: all",
+    desc: "Further host names for browsers, CORS and virtual-hosted style; `*`: any `Host`, but no CORS",
   }),
   CASK_CONSOLE_URL: v.urlOrOff({
     shown: "the same host, at CASK_PORT",
