@@ -96,6 +96,7 @@ function complete(values: Values, env: Environment) {
     CASK_BASE_URL: values.CASK_BASE_URL ?? `${scheme}://localhost:${values.CASK_PORT}`,
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
+    isScrubConfigured: Boolean(env["CASK_SCRUB_RATE"]?.trim() || env["CASK_AAE_INTERVAL"]?.trim()),
     /** The settings as people get to see them. Secrets appear as "set". */
     shown: Object.entries(ROWS).map(([name, { shown, secret, desc: meaning }]) => {
       const value = env[name]?.trim() ? env[name] : undefined;

@@ -38,6 +38,8 @@ export interface RepairSettings {
   readonly CASK_REPAIR_RATE: number;
   readonly CASK_SCRUB_RATE: number;
   readonly CASK_AAE_INTERVAL: number;
+  /** Whether the operator has set one of the two above. */
+  readonly isScrubConfigured?: boolean;
   readonly CASK_TRIM_GRACE: number;
   readonly CASK_TRIM_DRY_RUN: boolean;
 }
@@ -150,6 +152,7 @@ export class AntiEntropy {
       rate: this.scrubRate,
       foreground,
       intervalMs: settings.CASK_AAE_INTERVAL,
+      mayRest: !settings.isScrubConfigured,
       audit: (signal) => backend.load(signal),
       onVerified: (key) => this.askGoNodes(key),
     });

@@ -19,6 +19,15 @@ const SCRUB_PAUSE_SHARE = 3;
 const SCRUB_PAUSE_MIN_MS = 10_000;
 const SCRUB_PAUSE_MAX_MS = 3_600_000;
 
+/**
+ * By default, a large store rests instead: an hour for each gigabyte beyond the size of a small one, until its passes are a
+ * month apart. Hard disks are rated for 55 to 550 TB a year, which a scrub without rest would read by itself.
+ */
+const SMALL_STORE_MAX_BYTES = 10e9;
+const REST_MS_PER_BYTE = 3_600_000 / 1e9;
+const DAY_MS = 86_400_000;
+const PASSES_APART_MAX_MS = 30 * DAY_MS;
+
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
 /** The progress of a pass, kept across restarts. Times are wall clock. */
@@ -28,6 +37,16 @@ export interface ScrubCheckpoint {
   readonly passBegunMs: number;
   readonly visited: number;
   readonly passes: number;
+  /** What this pass has read. */
+  readonly passBytes?: number;
+  /** Set between two passes of a large store, so that a restart does not begin the next one. */
+  readonly rest?: ScrubRest | undefined;
+}
+
+interface ScrubRest {
+  readonly untilMs: number;
+  /** The average size of a replica in the last pass. */
+  readonly replicaBytes: number;
 }
 
 export interface ScrubOptions extends Services {
@@ -39,6 +58,8 @@ export interface ScrubOptions extends Services {
   readonly foreground: Pick<ForegroundLoad, "yieldToAll">;
   /** Time between two replicas (CASK_AAE_INTERVAL). */
   readonly intervalMs: number;
+  /** False if the operator has chosen the pace of the scrub. */
+  readonly mayRest: boolean;
   readonly load: () => Promise<ScrubCheckpoint | null>;
   readonly save: (place: ScrubCheckpoint) => Promise<void>;
   /** Compares the inventory with the disk: reading known files does not reveal missing ones. */
@@ -86,13 +107,17 @@ export class Scrub {
 
   async step(signal: AbortSignal): Promise<StepResult> {
     const { clock, intervalMs, foreground } = this.options;
-    const place = await this.begin();
+    const saved = await this.load();
+    if (this.restLeftMs() > 0) return this.rest(signal);
+    const place = this.begin(saved);
     const batch = await this.next(intervalMs > 0 ? 1 : SCRUB_CONCURRENCY);
     if (batch.length === 0) return this.endPass(place, signal);
     await foreground.yieldToAll(signal, SCRUB_YIELD_MS);
+    const bytesBefore = this.bytes;
     await Promise.all(batch.map((key) => this.visit(key, signal)));
     const last = batch.at(-1) as Key;
-    this.place = { ...place, next: keyAfter(last) ?? last, visited: place.visited + batch.length };
+    const passBytes = (place.passBytes ?? 0) + this.bytes - bytesBefore;
+    this.place = { ...place, next: keyAfter(last) ?? last, visited: place.visited + batch.length, passBytes };
     if (clock.nowMs() - this.savedMs > SCRUB_SAVE_EVERY_MS) await this.save();
     return intervalMs > 0 ? { afterMs: intervalMs } : "busy";
   }
@@ -102,12 +127,33 @@ export class Scrub {
     if (this.place) await this.options.save(this.place);
   }
 
-  private async begin(): Promise<ScrubCheckpoint> {
+  private async load(): Promise<ScrubCheckpoint> {
     const { clock, load } = this.options;
     if (!this.place) {
       this.place = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
       this.begunHere = { atMs: clock.nowMs(), visited: this.place.visited };
     }
+    return this.place;
+  }
+
+  private restLeftMs(): number {
+    const { clock, mayRest } = this.options;
+    if (!mayRest || !this.place?.rest) return 0;
+    const leftMs = this.place.rest.untilMs - clock.wallMs();
+    return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
+  }
+
+  /** An audit reads no replicas, so missing files are still found within a day. */
+  private async rest(signal: AbortSignal): Promise<StepResult> {
+    await this.audit(signal);
+    return { afterMs: Math.min(DAY_MS, Math.max(SCRUB_PAUSE_MIN_MS, this.restLeftMs())) };
+  }
+
+  private begin(saved: ScrubCheckpoint): ScrubCheckpoint {
+    const { clock } = this.options;
+    const { rest, ...place } = saved;
+    if (rest) this.begunHere = { atMs: clock.nowMs(), visited: 0 };
+    this.place = place;
     // A pass begins with its first read, so that the preceding pause does not count toward its duration.
     if (!this.keys && this.place.visited === 0) this.place = { ...this.place, passBegunMs: clock.wallMs() };
     this.keys ??= this.options.backend
@@ -169,10 +215,18 @@ export class Scrub {
     this.unreadableBefore = this.unreadable;
     this.unreadable = new Set();
     this.lastPassSeconds = Math.max(0, clock.wallMs() - place.passBegunMs) / 1_000;
-    this.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: place.passes + 1 };
+    const rest = this.restAfter(place);
+    this.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: place.passes + 1, rest };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();
     return { afterMs: this.pauseMs() };
+  }
+
+  /** The rest follows from the bytes, because the duration of a pass includes the time in which the node was down. */
+  private restAfter({ passBytes = 0, passBegunMs, visited }: ScrubCheckpoint): ScrubRest | undefined {
+    if (passBytes <= SMALL_STORE_MAX_BYTES) return undefined;
+    const bySizeMs = this.options.clock.wallMs() + (passBytes - SMALL_STORE_MAX_BYTES) * REST_MS_PER_BYTE;
+    return { untilMs: Math.min(bySizeMs, passBegunMs + PASSES_APART_MAX_MS), replicaBytes: passBytes / visited };
   }
 
   /** Without a pause, a small store would be read all the time. */
@@ -195,7 +249,8 @@ export class Scrub {
   /** Size of all replicas, estimated: keys are hashes, so those that were read are a random sample. */
   private storedBytes(of: number | null): number | null {
     if (of === 0) return 0;
-    return of === null || this.read === 0 ? null : Math.round((this.bytes / this.read) * of);
+    const replicaBytes = this.read > 0 ? this.bytes / this.read : this.place?.rest?.replicaBytes;
+    return of === null || replicaBytes === undefined ? null : Math.round(replicaBytes * of);
   }
 
   private secondsLeft(of: number | null): number | null {
@@ -210,11 +265,19 @@ export class Scrub {
 /** Throws BAD_ROOT if the file has another content. */
 export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | null {
   if (value === null) return null;
-  const { next, passBegunMs, visited, passes } = value as Record<string, unknown>;
+  const { next, passBegunMs, visited, passes, passBytes, rest } = value as Record<string, unknown>;
+  const { untilMs, replicaBytes } = (rest ?? {}) as Record<string, unknown>;
   const isCount = (number: unknown): number is number =>
     typeof number === "number" && Number.isFinite(number) && number >= 0;
   if ((next === null || typeof next === "string") && isCount(passBegunMs) && isCount(visited) && isCount(passes)) {
-    return { next: next as Key | null, passBegunMs, visited, passes };
+    return {
+      next: next as Key | null,
+      passBegunMs,
+      visited,
+      passes,
+      ...(isCount(passBytes) && { passBytes }),
+      ...(isCount(untilMs) && isCount(replicaBytes) && { rest: { untilMs, replicaBytes } }),
+    };
   }
   throw new CaskError("BAD_ROOT", "scrub.json is invalid; delete it to restart the scrub");
 }

@@ -51,6 +51,7 @@ async function setUp(count = 10) {
       rate: { take: async () => undefined },
       foreground: new ForegroundLoad(clock),
       intervalMs: 0,
+      mayRest: true,
       load: async () => disk.place,
       save: async (place: ScrubCheckpoint) => {
         disk.place = place;
@@ -342,4 +343,66 @@ test("pauses while other nodes transfer replicas, which does not delay repair", 
   await step;
   await running.step(never);
   expect(verified).toHaveLength(4);
+});
+
+describe("the rest of a large store", () => {
+  const HOUR_MS = 3_600_000;
+  const DAY_MS = 24 * HOUR_MS;
+
+  /** Completes a pass that has read `passBytes` in `passMs`, and restarts the scrub. */
+  async function afterPass(passBytes: number, passMs: number, options: Partial<ScrubOptions> = {}) {
+    const { scrub, clock, disk, keys, verified } = await setUp();
+    disk.place = {
+      next: keys[9] as Key,
+      passBegunMs: clock.wallMs(),
+      visited: 9,
+      passes: 0,
+      passBytes: passBytes - SIZE_BYTES,
+    };
+    await clock.advance(passMs);
+    await pass(scrub(options));
+    disk.place = parseScrubCheckpoint(JSON.parse(JSON.stringify(disk.place)));
+    const restarted = scrub(options);
+    const hoursUntilNextRead = async () => {
+      const begunMs = clock.nowMs();
+      for (let result = await restarted.step(never); verified.length === 1; result = await restarted.step(never)) {
+        await clock.advance((result as { afterMs: number }).afterMs);
+      }
+      return Math.round((clock.nowMs() - begunMs) / HOUR_MS);
+    };
+    return { restarted, disk, clock, hoursUntilNextRead };
+  }
+
+  test.each([
+    { gigabytes: 10, passHours: 100, restHours: 0 },
+    { gigabytes: 100, passHours: 2, restHours: 90 },
+    { gigabytes: 1_000, passHours: 14, restHours: 706 },
+    { gigabytes: 60_000, passHours: 833, restHours: 0 },
+  ])(
+    "lasts $restHours hours after $gigabytes GB, also across a restart",
+    async ({ gigabytes, passHours, restHours }) => {
+      const { hoursUntilNextRead } = await afterPass(gigabytes * 1e9, passHours * HOUR_MS);
+      expect(await hoursUntilNextRead()).toBe(restHours);
+    },
+  );
+
+  test("is left out if the operator has configured the scrub", async () => {
+    const { hoursUntilNextRead } = await afterPass(1e12, HOUR_MS, { mayRest: false });
+    expect(await hoursUntilNextRead()).toBe(0);
+  });
+
+  test("ends if it was planned by a clock that was far ahead", async () => {
+    const { hoursUntilNextRead, disk, clock } = await afterPass(1e12, HOUR_MS);
+    disk.place = { ...disk.place!, rest: { untilMs: clock.wallMs() + 365 * DAY_MS, replicaBytes: 1 } };
+    expect(await hoursUntilNextRead()).toBe(0);
+  });
+
+  test("keeps a daily audit, and the estimate of the stored bytes", async () => {
+    const audit = jest.fn(async () => undefined);
+    const { restarted } = await afterPass(1e12, HOUR_MS, { audit });
+    audit.mockClear();
+    expect(await restarted.step(never)).toEqual({ afterMs: DAY_MS });
+    expect(audit).toHaveBeenCalledTimes(1);
+    expect(restarted.status().storedBytes).toBe(1e12);
+  });
 });
