@@ -10,7 +10,8 @@ import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
-import { contentLength, type ReadTiming, readChunks, receivedChunks } from "./read-body.ts";
+import { contentLength, type ReadTiming, readBytes, readChunks, receivedChunks } from "./read-body.ts";
+import { fileOfSimpleForm } from "./simple-form.ts";
 
 const busboy = late<typeof import("@fastify/busboy")>("@fastify/busboy");
 
@@ -29,7 +30,7 @@ export async function formUpload(req: IncomingMessage, timing: ReadTiming): Prom
   const length = contentLength(req) ?? Number.POSITIVE_INFINITY;
   const whole = { sizeBytes: undefined, complete: async () => undefined };
   if (length <= CACHED_UPLOAD_MAX_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, whole: () => wholeFile(req, length, timing) };
+    return { ...whole, whole: () => smallFile(req, length, timing) };
   }
   async function* streamed(): AsyncGenerator<Uint8Array> {
     const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, timing));
@@ -78,17 +79,22 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   return { fields, upload, ...file };
 }
 
-/** Reads the file of a small form, into the buffer `into` if it fits. */
+async function smallFile(req: IncomingMessage, length: number, timing: ReadTiming): Promise<Buffer> {
+  const body = await readBytes(req, length, timing);
+  return fileOfSimpleForm(body, req.headers["content-type"]) ?? Buffer.concat(await fileIn([body], req.headers));
+}
+
+/** Reads the file of a medium form, into the buffer `into` if it fits. */
 async function wholeFile(
   req: IncomingMessage,
   length: number,
   timing: ReadTiming,
-  into?: BufferWriter,
+  into: BufferWriter,
 ): Promise<Buffer> {
   const body = await readChunks(req, length, timing);
   const chunks = await fileIn(body, req.headers);
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-  const writer = into && sizeBytes <= into.capacity ? into : BufferWriter.allocate(sizeBytes);
+  const writer = sizeBytes <= into.capacity ? into : BufferWriter.allocate(sizeBytes);
   for (const chunk of chunks) writer.append(chunk);
   // Left to the garbage collector, the memory of the form would cost more than the copy.
   for (const chunk of body) freeAlone(chunk);

@@ -1,4 +1,4 @@
-import { IN_THREAD_MIN_BYTES } from "../../core/hashing/hash-pool.ts";
+import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
 import { inBuffers, poolFor } from "../../replica/upload-buffers.ts";
 import { S3Error } from "../errors.ts";
 import { ChunkSignatures, type ChunkSigner } from "./chunk-signatures.ts";
@@ -35,11 +35,21 @@ export function decodeChunked(
   const decoder = new Decoder(chain, options);
   const decode = (bytes: Uint8Array) => decoder.decode(bytes);
   async function* decoded() {
-    if (sizeBytes < IN_THREAD_MIN_BYTES) for await (const bytes of received) yield* decode(bytes);
+    if (sizeBytes <= CACHED_UPLOAD_MAX_BYTES) for await (const bytes of received) yield* decode(bytes);
     else yield* inBuffers(received, { decode, chunksAreOwn: true, pool: poolFor(sizeBytes) });
     decoder.end();
   }
   return chain ? chain.verified(decoded(), sizeBytes) : decoded();
+}
+
+/** Like `decodeChunked`, for a small body that has arrived. A chain of streams would take longer than its hashes. */
+export function decodeWhole(received: Uint8Array, options: ChunkedOptions): Buffer {
+  const chain = options.signer && options.isSigned ? new ChunkSignatures(options.signer) : null;
+  const decoder = new Decoder(chain, options);
+  const decoded = Buffer.concat([...decoder.decode(received)]);
+  decoder.end();
+  chain?.verifyWhole(decoded);
+  return decoded;
 }
 
 /** The decoder is synchronous, because promises for each line would cost more than copying the bytes. */

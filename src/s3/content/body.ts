@@ -1,9 +1,10 @@
 import type { Upload } from "../../blobs/put.ts";
-import { type ReadTiming, receivedChunks } from "../../http/transfer/read-body.ts";
+import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
+import { contentLength, type ReadTiming, readBytes, receivedChunks } from "../../http/transfer/read-body.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
-import { decodeChunked } from "./aws-chunked.ts";
+import { decodeChunked, decodeWhole } from "./aws-chunked.ts";
 import { hashedBody } from "./body-hashes.ts";
 import { CHECKSUM_PREFIX, type ChecksumMode, checkAlgorithm, checksumIn, isChecksum } from "./checksums.ts";
 import type { ChunkSigner } from "./chunk-signatures.ts";
@@ -67,14 +68,13 @@ function chunkedUpload(
   const sizeBytes = decodedLength(request);
   const isSigned = contentHash.includes("HMAC");
   const announced = trailerNames(request);
-  const chunks = decodeChunked(receivedChunks(request.http, timing), {
-    signer,
-    isSigned,
-    sizeBytes,
-    announced,
-    trailers,
-  });
-  return { chunks, sizeBytes, expected: undefined, complete: async () => undefined };
+  const options = { signer, isSigned, sizeBytes, announced, trailers };
+  const upload = { sizeBytes, expected: undefined, complete: async () => undefined };
+  const length = contentLength(request.http);
+  if (length !== undefined && length <= CACHED_UPLOAD_MAX_BYTES) {
+    return { ...upload, whole: async () => decodeWhole(await readBytes(request.http, length, timing), options) };
+  }
+  return { ...upload, chunks: decodeChunked(receivedChunks(request.http, timing), options) };
 }
 
 /** Returns the SHA-256 in `x-amz-content-sha256`, or null if the client sent none. */

@@ -53,6 +53,20 @@ export class ChunkSignatures {
     } finally {
       sha256.close();
     }
+    this.checkEnd();
+  }
+
+  /** Throws unless the decoded bytes of the whole body are authentic. */
+  verifyWhole(decoded: Uint8Array): void {
+    let start = 0;
+    for (const { end } of this.unchecked.slice(0, -1)) {
+      this.checkChunk(hash("sha256", decoded.subarray(start, end)));
+      start = end;
+    }
+    this.checkEnd();
+  }
+
+  private checkEnd(): void {
     // The last chunk has no bytes, and may have been announced after all others were hashed.
     while (this.unchecked.length > 0) this.checkChunk(EMPTY_HASH);
     if (this.trailer) this.check("TRAILER", hash("sha256", this.trailer.text), this.trailer.signature);
