@@ -3,6 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
+import { isLargeTransfer, TRANSFERS } from "../core/memory/transfers.ts";
 import { isShortOf } from "../core/space-policy.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import {
@@ -23,6 +24,8 @@ export type Upload = ReceivedUpload & {
   readonly checkStaged?: (blob: BlobSource) => Promise<void>;
   /** Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply. */
   readonly isOfAnySize?: boolean;
+  /** A copy has waited for memory before it opened its source, and must not wait again. */
+  readonly isCopy?: boolean;
 } & Pick<ReplicateOptions, "quorum">;
 
 export interface PutResult extends Replicated {
@@ -53,8 +56,7 @@ export class Put {
 
   /**
    * Resolves even if too few replicas were stored; see `success`. If it rejects, some nodes may
-   * have stored a replica. The number of uploads is not limited, because slow clients could then
-   * block all others. Their connections and memory are.
+   * have stored a replica.
    */
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
     let received: ReceivedBody | undefined;
@@ -78,8 +80,12 @@ export class Put {
     await this.refuseEarly(upload.sizeBytes, maxBytes);
     this.refuseIfTooManyAreFull(upload.quorum);
     await writes.admit(upload.sizeBytes);
-    if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
-    return receiveUpload({ ...upload, backend, maxBytes });
+    const read = () => {
+      if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
+      return receiveUpload({ ...upload, backend, maxBytes });
+    };
+    const needsMemory = "chunks" in upload && !upload.isCopy && isLargeTransfer(upload.sizeBytes);
+    return needsMemory ? asLargeTransfer(read) : read();
   }
 
   /** The second half of `put`: makes the replicas. */
@@ -160,6 +166,22 @@ export class Put {
       );
     const own = writes.reason === null ? "" : ` (this one: ${writes.reason})`;
     throw new CaskError("READ_ONLY", `no node accepts new blobs${own}`);
+  }
+}
+
+/** Waits for memory before the body is read. The transfer lasts until the body is released. */
+async function asLargeTransfer(read: () => Promise<ReceivedBody>): Promise<ReceivedBody> {
+  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
+  try {
+    const body = await read();
+    const release = () => {
+      body.release();
+      end();
+    };
+    return { ...body, release };
+  } catch (error) {
+    end();
+    throw error;
   }
 }
 

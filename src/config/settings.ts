@@ -5,6 +5,9 @@ import * as v from "./validators.ts";
 /** Larger blobs are always files, whatever the setting. */
 const SEGMENT_THRESHOLD_MAX_BYTES = 512 * KIB;
 
+/** Catches a number whose unit was forgotten. */
+const MEMORY_MIN_BYTES = 1_024 * KIB;
+
 const hasNeighbors = ({ CASK_NEIGHBORS: list }: Record<string, unknown>) => Array.isArray(list) && list.length > 0;
 const isOnS3 = ({ CASK_BACKEND: backend }: Record<string, unknown>) => backend === "s3";
 
@@ -416,8 +419,13 @@ export const SETTINGS = {
     desc: "Whether a partitioned node serves objects that may be stale (see docs/consistency.md)",
   }),
   CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for Cockatiel's API (see docs/moving.md)" }),
+  CASK_MEMORY: v.bytes(MEMORY_MIN_BYTES)({
+    shown: "the container's limit, or all memory",
+    example: "512MiB",
+    desc: "Memory budget for all processes of this server (see docs/performance.md)",
+  }),
   CASK_CACHE_BYTES: v.bytes(0)({
-    default: "64MiB",
+    shown: "64MiB, or less with a small memory budget",
     example: "1GiB",
     desc: "Memory for verified small blobs; 0 turns the cache off",
   }),

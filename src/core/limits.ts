@@ -10,16 +10,12 @@ export const MIB = 1024 * KIB;
 export const WHOLE_BLOB_MAX_BYTES = MIB + 64 * KIB;
 /** Uploads up to this size are added to the cache. */
 export const CACHED_UPLOAD_MAX_BYTES = 64 * KIB;
-/** Memory for all staged uploads together. Above it, a new stage is a temporary file. */
-export const STAGED_IN_MEMORY_MAX_BYTES = 32 * MIB;
 /** Size of one disk read. Each slow reader of a large blob holds one such buffer. */
 export const READ_CHUNK_BYTES = 64 * KIB;
-/** Readers of large blobs use buffers of this size while their total is within READ_LARGE_CHUNKS_MAX_BYTES. */
+/** Readers of large blobs use buffers of this size while their total is within the memory budget. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
-export const READ_LARGE_CHUNKS_MAX_BYTES = 32 * MIB;
 /** Large uploads are collected in a pool of buffers of this size. */
 export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
-export const UPLOAD_BUFFERS_MAX_COUNT = 24;
 /** Free space is checked after this much was written, counting all small uploads together. */
 export const SPACE_CHECK_EVERY_BYTES = 8 * MIB;
 

@@ -4,6 +4,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
+import { machineBudget, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { MachineAddress } from "../node/machine-address.ts";
@@ -25,9 +26,12 @@ interface DriveAssignment {
 }
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
-function smallHeapFlags(index: number): string[] {
-  const growth = index < SERVING_MAX_COUNT ? 100 : 30;
-  return ["--max-semi-space-size=4", `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
+function smallHeapFlags(index: number, budgetBytes: number): string[] {
+  const { heapGrowthPercent, isAmple } = sizesFor(budgetBytes);
+  const isServing = index < SERVING_MAX_COUNT;
+  const growth = Math.min(heapGrowthPercent, isServing ? 100 : 30);
+  const semiSpaceMib = isServing || isAmple ? 4 : 1;
+  return [`--max-semi-space-size=${semiSpaceMib}`, `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
 }
 
 /** Limits the arenas of malloc, because glibc would otherwise keep freed memory for each thread. */
@@ -88,6 +92,10 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
+  const budgets = nodeBudgets(machineBudget(machine.config.CASK_MEMORY), {
+    nodeCount: machine.folders.length,
+    servingCount: SERVING_MAX_COUNT,
+  });
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
@@ -95,14 +103,15 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
         const { args, env, drive } = await machine.prepare(index);
         const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
         const nodeArgs = [
-          ...smallHeapFlags(index),
+          ...smallHeapFlags(index, budgets[index] as number),
           ...process.execArgv,
           process.argv[1] as string,
           "server",
           SUPERVISED,
           ...args,
         ];
-        return { args: nodeArgs, env: { ...FEW_ARENAS, ...env, [ASSIGNMENT]: JSON.stringify(assignment) } };
+        const own = { CASK_MEMORY: String(budgets[index]), [ASSIGNMENT]: JSON.stringify(assignment) };
+        return { args: nodeArgs, env: { ...FEW_ARENAS, ...env, ...own } };
       },
     }),
   );

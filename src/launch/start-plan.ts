@@ -5,6 +5,7 @@ import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
+import { machineBudget, nodeBudgets } from "../core/memory/budget.ts";
 import { localHost, planNodes, withDefaults } from "./planner.ts";
 
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];
@@ -17,7 +18,7 @@ type Settings = Record<string, string>;
  * next free ones.
  */
 export async function planLocalNodes(places: readonly string[], env: Environment): Promise<Environment[]> {
-  loadConfig(env); // reports invalid settings
+  const { config } = loadConfig(env); // reports invalid settings
   const shared = places.length === 1 ? undefined : NOT_SHARED.find((name) => env[name] !== undefined);
   if (shared) throw new CaskError("BAD_CONFIG", `${shared} can't apply to several nodes: start them one by one`);
   const base = env["CASK_BASE_URL"] === undefined ? null : new URL(env["CASK_BASE_URL"]);
@@ -29,9 +30,14 @@ export async function planLocalNodes(places: readonly string[], env: Environment
     ...(isCluster && START_DEFAULTS.localCluster),
     ...(isCluster && !base && { CASK_CLUSTER_SECRET: localClusterSecret(folders) }),
   };
+  const [budgetBytes] = nodeBudgets(machineBudget(config.CASK_MEMORY), {
+    nodeCount: files.length,
+    servingCount: files.length,
+  });
   const nodes = files.map(({ CASK_UUID: name, CASK_DISK_BACKEND_ROOT: folder, ...own }) => ({
     ...(base ? forOtherMachines(own) : own),
     ...caskVariables(env),
+    CASK_MEMORY: (own as Environment)["CASK_MEMORY"] ?? String(budgetBytes),
     ...nodeNameOf({ name, folder }, folders.length, env),
     CASK_DISK_BACKEND_ROOT: folder,
   }));

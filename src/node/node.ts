@@ -12,6 +12,7 @@ import { Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
 import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import { loadLateModules } from "../core/late.ts";
+import { machineBudget, memorySizes, setBudget } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
@@ -43,9 +44,6 @@ const loadCockatielApi = () => import("../api/objects/cockatiel.ts");
 
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
-
-/** The main thread can't keep more hash threads busy than this. With 0, it hashes everything itself. */
-const HASH_THREADS_MAX_COUNT = 4;
 
 const DAY_MS = 86_400_000;
 
@@ -92,7 +90,8 @@ export async function withParts<T>(
 ): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
-  HASH_POOL.maxThreads = Math.min(HASH_THREADS_MAX_COUNT, availableParallelism());
+  setBudget(machineBudget(config.CASK_MEMORY));
+  HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") {
     await Promise.all([loadMainApi(), loadCockatielApi()]);

@@ -20,6 +20,7 @@ import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildMembers } from "./members.ts";
+import { budgetCheck } from "./memory.ts";
 import { buildObjects } from "./objects.ts";
 import { buildReplicas } from "./replicas.ts";
 import { buildIndex } from "./sql-index.ts";
@@ -184,7 +185,9 @@ function buildWorkers({
 }: Built): Worker[] {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
+  const checkBudget = budgetCheck(log);
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
+    if (replicas.backend.ready) checkBudget(replicas.backend.count);
     await replicas.writes.check();
     await fullDisk?.check();
     return "idle";

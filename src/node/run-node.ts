@@ -1,4 +1,3 @@
-import { setFlagsFromString } from "node:v8";
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
@@ -6,17 +5,11 @@ import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { letYoungGenerationGrow } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
-import { readInThread } from "../core/threads/read-thread.ts";
 import { EXIT } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
+import { fitProcess, mayYoungGenerationGrow } from "./memory.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
-
-/**
- * Lets the heap grow to four times its live size before a full collection. V8 counts buffers as growth, and by
- * default would collect after about each 8 MiB of them.
- */
-const HEAP_GROWTH = "--heap-growing-percent=300";
 
 export interface RunOptions extends Pick<Machine, "drive" | "address"> {
   /** Returns the settings. May throw BAD_CONFIG. */
@@ -53,8 +46,6 @@ async function main({
 }: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
-  readInThread();
-  if (!address) setFlagsFromString(HEAP_GROWTH); // the nodes of several drives get theirs from the supervisor
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);
@@ -75,6 +66,7 @@ async function main({
       void stopAndExit(EXIT.refused);
     },
   });
+  fitProcess();
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     process.on(signal, () => {
       log.info({}, `${signal}: waiting for active requests`);
@@ -84,7 +76,7 @@ async function main({
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   const { port, s3ApiPort } = await node.start(onListening);
-  letYoungGenerationGrow();
+  if (mayYoungGenerationGrow()) letYoungGenerationGrow();
   onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(

@@ -107,7 +107,7 @@ export function copyOf(opened: Opened, observer: ContentObserver | undefined) {
   const observers = [...(observer?.md5 ? [] : [md5]), ...(observer ? [observer] : [])];
   const chunks = observed(chunksOf(opened), observers);
   const complete = async () => ({ etag: observer?.md5 ?? md5.digest("hex"), ...(await observer?.end()) });
-  return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true };
+  return { sizeBytes: opened.sizeBytes, expected: undefined, complete, chunks, isOfAnySize: true, isCopy: true };
 }
 
 export async function* observed(

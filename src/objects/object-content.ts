@@ -19,7 +19,7 @@ type Reader = Pick<Get, "getCached" | "open" | "openRange">;
 export class ObjectContent {
   private readonly reader: Reader;
   private readonly parts: readonly ObjectPart[];
-  private readonly sizeBytes: number;
+  readonly sizeBytes: number;
   private readonly cipher: Cipher | undefined;
 
   constructor(

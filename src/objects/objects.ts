@@ -5,6 +5,7 @@ import { Expiry } from "../buckets/expiry.ts";
 import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
+import { asTransfer } from "../core/memory/transfers.ts";
 import { wasRewritten } from "../encryption/conditions.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
@@ -176,12 +177,14 @@ export class Objects {
     const { type, headers, metadata, tags } = details;
     const acl = this.buckets.allowedAcl(to.bucket, details.acl);
     const encrypted = hasCustomerKey(version) && details.parts.length === 1 ? details.encryption : undefined;
-    const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
-    const how = { signal, encrypted, requested: details.encryption && ("master" as const) };
-    return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
+    return asTransfer(version.sizeBytes, async () => {
+      const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
+      const how = { signal, encrypted, requested: details.encryption && ("master" as const) };
+      return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
+    });
   }
 
-  /** Stores the opened content of another object, and closes it. */
+  /** Stores the opened content of another object, and closes it. Open it and call this within `asTransfer`. */
   async writeOpened(object: NewObject, opened: Opened, options: CopyOptions): Promise<StoredObject> {
     const { signal, observer, ...encryption } = options;
     try {

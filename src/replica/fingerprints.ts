@@ -2,13 +2,13 @@ import { LRUCache } from "lru-cache";
 import { FINGERPRINT_BYTES, Fingerprinter, fingerprintOfParts } from "../core/hashing/fingerprinter.ts";
 import type { Key } from "../core/key.ts";
 import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import { inOwnMemory } from "../core/memory/buffer-pool.ts";
 import type { Generation } from "../storage/backend.ts";
 
 /** Hashing a smaller blob takes no longer than comparing fingerprints. */
 export const FINGERPRINTED_BLOB_MIN_BYTES = 256 * KIB;
-/** Memory for all fingerprints (64 bytes per MiB), and the overhead of each replica in it. */
-export const FINGERPRINTS_MAX_BYTES = 4 * MIB;
+/** The memory of a cached replica besides its fingerprints, which take 64 bytes per MiB. */
 export const FINGERPRINTS_ENTRY_BYTES = 240;
 
 interface Entry {
@@ -26,7 +26,7 @@ export class Fingerprints {
   private readonly replicas: LRUCache<Key, Entry>;
 
   /** With 0 bytes, none are kept: every read is hashed. */
-  constructor(maxBytes = FINGERPRINTS_MAX_BYTES) {
+  constructor(maxBytes = memorySizes().fingerprintCacheBytes) {
     this.replicas = new LRUCache({ maxSize: Math.max(maxBytes, 1) });
   }
 

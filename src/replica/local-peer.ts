@@ -8,6 +8,7 @@ import { type Key, keyOfBytes } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT, LOCAL_READ_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ReplicaPurpose } from "../core/space-policy.ts";
 import type { BlobBody, BlobSource, ByteRange, KeysPage, Peer, PutReceipt, ReplicaStatus } from "../peer/peer.ts";
@@ -29,8 +30,6 @@ import { isStage, stageInTime } from "./staged-upload.ts";
 import { TrimMarks } from "./trim-marks.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
-
-const VERIFIED_TIMES_MAX_COUNT = 100_000;
 
 /** How many keys of one `has` request are looked up concurrently. */
 const HAS_CONCURRENCY = 16;
@@ -65,7 +64,7 @@ export class LocalPeer implements Peer {
   private readonly footers = new FooterCheck();
   /** When each replica last matched its key. With `max` all entries would be allocated at once. */
   private readonly verifiedTimes = new LRUCache<Key, number>({
-    maxSize: VERIFIED_TIMES_MAX_COUNT,
+    maxSize: memorySizes().verifiedTimesCount,
     sizeCalculation: () => 1,
   });
   /** Deletes with an unknown outcome. Until it is known, the key stays marked. */

@@ -1,7 +1,8 @@
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { LOCAL_READ_TIMEOUT_MS, MIB } from "../core/limits.ts";
+import { LOCAL_READ_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import { ByteBudget } from "../core/memory/byte-budget.ts";
 import type { BlobBody, ByteRange } from "../peer/peer.ts";
 import type { Generation, StoredBlob } from "../storage/backend.ts";
@@ -12,9 +13,6 @@ import { isSmall, verify } from "./verify.ts";
 
 /** A reader that has found a wrong block waits this long for the hash of the replica. The hashing continues. */
 const JUDGEMENT_WAIT_MS = 1_000;
-
-/** Memory for blocks that arrive in small chunks: those from S3, and from a disk with many readers. */
-const COLLECTED_BLOCKS_MAX_BYTES = 16 * MIB;
 
 export interface ReplicaReaderOptions {
   readonly uuid: string;
@@ -31,7 +29,7 @@ export interface ReplicaReaderOptions {
 export class ReplicaReader {
   private readonly options: ReplicaReaderOptions;
   private readonly verifying = new Map<string, Promise<Buffer | null>>();
-  private readonly budget = new ByteBudget(COLLECTED_BLOCKS_MAX_BYTES);
+  private readonly budget = new ByteBudget(memorySizes().collectedBlockBytes);
 
   constructor(options: ReplicaReaderOptions) {
     this.options = options;

@@ -1,14 +1,10 @@
-import { KIB, UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT } from "../core/limits.ts";
-import { BufferPool, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
+import { UPLOAD_BUFFER_BYTES } from "../core/limits.ts";
+import { type BufferPool, freeAlone, releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../core/memory/buffer-writer.ts";
-
-export const UPLOAD_BUFFERS = new BufferPool(UPLOAD_BUFFER_BYTES, UPLOAD_BUFFERS_MAX_COUNT);
-
-/** A stream needs two or three buffers at a time, so these are smaller and more. */
-const STREAM_BUFFERS = new BufferPool(512 * KIB, 64);
+import { LARGE_BUFFERS, STREAM_BUFFERS } from "../core/memory/pools.ts";
 
 export function poolFor(sizeBytes: number): BufferPool {
-  return sizeBytes <= UPLOAD_BUFFER_BYTES ? UPLOAD_BUFFERS : STREAM_BUFFERS;
+  return sizeBytes <= UPLOAD_BUFFER_BYTES ? LARGE_BUFFERS : STREAM_BUFFERS;
 }
 
 /** Yields `otherwise` if no buffer is free: waiting would let slow clients block others. */
@@ -16,7 +12,7 @@ export async function* inOneBuffer(
   readInto: (writer: BufferWriter) => Promise<Buffer>,
   otherwise: () => AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const writer = UPLOAD_BUFFERS.take();
+  const writer = LARGE_BUFFERS.take();
   if (!writer) return yield* otherwise();
   yield await readInto(writer).finally(() => writer.discard());
 }
@@ -53,7 +49,7 @@ export interface InBuffersOptions {
 /** Collects small chunks in large buffers, which the receiver releases, while any are free. */
 export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
-  { chunksAreOwn = false, decode = (chunk) => [chunk], pool = UPLOAD_BUFFERS }: InBuffersOptions = {},
+  { chunksAreOwn = false, decode = (chunk) => [chunk], pool = LARGE_BUFFERS }: InBuffersOptions = {},
 ): AsyncGenerator<Uint8Array> {
   let writer = null as BufferWriter | null;
   /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
@@ -86,12 +82,10 @@ export async function* inBuffers(
   }
 }
 
-const PLAIN_BUFFERS = new BufferPool(512 * KIB, 32);
-
 /** Joins and frees the pieces that a cipher yields. Each would cost a write, and wait for the garbage collector. */
 export function joinedPieces(
   pieces: AsyncIterable<Uint8Array>,
   use: "upload" | "download",
 ): AsyncGenerator<Uint8Array> {
-  return inBuffers(pieces, { chunksAreOwn: true, pool: use === "upload" ? UPLOAD_BUFFERS : PLAIN_BUFFERS });
+  return inBuffers(pieces, { chunksAreOwn: true, pool: use === "upload" ? LARGE_BUFFERS : STREAM_BUFFERS });
 }

@@ -3,6 +3,7 @@ import { tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { hasCode } from "../core/errors.ts";
 import { hasherOf } from "../core/hashing/hashers.ts";
+import { asTransfer } from "../core/memory/transfers.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
 import { needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
@@ -158,7 +159,7 @@ export const copyObject: Answer = async (exchange) => {
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
   const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
-  const stored = copyAs(uploader, source, object, async (expected) => {
+  const copy = async (expected: typeof object.expected) => {
     const { signal, requested } = uploader;
     const opened = await context.objects.content(source, customerKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
     return context.objects.writeOpened({ ...object, expected, onBegin }, opened, {
@@ -166,7 +167,8 @@ export const copyObject: Answer = async (exchange) => {
       requested,
       observer: { ...observerOf(algorithm, source), md5: md5Of(source) },
     });
-  });
+  };
+  const stored = copyAs(uploader, source, object, (expected) => asTransfer(source.sizeBytes, () => copy(expected)));
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
   sendSlowResult(exchange, "CopyObjectResult", copyResult(unlocked(exchange, version)), () =>
     confirmStored(exchange, version),

@@ -20,6 +20,7 @@ const OF_CODE: Partial<Record<ErrorCode, readonly [status: number, code: string]
   FORBIDDEN: [403, "AccessDenied"],
   CROSS_ORIGIN: [403, "AccessDenied"],
   STALLED: [400, "RequestTimeout"],
+  OVERLOADED: [503, "SlowDown"],
   NOT_BUILT: [501, "NotImplemented"],
   INTERNAL: [500, "InternalError"],
 };

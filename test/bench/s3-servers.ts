@@ -28,7 +28,7 @@ interface Program {
 }
 
 /** Other S3 servers, with the settings that they start with. */
-const PROGRAMS: readonly Program[] = [
+export const PROGRAMS: readonly Program[] = [
   {
     name: "MinIO",
     command: "minio",

@@ -26,6 +26,9 @@ type Job struct {
 	Steps                     []string
 	Clients, Count, SizeBytes int
 	Seconds                   float64
+	// The stored objects have this prefix. Reads begin at the object with the number First.
+	Prefix string
+	First  int
 }
 
 type client struct {
@@ -85,7 +88,7 @@ func main() {
 				if before.Sub(begin).Seconds() >= job.Seconds && (step != "fill" || number >= job.Count) {
 					return
 				}
-				check(c.do(step, strconv.Itoa(number%job.Count)))
+				check(c.do(step, job.Prefix+strconv.Itoa((job.First+number)%job.Count)))
 				latencies[id] = append(latencies[id], time.Since(before).Microseconds())
 			}
 		})

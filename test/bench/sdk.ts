@@ -4,8 +4,8 @@
  * `--only sdk-put10m` one row. They need Go.
  */
 
-import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
@@ -13,6 +13,7 @@ import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts"
 import { until } from "../support/processes/processes.ts";
 import { sendSigned } from "../support/s3/signed-request.ts";
 import { medianOf } from "./report.ts";
+import { buildClient, MIXED_STEPS } from "./sdk-client.ts";
 import { type Server, serverOf } from "./servers.ts";
 import { buildsIn, isChosen, takeTurns } from "./turns.ts";
 import { cpuSeconds, type Round } from "./wrk.ts";
@@ -36,8 +37,7 @@ const SIZES = [
 const WORKS = {
   put: ["put"],
   get: ["get"],
-  /** The shares of MinIO's warp. */
-  mixed: "get head put get head get delete get head put get head get delete get head put get head get".split(" "),
+  mixed: MIXED_STEPS,
   copy: ["copy"],
 };
 
@@ -45,13 +45,6 @@ type Size = (typeof SIZES)[number];
 
 const home = mkdtempSync(join(tmpdir(), "cask-bench-"));
 let client: string | undefined;
-
-function buildClient(): string {
-  copyFileSync(join(import.meta.dirname, "sdk-client.go"), join(home, "main.go"));
-  writeFileSync(join(home, "go.mod"), "module client\ngo 1.25\nrequire github.com/minio/minio-go/v7 v7.4.1\n");
-  execFileSync("go", ["build", "-mod=mod", "-buildvcs=false", "-o", "client", "."], { cwd: home });
-  return join(home, "client");
-}
 
 function start(
   name: string,
@@ -91,7 +84,7 @@ async function load(
   size: Pick<Size, "sizeBytes" | "count">,
   wanted = 0,
 ): Promise<Round> {
-  client ??= buildClient();
+  client ??= buildClient(home);
   spawnSync("sync");
   const job = {
     ...size,

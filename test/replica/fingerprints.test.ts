@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { FINGERPRINT_BYTES } from "../../src/core/hashing/fingerprinter.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { memorySizes } from "../../src/core/memory/budget.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import type { ByteRange } from "../../src/peer/peer.ts";
@@ -9,7 +10,6 @@ import {
   BLOCK_BYTES,
   BlockFingerprints,
   FINGERPRINTS_ENTRY_BYTES,
-  FINGERPRINTS_MAX_BYTES,
   Fingerprints,
   FORMER_BLOCK_BYTES,
 } from "../../src/replica/fingerprints.ts";
@@ -89,14 +89,14 @@ describe("Fingerprints", () => {
 
   test("are removed for the least recently fetched replicas first, and never stored for blobs that are too large", () => {
     const replicas = new Fingerprints();
-    const count = Math.floor(FINGERPRINTS_MAX_BYTES / (FINGERPRINT_BYTES + FINGERPRINTS_ENTRY_BYTES));
+    const count = Math.floor(memorySizes().fingerprintCacheBytes / (FINGERPRINT_BYTES + FINGERPRINTS_ENTRY_BYTES));
     const keys = Array.from({ length: count + 1 }, (_, i) => keyOfBytes(Buffer.from(String(i))));
     for (const key of keys) {
       replicas.set(key, generation, pieces);
       replicas.get(keys[0] as typeof KEY, generation);
     }
     expect(keys.filter((key) => replicas.get(key, generation) === null)).toEqual([keys[1]]);
-    replicas.set(KEY, generation, Buffer.alloc(FINGERPRINTS_MAX_BYTES));
+    replicas.set(KEY, generation, Buffer.alloc(memorySizes().fingerprintCacheBytes));
     expect(replicas.get(KEY, generation)).toBeNull();
   });
 });

@@ -1,7 +1,8 @@
 import { readdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { memorySizes } from "../../src/core/memory/budget.ts";
 import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import { SystemRandom } from "../../src/core/random.ts";
@@ -277,7 +278,7 @@ describe("staged writes in memory share one limit:", () => {
   });
 
   test("the default is the limit of the process", async () => {
-    const count = Math.floor(STAGED_IN_MEMORY_MAX_BYTES / WHOLE_BLOB_MAX_BYTES);
+    const count = Math.floor(memorySizes().stagedBytes / WHOLE_BLOB_MAX_BYTES);
     const stages: Stage[] = [];
     for (let i = 0; i < count + 3; i++) stages.push(await stageOf(LARGE.subarray(0, WHOLE_BLOB_MAX_BYTES)));
     expect(await staged()).toHaveLength(3);

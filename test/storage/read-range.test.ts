@@ -2,9 +2,10 @@ import { randomBytes } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
 import { setImmediate } from "node:timers/promises";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
+import { memorySizes } from "../../src/core/memory/budget.ts";
 import { isPooled, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { READ_WHOLE_BUFFERS_MAX_COUNT, readRange } from "../../src/storage/fs/read-range.ts";
+import { readRange } from "../../src/storage/fs/read-range.ts";
 
 const BYTES = randomBytes(3 * READ_LARGE_CHUNK_BYTES);
 
@@ -29,6 +30,14 @@ class SlowFile {
   }
 }
 
+/** All tests share one pool, so each returns its buffers. */
+const cleanUps: (() => unknown)[] = [];
+
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0)) await cleanUp();
+  await setImmediate();
+});
+
 function setUp(budgetBytes: number, { start = 0, end = BYTES.length - 1 } = {}) {
   const file = new SlowFile();
   const readBudget = new ByteBudget(budgetBytes);
@@ -37,8 +46,14 @@ function setUp(budgetBytes: number, { start = 0, end = BYTES.length - 1 } = {}) 
     const step = chunks.next();
     await setImmediate();
     file.finishAll();
-    return (await step).value as Uint8Array;
+    const chunk = (await step).value as Uint8Array;
+    if (chunk) cleanUps.push(() => releaseBuffer(chunk));
+    return chunk;
   };
+  cleanUps.push(() => {
+    file.finishAll();
+    return chunks.return(undefined);
+  });
   return { file, readBudget, chunks, next };
 }
 
@@ -129,7 +144,7 @@ describe("a range that is read at once", () => {
 
   test("uses pooled buffers while there are some, unless it is small", async () => {
     const taken: Uint8Array[] = [];
-    for (let i = 0; i < READ_WHOLE_BUFFERS_MAX_COUNT; i++) taken.push(await whole().next());
+    for (let i = 0; i < memorySizes().largeBufferCount; i++) taken.push(await whole().next());
     expect(taken.every(isPooled)).toBe(true);
     const other = await whole().next();
     const small = await whole(READ_CHUNK_BYTES - 1).next();
@@ -144,7 +159,7 @@ describe("a range that is read at once", () => {
   });
 
   test("releases its buffer if the read fails", async () => {
-    for (let i = 0; i <= READ_WHOLE_BUFFERS_MAX_COUNT; i++) {
+    for (let i = 0; i <= memorySizes().largeBufferCount; i++) {
       const { file, chunks } = whole();
       const step = expect(chunks.next()).rejects.toMatchObject({ code: "STORAGE_FAILED" });
       await setImmediate();

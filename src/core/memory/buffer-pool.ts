@@ -80,13 +80,13 @@ export class BufferPool {
   readonly bufferBytes: number;
   readonly free: SharedArrayBuffer[] = [];
   isAligned: boolean;
-  private readonly maxCount: number;
+  private readonly maxCount: () => number;
   private madeCount = 0;
 
   /** `aligned`: buffers start at a page boundary if possible; needs multiples of 64 KiB. */
-  constructor(bufferBytes: number, maxCount: number, { aligned = false } = {}) {
+  constructor(bufferBytes: number, maxCount: number | (() => number), { aligned = false } = {}) {
     this.bufferBytes = bufferBytes;
-    this.maxCount = maxCount;
+    this.maxCount = typeof maxCount === "number" ? () => maxCount : maxCount;
     this.isAligned = aligned;
   }
 
@@ -103,7 +103,7 @@ export class BufferPool {
   }
 
   private make(): SharedArrayBuffer | null {
-    if (this.madeCount >= this.maxCount) return null;
+    if (this.madeCount >= this.maxCount()) return null;
     this.madeCount++;
     return this.pageAligned() ?? new SharedArrayBuffer(UNUSED_BYTES + this.bufferBytes);
   }

@@ -3,6 +3,7 @@ import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { MemoryLimit } from "../../core/memory/memory-limit.ts";
@@ -54,8 +55,8 @@ export async function readChunks(req: IncomingMessage, maxBytes: number, timing:
   return chunks;
 }
 
-/** Limits the memory of all bodies that are being received. */
-const RECEIVED = new MemoryLimit(128 * 2 ** 20);
+/** Limits the memory of all bodies that are being received. It is made at its first use, when the budget is known. */
+let received: MemoryLimit | undefined;
 
 /** Uses `data` events, because an async iterator takes longer than all other work. */
 function receive(
@@ -67,7 +68,8 @@ function receive(
   return new Promise((resolve, reject) => {
     let receivedBytes = 0;
     const overloaded = "this node is receiving too much data, so the slowest requests were canceled";
-    const memory = RECEIVED.begin(() => end(new CaskError("OVERLOADED", overloaded)));
+    received ??= new MemoryLimit(memorySizes().receivedBytes);
+    const memory = received.begin(() => end(new CaskError("OVERLOADED", overloaded)));
     const end = (error?: CaskError) => {
       cancel();
       memory.end();

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { isLargeTransfer, TRANSFERS } from "../../core/memory/transfers.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
@@ -10,6 +11,8 @@ import { drainedOrClosed } from "./responses.ts";
 
 /** What a response sends: a blob or an object. */
 export interface Content {
+  /** Undefined if only `size` can tell. */
+  readonly sizeBytes?: number;
   /** Returns the verified bytes if they are in memory. */
   getCached?(): Opened | null;
   open(signal: AbortSignal): Promise<Opened>;
@@ -25,6 +28,8 @@ export interface ServeOptions {
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
+  /** Other nodes don't wait for memory, as clients do. */
+  readonly isForPeer?: boolean;
 }
 
 export const BLOB_HEADERS = {
@@ -57,8 +62,14 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
   if (cached) return sendWhole(res, cached, options);
   const signal = closeSignal(res);
   const isUnchanged = !needsContent(req.headers, validatorsIn(options.headers), options.nowMs);
+  const hasBody = !isUnchanged && req.method !== "HEAD";
+  if (hasBody && !options.isForPeer && isLargeTransfer(content.sizeBytes)) {
+    const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
+    if (res.closed) return end();
+    res.once("close", end);
+  }
   const ranged = req.method === "GET" && req.headers.range !== undefined && rangeApplies(req, options.headers);
-  if (isUnchanged || ranged || req.method === "HEAD") {
+  if (!hasBody || ranged) {
     const size = await content.size(signal); // rejects if it is absent
     if (isUnchanged) return void res.writeHead(304, options.headers).end();
     if (req.method === "HEAD") return void res.writeHead(200, withLength(options, size)).end();

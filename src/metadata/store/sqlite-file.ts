@@ -2,6 +2,7 @@ import { existsSync, type Stats, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { backup, DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from "node:sqlite";
 import { CaskError } from "../../core/errors.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
 
 export type Row = Record<string, SQLOutputValue>;
@@ -11,8 +12,6 @@ const BUSY_TIMEOUT_MS = 10_000;
 
 /** Time to wait for readers of the write-ahead log. Writes wait too. */
 const READERS_TIMEOUT_MS = 200;
-
-const CACHE_KIB = 32 * 1_024;
 
 /** A vacuum reads each page once, and its copy gets a second cache of the same size. */
 const VACUUM_CACHE_KIB = 2 * 1_024;
@@ -61,7 +60,7 @@ export class SqliteFile {
     this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
     this.incarnation = series ?? "";
     if (image) this.db.deserialize(image);
-    this.db.exec(`PRAGMA cache_size = -${CACHE_KIB}`);
+    this.db.exec(`PRAGMA cache_size = -${Math.floor(memorySizes().sqliteCacheBytes / 1_024)}`);
     this.path = path;
     this.opened = statSync(path, { throwIfNoEntry: false });
   }

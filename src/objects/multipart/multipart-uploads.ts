@@ -4,6 +4,7 @@ import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
+import { asTransfer } from "../../core/memory/transfers.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
@@ -229,9 +230,11 @@ export class MultipartUploads {
     const encrypting = this.encrypting(await this.find(id), copy);
     const { objects } = this.options;
     const content = copy.isEncrypted ? objects.storedContent(source) : objects.content(source, copy.sourceKey);
-    const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
-    const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
-    return (await objects.writeOpened(partObject(id, number), sized, { signal, observer, ...encrypting })).version;
+    return asTransfer(source.sizeBytes, async () => {
+      const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
+      const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
+      return (await objects.writeOpened(partObject(id, number), sized, { signal, observer, ...encrypting })).version;
+    });
   }
 
   /** Returns the parts after a number, in order. */

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
 import { inBuffers, poolFor } from "../../replica/upload-buffers.ts";
 import { S3Error } from "../errors.ts";
@@ -46,10 +47,14 @@ export function decodeChunked(
 export function decodeWhole(received: Uint8Array, options: ChunkedOptions): Buffer {
   const chain = options.signer && options.isSigned ? new ChunkSignatures(options.signer) : null;
   const decoder = new Decoder(chain, options);
-  const decoded = Buffer.concat([...decoder.decode(received)]);
+  const chunks: Uint8Array[] = [];
+  for (const chunk of decoder.decode(received)) {
+    if (!decoder.isWithinChunk) chain?.checkChunk(hash("sha256", chunk));
+    chunks.push(chunk);
+  }
   decoder.end();
-  chain?.verifyWhole(decoded);
-  return decoded;
+  chain?.checkEnd();
+  return Buffer.concat(chunks);
 }
 
 /** The decoder is synchronous, because promises for each line would cost more than copying the bytes. */
@@ -67,6 +72,10 @@ class Decoder {
   constructor(chain: ChunkSignatures | null, options: ChunkedOptions) {
     this.chain = chain;
     this.options = options;
+  }
+
+  get isWithinChunk(): boolean {
+    return this.remainingBytes > 0;
   }
 
   /** Yields the parts of `bytes` that are data. Ignores whatever follows the trailers. */
@@ -87,8 +96,7 @@ class Decoder {
 
   /** Throws unless the body was complete. */
   end(): void {
-    if (this.nextLine !== "none")
-      throw incomplete(`the body ended within a ${this.remainingBytes > 0 ? "chunk" : "line"}`);
+    if (this.nextLine !== "none") throw incomplete(`the body ended within a ${this.isWithinChunk ? "chunk" : "line"}`);
     const { announced, trailers, isSigned } = this.options;
     const signature = trailers.get(TRAILER_SIGNATURE) ?? "";
     trailers.delete(TRAILER_SIGNATURE);

@@ -56,23 +56,15 @@ export class ChunkSignatures {
     this.checkEnd();
   }
 
-  /** Throws unless the decoded bytes of the whole body are authentic. */
-  verifyWhole(decoded: Uint8Array): void {
-    let start = 0;
-    for (const { end } of this.unchecked.slice(0, -1)) {
-      this.checkChunk(hash("sha256", decoded.subarray(start, end)));
-      start = end;
-    }
-    this.checkEnd();
-  }
-
-  private checkEnd(): void {
+  /** Must be called when all chunks with bytes were checked. */
+  checkEnd(): void {
     // The last chunk has no bytes, and may have been announced after all others were hashed.
     while (this.unchecked.length > 0) this.checkChunk(EMPTY_HASH);
     if (this.trailer) this.check("TRAILER", hash("sha256", this.trailer.text), this.trailer.signature);
   }
 
-  private checkChunk(digest: string): void {
+  /** Throws unless the next chunk was signed with this SHA-256. */
+  checkChunk(digest: string): void {
     this.check("PAYLOAD", `${EMPTY_HASH}\n${digest}`, this.unchecked.shift()?.signature);
   }
 

@@ -7,6 +7,7 @@ import { gunzip } from "node:zlib";
 import { putAs } from "../../access/add-only.ts";
 import { verdictOf } from "../../access/caller.ts";
 import { messageOf, systemCode } from "../../core/errors.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import { copiesOf } from "../../replica/opened.ts";
 import { auditItem } from "../../serving/audit/audit.ts";
@@ -20,10 +21,6 @@ import { lockIn } from "../versions/object-lock.ts";
 import { isSnowball } from "./extensions.ts";
 import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
 
-/** An archive is held in memory, because nothing may be stored before its signature and checksums are verified. */
-const ARCHIVE_MAX_BYTES = 64 * 2 ** 20;
-/** Limits how many archives are in memory at once. */
-const ARCHIVES_MAX_COUNT = 4;
 const STEP_COUNT = 8;
 
 const OPTION = "x-amz-meta-minio-snowball-";
@@ -35,6 +32,7 @@ const OF_FILE = /^(x-amz-meta-|content-|cache-control$|expires$)/;
 /** The first bytes of S2, zstd, LZ4 and bzip2. */
 const OTHER_COMPRESSION = /^(ff060000|28b52ffd|04224d18|425a683.3141)/;
 
+/** Archives are held in memory, because nothing may be stored before their signature and checksums are verified. */
 let archiveCount = 0;
 
 export const putObjectOrArchive: Answer = (exchange) =>
@@ -44,7 +42,8 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
   const refused = Object.keys(exchange.request.headers).find((name) => name.startsWith("if-"));
   if (refused) throw notImplemented(`the header ${refused} in a snowball upload`);
   await mustExist(exchange);
-  if (archiveCount === ARCHIVES_MAX_COUNT) throw new S3Error(503, "SlowDown", "too many snowball uploads: try again");
+  if (archiveCount === memorySizes().archiveCount)
+    throw new S3Error(503, "SlowDown", "too many snowball uploads: try again");
   archiveCount++;
   try {
     const { bytes, etag } = await receive(exchange);
@@ -58,12 +57,12 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
 
 async function receive(exchange: S3Exchange) {
   const body = bodyOfExchange(exchange, null);
-  if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
+  if ((body.sizeBytes ?? 0) > memorySizes().archiveBytes) throw tooLarge();
   const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
   for await (const chunk of copiesOf("whole" in body ? [await body.whole()] : body.chunks)) {
     sizeBytes += chunk.length;
-    if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
+    if (sizeBytes > memorySizes().archiveBytes) throw tooLarge();
     chunks.push(chunk);
   }
   return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
@@ -73,7 +72,7 @@ async function decompressed(bytes: Buffer): Promise<Buffer> {
   const start = bytes.toString("hex", 0, 6);
   if (OTHER_COMPRESSION.test(start)) throw notImplemented("this compression of a snowball archive: use gzip, or none");
   if (!start.startsWith("1f8b")) return bytes;
-  return promisify(gunzip)(bytes, { maxOutputLength: ARCHIVE_MAX_BYTES }).catch((error: unknown) => {
+  return promisify(gunzip)(bytes, { maxOutputLength: memorySizes().archiveBytes }).catch((error: unknown) => {
     throw error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE"
       ? tooLarge()
       : invalidArchive(messageOf(error));
@@ -81,7 +80,9 @@ async function decompressed(bytes: Buffer): Promise<Buffer> {
 }
 
 function tooLarge(): S3Error {
-  return notImplemented(`snowball archives of more than ${ARCHIVE_MAX_BYTES} bytes: send several smaller ones`);
+  return notImplemented(
+    `snowball archives of more than ${memorySizes().archiveBytes} bytes: send several smaller ones`,
+  );
 }
 
 /** Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. */

@@ -1,7 +1,8 @@
 import { constants } from "node:fs";
 import { dirname } from "node:path";
 import { type Key, keyOfBytes } from "../../core/key.ts";
-import { READ_LARGE_CHUNKS_MAX_BYTES, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
 import type { CommitOutcome, Generation, Stat, StoredBlob } from "../backend.ts";
@@ -42,7 +43,7 @@ export class FileStore {
   readonly ballast: Ballast;
   readonly staging: Staging;
   readonly fingerprints: FingerprintFiles;
-  readonly readBudget = new ByteBudget(READ_LARGE_CHUNKS_MAX_BYTES);
+  readonly readBudget = new ByteBudget(memorySizes().largeReadBytes);
   /**
    * After a failed sync the kernel may have dropped bytes, and reports the next sync as a success.
    * So until a restart, an existing file is written again, not only synced.
@@ -77,7 +78,7 @@ export class FileStore {
       files: systemFiles,
       directIo: true,
       takeLock: lockFolder,
-      stageBudget: new ByteBudget(STAGED_IN_MEMORY_MAX_BYTES),
+      stageBudget: new ByteBudget(memorySizes().stagedBytes),
       ...options,
     };
     const root = await openRoot(complete);

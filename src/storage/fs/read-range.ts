@@ -4,19 +4,12 @@ import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "
 import { BufferPool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
+import { LARGE_BUFFERS } from "../../core/memory/pools.ts";
 import { READ_BATCH_BLOB_MAX_BYTES, readBytes, readFully } from "../../core/threads/read-thread.ts";
 import { storageFailure } from "./storage-error.ts";
 
-/** Reusable buffers for blobs that are read whole. Further readers allocate their own. */
-export const READ_WHOLE_BUFFERS_MAX_COUNT = 32;
-
-/** Limits each of the two pools for streamed reads: that for first chunks, and that for large ones. */
-const READ_LARGE_BUFFERS_MAX_COUNT = 48;
-
-/** Shared by all readers: the memory is always overwritten before it is returned. */
-const LARGE_BUFFERS = new BufferPool(READ_LARGE_CHUNK_BYTES, READ_LARGE_BUFFERS_MAX_COUNT);
-const WHOLE_BUFFERS = new BufferPool(WHOLE_BLOB_MAX_BYTES, READ_WHOLE_BUFFERS_MAX_COUNT);
-const FIRST_BUFFERS = new BufferPool(READ_CHUNK_BYTES, READ_LARGE_BUFFERS_MAX_COUNT);
+/** For the first read of a large blob. Further readers allocate their own. */
+const FIRST_BUFFERS = new BufferPool(READ_CHUNK_BYTES, 48);
 
 export interface ReadRangeOptions {
   readonly handle: FileHandle;
@@ -64,14 +57,14 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
 
 /** Like `readBytes`, but the caller must release the result. New memory for each read causes full collections. */
 export async function readPooled(handle: FileHandle, length: number, position: number): Promise<Buffer> {
-  const writer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? WHOLE_BUFFERS.take() : null;
+  const writer = length > READ_BATCH_BLOB_MAX_BYTES && length <= WHOLE_BLOB_MAX_BYTES ? LARGE_BUFFERS.take() : null;
   if (!writer) return readBytes(handle, length, position);
   return writer.fillAndSeal(length, (into) => readBytes(handle, length, position, into));
 }
 
 /** Allocating memory for each read costs more than the read. */
 function readWhole(options: ReadRangeOptions, start: number, length: number): Promise<Buffer> {
-  return readChunk(options, start, length, length > READ_CHUNK_BYTES ? WHOLE_BUFFERS : null);
+  return readChunk(options, start, length, length > READ_CHUNK_BYTES ? LARGE_BUFFERS : null);
 }
 
 /** Returns null for the first read, and if the budget is used up. */

@@ -1,13 +1,11 @@
 import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
 import { SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { BufferPool } from "../../core/memory/buffer-pool.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
-
-/** Further stages allocate their own memory, and go through the page cache. */
-const POOLED_STAGES_MAX_COUNT = 24;
 
 /** With less free space, it is checked for each upload. */
 const PLENTY_BYTES = 8 * SPACE_CHECK_EVERY_BYTES;
@@ -24,7 +22,9 @@ export class Staging {
   constructor(options: Staging["options"], ballast = { sizeBytes: 0 }) {
     this.ballast = ballast;
     this.options = options;
-    this.pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, POOLED_STAGES_MAX_COUNT, { aligned: options.direct !== null });
+    this.pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, memorySizes().stageBufferCount, {
+      aligned: options.direct !== null,
+    });
   }
 
   /** Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */

@@ -3,7 +3,8 @@ import type { Clock } from "../../core/async/clock.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { S3_PAGE_MAX_COUNT, STAGED_IN_MEMORY_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { S3_PAGE_MAX_COUNT, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
 import {
@@ -254,7 +255,7 @@ export class S3Backend implements Backend {
 function assemble(given: S3BackendOptions) {
   const timing = { ...S3_TIMING, ...given.timing };
   const { clock, random, onNotice, onLost, uuid, place, files = systemFiles } = given;
-  const { stageBudget: budget = new ByteBudget(STAGED_IN_MEMORY_MAX_BYTES) } = given;
+  const { stageBudget: budget = new ByteBudget(memorySizes().stagedBytes) } = given;
   const state = new Layout(resolve(given.stateDir));
   // uploads are sent from memory without a file in between, so there are no direct writes
   const staging = new Staging({ files, direct: null, layout: state, random, budget, readBudget: budget, onNotice });

@@ -9,13 +9,13 @@ import {
 import { Upload } from "@aws-sdk/lib-storage";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CONNECTIONS_MAX_COUNT, MIB, S3_COMPLETE_MS } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import type { S3Connection } from "./client.ts";
 import { hasStatus } from "./errors.ts";
 import { PUT_TAG, type S3Objects } from "./objects.ts";
 
-/** Concurrent parts per blob, and concurrent uploads. Their product limits the memory. */
+/** Concurrent parts per blob. */
 const S3_PARTS_CONCURRENCY = 2;
-const S3_UPLOADS_CONCURRENCY = 6;
 
 /** Parts per object, as limited by S3. */
 const S3_PARTS_MAX_COUNT = 10_000;
@@ -33,7 +33,7 @@ export class S3Uploads {
   private readonly connection: S3Connection;
   private readonly objects: S3Objects;
   /** Limits concurrent uploads, because each holds one or two parts in memory. */
-  private readonly gate = new Semaphore("uploads to S3", S3_UPLOADS_CONCURRENCY, CONNECTIONS_MAX_COUNT);
+  private readonly gate = new Semaphore("uploads to S3", memorySizes().s3UploadCount, CONNECTIONS_MAX_COUNT);
 
   constructor(connection: S3Connection, objects: S3Objects) {
     this.connection = connection;

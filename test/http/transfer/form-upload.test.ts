@@ -3,8 +3,8 @@ import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { LARGE_BUFFERS } from "../../../src/core/memory/pools.ts";
 import { formUpload, readForm } from "../../../src/http/transfer/form-upload.ts";
-import { UPLOAD_BUFFERS } from "../../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { freeCount, takeAll } from "../../support/storage/pooled-bytes.ts";
@@ -102,7 +102,7 @@ describe.each([
 });
 
 test("extracts a medium file as it arrives if no pooled buffer is free", async () => {
-  const taken = takeAll(UPLOAD_BUFFERS);
+  const taken = takeAll(LARGE_BUFFERS);
   const file = randomBytes(500_000);
   expect((await fileOf(form([part(FILE, file), END]))).equals(file)).toBe(true);
   await expect(fileOf(form([part(FILE, file)]))).rejects.toMatchObject({ code: "BAD_REQUEST" });
@@ -110,10 +110,10 @@ test("extracts a medium file as it arrives if no pooled buffer is free", async (
 });
 
 test("releases all pooled buffers", async () => {
-  const count = freeCount(UPLOAD_BUFFERS);
+  const count = freeCount(LARGE_BUFFERS);
   await fileOf(form([part(FILE, randomBytes(500_000)), END]));
   await fileOf(form([part(FILE, randomBytes(500_000))])).catch(() => undefined);
-  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
+  expect(freeCount(LARGE_BUFFERS)).toBe(count);
 });
 
 describe.each([7, 65_536])("a form for S3 in chunks of %d bytes", (chunkBytes) => {

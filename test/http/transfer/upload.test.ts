@@ -2,8 +2,8 @@ import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { isPooled, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { LARGE_BUFFERS } from "../../../src/core/memory/pools.ts";
 import { rawUpload, uploadOf } from "../../../src/http/transfer/upload.ts";
-import { UPLOAD_BUFFERS } from "../../../src/replica/upload-buffers.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { freeCount, takeAll } from "../../support/storage/pooled-bytes.ts";
 
@@ -41,28 +41,28 @@ async function chunksOf(body: string): Promise<Uint8Array[]> {
 }
 
 test("passes a body of up to one buffer on in one pooled buffer, which is free after its release", async () => {
-  const count = freeCount(UPLOAD_BUFFERS);
+  const count = freeCount(LARGE_BUFFERS);
   const body = "0123456789".repeat(20_000);
   const [chunk, more] = (await chunksOf(body)) as [Buffer, Buffer?];
   expect(isPooled(chunk)).toBe(true);
   expect(chunk.toString()).toEqual(body);
   expect(more).toBeUndefined();
-  expect(freeCount(UPLOAD_BUFFERS)).toBe(count - 1);
+  expect(freeCount(LARGE_BUFFERS)).toBe(count - 1);
   releaseBuffer(chunk);
-  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
+  expect(freeCount(LARGE_BUFFERS)).toBe(count);
 });
 
 test("releases all buffers if a body is aborted or never read", async () => {
-  const count = freeCount(UPLOAD_BUFFERS);
+  const count = freeCount(LARGE_BUFFERS);
   await uploadOf(request("abc", 100_000), options);
   const upload = await uploadOf(request("abc", 100_000), options);
   if ("whole" in upload) throw new Error("it is large");
   await expect(upload.chunks[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: tooShort.code });
-  expect(freeCount(UPLOAD_BUFFERS)).toBe(count);
+  expect(freeCount(LARGE_BUFFERS)).toBe(count);
 });
 
 test("passes a body on as it arrives if no pooled buffer is free, and still checks its length", async () => {
-  const taken = takeAll(UPLOAD_BUFFERS);
+  const taken = takeAll(LARGE_BUFFERS);
   try {
     const body = "0123456789".repeat(20_000);
     const chunks = await chunksOf(body);

@@ -1,5 +1,6 @@
 import { IN_THREAD_MIN_BYTES } from "../../../src/core/hashing/hash-pool.ts";
 import * as limits from "../../../src/core/limits.ts";
+import { memorySizes } from "../../../src/core/memory/budget.ts";
 import { stageReserveOf } from "../../../src/core/space-policy.ts";
 import { READ_BATCH_BLOB_MAX_BYTES } from "../../../src/core/threads/read-thread.ts";
 import { DEFERRED_MAX_BYTES } from "../../../src/metadata/store/deferred-rows.ts";
@@ -53,8 +54,8 @@ const RARE_THRESHOLDS = distinct([
 
 const LARGE_THRESHOLDS = distinct([
   SYNC_EVERY_BYTES,
-  limits.STAGED_IN_MEMORY_MAX_BYTES,
-  limits.READ_LARGE_CHUNKS_MAX_BYTES,
+  memorySizes().stagedBytes,
+  memorySizes().largeReadBytes,
   stageReserveOf(Number.POSITIVE_INFINITY),
   limits.VOUCH_BYTES_MAX,
 ]);

@@ -327,8 +327,15 @@ export const SETTING_ROWS: readonly SettingRow[] = [
     bad: ["0", "on"],
   },
   {
+    name: "CASK_MEMORY",
+    unset: undefined,
+    good: "200MiB",
+    value: 200 * 2 ** 20,
+    bad: ["512", "half"],
+  },
+  {
     name: "CASK_CACHE_BYTES",
-    unset: 64 * 2 ** 20,
+    unset: undefined,
     good: "0",
     value: 0,
     bad: ["-1"],

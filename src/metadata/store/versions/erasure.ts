@@ -1,5 +1,7 @@
 /** Tracks which nodes have erased what an operator has purged, and erases it from the database file. */
+
 import { MIB } from "../../../core/limits.ts";
+import { memorySizes } from "../../../core/memory/budget.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { recall, remember } from "../local-state.ts";
 import { IS_NOT_MARKER, PARTS } from "../predicates.ts";
@@ -18,9 +20,6 @@ const ERASED = "erased/";
 
 /** A database of this size is vacuumed within a few seconds. Writes wait for it. */
 const QUICK_VACUUM_MAX_BYTES = 128 * MIB;
-
-/** The temporary copy of a larger database is a file. */
-const VACUUM_IN_MEMORY_MAX_BYTES = 8 * MIB;
 
 /** A vacuum writes all data twice: to its temporary copy, and with a header for each page to the log. */
 const VACUUM_SPACE_FACTOR = 2.1;
@@ -75,7 +74,7 @@ export function vacuum(db: SqliteFile, mayTakeLong: boolean, roomBytes: number):
     }
     if (usedBytes > QUICK_VACUUM_MAX_BYTES && !mayTakeLong) return "large";
     try {
-      db.rebuild(usedBytes > VACUUM_IN_MEMORY_MAX_BYTES ? "FILE" : "MEMORY");
+      db.rebuild(usedBytes > memorySizes().vacuumInMemoryBytes ? "FILE" : "MEMORY");
     } catch (error) {
       db.truncateLog();
       throw error;

@@ -1,6 +1,8 @@
 /** The entry point of `WriterThread`. */
+
 import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
+import { setBudget } from "../../../core/memory/budget.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
 import { type MetadataTable, openTable } from "../table.ts";
 import { isMaintenance } from "../writes.ts";
@@ -22,6 +24,8 @@ const SQLITE_IOERR_SHMSIZE = 4_874;
 const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
 
 let opened: MetadataTable | undefined;
+
+setBudget(workerData.budgetBytes);
 
 answerEach((question: TableQuestion): TableResult[] => {
   if (question === "open") return [open(workerData)];

@@ -1,5 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError, messageOf } from "../../../core/errors.ts";
+import { memorySizes } from "../../../core/memory/budget.ts";
 import { programModule } from "../../../core/program-files.ts";
 import { Thread } from "../../../core/threads/thread.ts";
 import type { MetadataTable } from "../table.ts";
@@ -62,7 +63,8 @@ export class WriterThread implements TableWriter {
   private sending: Promise<void> | undefined;
 
   private constructor(path: string, series: string) {
-    this.thread = new Thread(programModule("metadata/store/writer/thread-entry"), { path, series });
+    const { budgetBytes } = memorySizes();
+    this.thread = new Thread(programModule("metadata/store/writer/thread-entry"), { path, series, budgetBytes });
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */

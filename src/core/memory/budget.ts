@@ -1,0 +1,113 @@
+/**
+ * The memory budget: how a machine's memory is divided among its processes, and a node's share among its caches, pools
+ * and threads. docs/performance.md has the measurements behind the numbers.
+ */
+import { totalmem } from "node:os";
+import { KIB, MIB } from "../limits.ts";
+
+/** The pages of Node.js that a busy node runs. They count toward the budget of each node, but a machine holds them once. */
+export const PROGRAM_BYTES = 40 * MIB;
+
+const SUPERVISOR_BYTES = 32 * MIB;
+
+/** A node has the smallest sizes with the first of these budgets, and the largest from the second on. */
+const SMALLEST_BYTES = 144 * MIB;
+const AMPLE_BYTES = 1_024 * MIB;
+
+/** A node that takes the connections of clients gets this multiple of the memory of one that only stores replicas. */
+const SERVING_WEIGHT = 1.5;
+
+/** The index of a node has an entry for each replica, in pages that are partly empty. */
+const INDEX_ENTRY_BYTES = 64;
+
+/** The budget allows one large transfer for each of these. A transfer itself holds up to a quarter of it. */
+const BYTES_PER_TRANSFER = 12 * MIB;
+
+export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;
+
+/** The sizes of all that a node can do with less of. They grow in proportion to its budget. */
+export function sizesFor(budgetBytes: number) {
+  const spareBytes = Math.max(0, budgetBytes - SMALLEST_BYTES);
+  const fraction = Math.min(1, spareBytes / (AMPLE_BYTES - SMALLEST_BYTES));
+  const between = (least: number, most: number) => Math.floor(least + fraction * (most - least));
+  return {
+    budgetBytes,
+    /** Large uploads and downloads at a time. Further ones wait. */
+    transferCount: 4 + Math.floor(spareBytes / BYTES_PER_TRANSFER),
+
+    /** The default of CASK_CACHE_BYTES. */
+    blobCacheBytes: between(0, 64 * MIB),
+    fingerprintCacheBytes: between(512 * KIB, 4 * MIB),
+    /** Replicas whose last verification the node remembers. */
+    verifiedTimesCount: between(1_000, 20_000),
+    /** For each connection to the metadata database. */
+    sqliteCacheBytes: between(MIB, 32 * MIB),
+    /** The vacuum of a larger database makes its temporary copy in a file. */
+    vacuumInMemoryBytes: between(MIB, 8 * MIB),
+
+    /** The pooled buffers of about 1 MiB for reads and uploads, and those of half that size for streams. */
+    largeBufferCount: between(8, 72),
+    streamBufferCount: between(12, 64),
+    /** The pooled buffers for direct I/O. Further stages allocate their own memory, and go through the page cache. */
+    stageBufferCount: between(4, 24),
+    /** All staged uploads together. Above it, a new stage is a temporary file. */
+    stagedBytes: between(4 * MIB, 32 * MIB),
+    /** All large reads together. Above it, reads are small. */
+    largeReadBytes: between(6 * MIB, 32 * MIB),
+    /** Blocks that arrive in small chunks: those from S3, and from a disk with many readers. */
+    collectedBlockBytes: between(2 * MIB, 16 * MIB),
+    /** All request bodies that are read as a whole. Above it, the slowest requests are canceled. */
+    receivedBytes: between(20 * MIB, 128 * MIB),
+    /** Each upload to the S3 backend holds one or two parts. */
+    s3UploadCount: between(1, 6),
+    /** The size of a snowball archive, and how many are held at a time. */
+    archiveBytes: between(8 * MIB, 64 * MIB),
+    archiveCount: between(1, 4),
+
+    /** The main thread can't keep more than four busy. With none, it hashes everything itself. */
+    hashThreadCount: between(0, 4),
+    hasReadThread: budgetBytes >= 192 * MIB,
+    /** How far the heap may grow beyond its live size before a full collection. */
+    heapGrowthPercent: between(30, 300),
+    /** Buffers that are no longer used may add up to this before they are collected. */
+    garbageBytes: between(12 * MIB, 128 * MIB),
+    /** Whether there is room for the defaults of V8, such as a young generation of 128 MiB. */
+    isAmple: budgetBytes >= AMPLE_BYTES,
+  };
+}
+
+let current = sizesFor(Number.POSITIVE_INFINITY);
+
+/** The sizes for this process. They are the largest ones until `setBudget` is called. */
+export function memorySizes(): MemorySizes {
+  return current;
+}
+
+/** Must be called before the parts of a node are built. */
+export function setBudget(bytes: number): void {
+  current = sizesFor(bytes);
+}
+
+/** `configuredBytes`: CASK_MEMORY. Without it, the budget is the limit of the container, or else the machine's memory. */
+export function machineBudget(configuredBytes: number | undefined): number {
+  return configuredBytes ?? Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
+}
+
+export interface MachineNodes {
+  readonly nodeCount: number;
+  /** So many of the first nodes take the connections of clients. */
+  readonly servingCount: number;
+}
+
+/** Divides a machine's budget among the nodes of a supervisor. */
+export function nodeBudgets(machineBytes: number, { nodeCount, servingCount }: MachineNodes): number[] {
+  const weights = Array.from({ length: nodeCount }, (_, index) => (index < servingCount ? SERVING_WEIGHT : 1));
+  const totalWeight = weights.reduce((sum, weight) => sum + weight, 0);
+  const dividedBytes = Math.max(0, machineBytes - PROGRAM_BYTES - SUPERVISOR_BYTES);
+  return weights.map((weight) => PROGRAM_BYTES + Math.floor((dividedBytes * weight) / totalWeight));
+}
+
+/** The least budget of a node with so many replicas. */
+export function neededBytes(replicaCount: number): number {
+  return SMALLEST_BYTES + replicaCount * INDEX_ENTRY_BYTES;
+}

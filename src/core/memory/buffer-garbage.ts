@@ -1,0 +1,50 @@
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import type { Clock } from "../async/clock.ts";
+import { KIB } from "../limits.ts";
+
+/** The time between two checks while the buffers change by more than IDLE_MAX_BYTES, and otherwise. */
+export const BUSY_CHECK_MS = 20;
+const IDLE_CHECK_MS = 200;
+const IDLE_MAX_BYTES = 16 * KIB;
+
+export interface Heap {
+  /** The size of all buffers, whether they are in use or garbage. */
+  bufferBytes(): number;
+  collect(type: "minor" | "major"): void;
+}
+
+export function processHeap(): Heap {
+  setFlagsFromString("--expose-gc");
+  const gc = runInNewContext("gc") as (options?: { type: "minor" }) => void;
+  return {
+    bufferBytes: () => getHeapStatistics().external_memory,
+    collect: (type) => (type === "minor" ? gc({ type }) : gc()),
+  };
+}
+
+/**
+ * Collects garbage whenever buffers have grown by `maxBytes`, until the process ends. V8 itself lets them grow by 64 MiB
+ * under any limit, and malloc seldom returns that memory. A full collection follows only if a quick one has not helped.
+ */
+export function limitBufferGarbage(heap: Heap, maxBytes: number, clock: Clock): void {
+  let lastBytes = heap.bufferBytes();
+  let leastBytes = lastBytes;
+  const check = () => {
+    const bytes = heap.bufferBytes();
+    leastBytes = Math.min(leastBytes, bytes);
+    if (bytes > leastBytes + maxBytes) {
+      // V8 frees buffers in another thread, and counts them as freed only when the next collection begins.
+      heap.collect("minor");
+      heap.collect("minor");
+      if (heap.bufferBytes() > leastBytes + 0.75 * maxBytes) {
+        heap.collect("major");
+        heap.collect("minor");
+        leastBytes = heap.bufferBytes();
+      }
+    }
+    clock.timer(Math.abs(bytes - lastBytes) > IDLE_MAX_BYTES ? BUSY_CHECK_MS : IDLE_CHECK_MS, check);
+    lastBytes = bytes;
+  };
+  check();
+}

@@ -1,0 +1,69 @@
+import { totalmem } from "node:os";
+import { MIB } from "../../src/core/limits.ts";
+import { machineBudget, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
+import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
+import { budgetCheck } from "../../src/node/memory.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { spyLog } from "../support/fakes/stub.ts";
+
+afterEach(() => jest.restoreAllMocks());
+
+test("the budget is the setting, or else the container's limit, or else the machine's memory", () => {
+  const limit = jest.spyOn(process, "constrainedMemory").mockReturnValue(200 * MIB);
+  expect(machineBudget(300 * MIB)).toBe(300 * MIB);
+  expect(machineBudget(undefined)).toBe(200 * MIB);
+  for (const noLimit of [0, 2 ** 64]) {
+    limit.mockReturnValue(noLimit);
+    expect(machineBudget(undefined)).toBe(totalmem());
+  }
+});
+
+test("no size shrinks when the budget grows, and the cache reaches 64 MiB at 1 GiB", () => {
+  for (let bytes = MIB; bytes < 2_048 * MIB; bytes += 64 * MIB) {
+    const larger = new Map(Object.entries(sizesFor(bytes + 64 * MIB)));
+    const shrunk = Object.entries(sizesFor(bytes)).filter(([name, size]) => Number(larger.get(name)) < Number(size));
+    expect(shrunk).toEqual([]);
+  }
+  expect(sizesFor(1_024 * MIB).blobCacheBytes).toBe(64 * MIB);
+  expect(sizesFor(Number.POSITIVE_INFINITY).blobCacheBytes).toBe(64 * MIB);
+});
+
+test("the nodes of a machine fit its budget together, and those that serve clients get more", () => {
+  const budgets = nodeBudgets(512 * MIB, { nodeCount: 4, servingCount: 1 });
+  const totalBytes = budgets.reduce((sum, bytes) => sum + bytes - PROGRAM_BYTES, PROGRAM_BYTES);
+  expect(totalBytes).toBeLessThan(512 * MIB);
+  expect(budgets[0]).toBeGreaterThan(budgets[1]!);
+});
+
+test("a node warns once when its replicas outgrow the budget, and again after further growth", () => {
+  const log = spyLog();
+  const check = budgetCheck(log, sizesFor(200 * MIB));
+  check(100_000);
+  expect(log.warn).not.toHaveBeenCalled();
+  check(2_000_000);
+  check(2_000_001);
+  expect(log.warn.mock.calls).toEqual([[expect.anything(), expect.stringContaining("CASK_MEMORY")]]);
+  check(4_000_000);
+  expect(log.warn).toHaveBeenCalledTimes(2);
+});
+
+test.each([
+  { kind: "young", mib: 9, leftMib: 9, majorCount: 0 },
+  { kind: "young", mib: 11, leftMib: 0, majorCount: 0 },
+  { kind: "old", mib: 11, leftMib: 0, majorCount: 1 },
+  { kind: "used", mib: 11, leftMib: 11, majorCount: 1 },
+])(
+  "$mib MiB of $kind buffers cause $majorCount full collections under a limit of 10",
+  async ({ kind, mib, ...expected }) => {
+    const clock = new ManualClock();
+    const state = { leftMib: 0, majorCount: 0 };
+    const collect = (type: string) => {
+      if (type === "major") state.majorCount++;
+      if (kind === "young" || (kind === "old" && type === "major")) state.leftMib = 0;
+    };
+    limitBufferGarbage({ bufferBytes: () => state.leftMib * MIB, collect }, 10 * MIB, clock);
+    state.leftMib = mib;
+    await clock.advance(100 * BUSY_CHECK_MS);
+    expect(state).toEqual(expected);
+  },
+);

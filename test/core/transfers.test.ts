@@ -1,0 +1,54 @@
+import { WAIT_MAX_MS } from "../../src/core/async/request-limit.ts";
+import { MIB } from "../../src/core/limits.ts";
+import { MEASURED_AFTER_MS, Transfers, WAITING_PER_PLACE_COUNT } from "../../src/core/memory/transfers.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+
+/** Takes the only place, and lets further transfers wait. */
+function setUp(waitingCount: number) {
+  const clock = new ManualClock();
+  const memory = { usedBytes: 100 * MIB };
+  const sizes = () => ({ budgetBytes: 100 * MIB, transferCount: 1 });
+  const transfers = new Transfers({ sizes, usedBytes: () => memory.usedBytes, clock });
+  const endFirst = transfers.tryBegin()!;
+  const outcomes: unknown[] = [];
+  for (let i = 0; i < waitingCount; i++) {
+    transfers.wait().then(
+      () => outcomes.push(i),
+      ({ code }) => outcomes.push(code),
+    );
+  }
+  return { clock, memory, transfers, endFirst, outcomes };
+}
+
+test("the oldest waiting transfer gets the place of one that ends, even if that ends twice", async () => {
+  const { clock, transfers, endFirst, outcomes } = setUp(2);
+  endFirst();
+  endFirst();
+  await clock.advance(1);
+  expect(outcomes).toEqual([0]);
+  expect(transfers.tryBegin()).toBeNull();
+});
+
+test("slow transfers keep their places only while no memory is free", async () => {
+  const { clock, memory, outcomes } = setUp(2);
+  await clock.advance(2 * MEASURED_AFTER_MS);
+  expect(outcomes).toEqual([]);
+  memory.usedBytes = 50 * MIB;
+  await clock.advance(MEASURED_AFTER_MS);
+  expect(outcomes).toEqual([0]);
+  await clock.advance(MEASURED_AFTER_MS);
+  expect(outcomes).toEqual([0, 1]);
+});
+
+test("a transfer that has waited too long is refused, and takes no place later", async () => {
+  const { clock, transfers, endFirst, outcomes } = setUp(1);
+  await clock.advance(WAIT_MAX_MS + 1);
+  expect(outcomes).toEqual(["OVERLOADED"]);
+  endFirst();
+  expect(transfers.tryBegin()).not.toBeNull();
+});
+
+test("a full queue refuses a transfer at once", async () => {
+  const { transfers } = setUp(WAITING_PER_PLACE_COUNT);
+  await expect(transfers.wait()).rejects.toMatchObject({ code: "OVERLOADED" });
+});
