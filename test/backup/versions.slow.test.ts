@@ -1,10 +1,11 @@
 import * as S3 from "@aws-sdk/client-s3";
 import { backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
-import { parseKeep, removeOld } from "../../src/backup/keep.ts";
+import { removeOld } from "../../src/backup/keep.ts";
 import { type RestoreOptions, restore } from "../../src/backup/restore.ts";
 import { readBeginning } from "../../src/backup/snapshot.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
+import { parseKeep } from "../../src/config/backup-setting.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { RestoredVersions } from "../../src/objects/versions/restored-versions.ts";
@@ -222,7 +223,8 @@ test("names a bucket whose own settings have no versioning, and restores its cur
   for (const text of ["first", "second"]) await from.put("a", text);
   await from.backUp();
   await to.create();
-  await to.s3.send(new S3.PutBucketTaggingCommand({ Bucket, Tagging: { TagSet: [{ Key: "own", Value: "yes" }] } }));
+  const body = () => new Blob(['{"ttl":86400}'], { type: "application/json" });
+  await to.cask.requests.json(`/files/${Bucket}/`, { method: "PUT", body });
   expect(await to.restore()).toMatchObject({ restored: 1, problems: 1 });
   expect(to.notes).toContainEqual(expect.stringContaining("docs has no versioning"));
   expect(await to.text("a")).toBe("second");

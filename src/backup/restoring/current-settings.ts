@@ -76,13 +76,19 @@ export class CurrentSettings {
     if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, options);
 
     const isRecreated = !bucket.hasSettings || now.createdMs !== next.createdMs;
-    const awaitsSettings = !isPartial && isBare(now) && (isRecreated || hasOnlyRestrictionsOf(saved.bucket, now, next));
-    if (awaitsSettings) {
+    const awaitsSettings = isRecreated || (isBare(now) && hasOnlyRestrictionsOf(saved.bucket, now, next));
+    if (!isPartial && awaitsSettings && areCompatible(now, next)) {
       // The objects of a new bucket must not become public because a former bucket of that name was.
       const own = bucket.hasVersions ? now : withGrantsOf(next, now);
       const access = strictest(saved.bucket, next, own);
       if (!haveSameAccess(access, next)) onNote(`${saved.bucket} ${STRICTER}; --replace restores the saved ones`);
-      return this.withoutDeletions(saved.bucket, { ...next, ...access }, options);
+      const chosen = { ...next, ...explicitSettingsOf(now) };
+      if (!isDeepStrictEqual(chosen, next)) {
+        onNote(
+          `${saved.bucket} keeps its settings, and gets only the saved ones that it lacks; --replace replaces them`,
+        );
+      }
+      return this.withoutDeletions(saved.bucket, { ...chosen, ...access }, options);
     }
     if (!isPartial)
       onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
@@ -174,13 +180,34 @@ function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: Bucket
 }
 
 /**
- * Whether a bucket has only the settings that it may get at its creation. After the loss of a cluster, CASK_BUCKETS or
- * a script creates the bucket before a restore can.
+ * Returns the settings that somebody gave a bucket after its creation, apart from those about access. After the loss of a
+ * cluster, CASK_BUCKETS or an init script creates and configures the bucket before a restore can.
  */
-function isBare(now: BucketSettings): boolean {
+function explicitSettingsOf(now: BucketSettings): Partial<BucketSettings> {
   const { createdMs, quotaBytes, keep } = now;
-  const bare = { ...DEFAULTS, createdMs, quotaBytes, keep, ...accessSettingsOf(now) };
-  return isDeepStrictEqual({ ...bare, ...now }, bare);
+  const bare: Record<string, unknown> = {
+    ...DEFAULTS,
+    ...accessSettingsOf(now),
+    createdMs,
+    quotaBytes,
+    keep,
+    objectLock: {}, // enabled at the creation, which leaves the default retention open
+  };
+  const explicit = Object.entries(now).filter(
+    ([name, value]) => value !== undefined && !isDeepStrictEqual(value, bare[name]),
+  );
+  return Object.fromEntries(explicit);
+}
+
+/** Versioning would keep what a bucket's own `ttl` or size limit is meant to free. Object lock excludes suspended versioning. */
+function areCompatible(now: BucketSettings, saved: BucketSettings): boolean {
+  const gainsVersioning = !now.versioning && saved.versioning;
+  if (gainsVersioning && (now.ttlSeconds || now.maxBytes)) return false;
+  return !(now.versioning === "Suspended" && saved.objectLock);
+}
+
+function isBare(now: BucketSettings): boolean {
+  return Object.keys(explicitSettingsOf(now)).length === 0;
 }
 
 /** Recognizes a bucket that the restore of a prefix has created, if the saved one has no creation time either. */
