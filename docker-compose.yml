@@ -25,6 +25,11 @@ x-settings: &settings # The same on all nodes, in place of those in env/. Set se
   # If a node is down for longer, the other nodes rebuild its replicas.
   CASK_REPAIR_GRACE: ${CASK_REPAIR_GRACE:-600}
   CASK_RECONCILE_INTERVAL: ${CASK_RECONCILE_INTERVAL:-60}
+  # An off-site backup (docs/backup.md). The prefix keeps the AWS credentials of your shell out of the containers.
+  CASK_BACKUP: ${CASK_BACKUP:-}
+  AWS_ACCESS_KEY_ID: ${BACKUP_ACCESS_KEY_ID:-}
+  AWS_SECRET_ACCESS_KEY: ${BACKUP_SECRET_ACCESS_KEY:-}
+  AWS_REGION: ${BACKUP_REGION:-us-east-1}
 
 services:
   node0:

@@ -93,7 +93,9 @@ backup:
   endpoint: ""
   # Has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the target.
   existingSecret: cask-backup
-  schedule: "0 2 * * *"
-  # The dashboard warns if backups are rarer.
-  every: 1d
   keep: 7d,4w,12m
+  # True: the nodes save their changes every minute (CASK_BACKUP). False: a CronJob makes snapshots.
+  continuous: false
+  # Only for the CronJob. The dashboard warns if its backups are rarer than "every".
+  schedule: "0 2 * * *"
+  every: 1d

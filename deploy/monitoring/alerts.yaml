@@ -110,5 +110,5 @@ groups:
         expr: max by (job) (cask_backup_overdue + cask_backup_problems) > 0
         for: 15m
         annotations:
-          summary: The last backup is overdue, or lacks objects
-          action: Check the job that runs `cask backup`. Its output names what it can't save.
+          summary: A backup is overdue, or lacks objects
+          action: Run `cask status`, which names the target and the problem.

@@ -8,28 +8,41 @@ import { pathTo } from "../protocol/routes.ts";
 const RENEW_MS = 60_000;
 const ID_BYTES = 8;
 
+type Report = Omit<BackupState, "id">;
+
 export interface AnnouncementOptions {
   readonly cask: Cask;
   readonly clock: Clock;
+  /** The name under which the cluster keeps the results for this target (`targetLabel`). */
+  readonly label?: string | undefined;
   /** The expected interval between backups. See `BackupReport`. */
   readonly everySeconds?: number | null | undefined;
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
-/**
- * Lets the cluster keep deleted bytes while `work` runs, and reports the result for the dashboard. A
- * cluster that can't note that, for example because its disks are full, is backed up anyway.
- */
-export async function whileAnnounced<T extends { readonly problems: number; readonly shrunk?: boolean }>(
-  { cask, clock, everySeconds, onNote }: AnnouncementOptions,
+/** Like `whileHeld`, and reports the new snapshot for the dashboard. */
+export function whileAnnounced<T extends { readonly problems: number; readonly shrunk?: boolean }>(
+  options: AnnouncementOptions,
   work: () => Promise<T>,
 ): Promise<T> {
-  const id = new SystemRandom().hex(ID_BYTES);
-  const report = (state: Omit<BackupState, "id">) => {
-    const body = () => new Blob([JSON.stringify({ id, ...state })], { type: "application/json" });
-    return cask.requests.json(pathTo("backup-state"), { method: "POST", body });
-  };
-  const warn = (error: unknown) => onNote?.(`the cluster did not note this backup: ${messageOf(error)}`);
+  return whileHeld(options, work, ({ problems, shrunk }) => ({
+    state: "saved",
+    problems,
+    shrunk: shrunk || undefined,
+  }));
+}
+
+/**
+ * Lets the cluster keep deleted bytes while `work` runs. A cluster that can't note that, for example because its disks are
+ * full, is backed up anyway.
+ */
+export async function whileHeld<T>(
+  options: AnnouncementOptions,
+  work: () => Promise<T>,
+  reportOf: (result: T) => Report = () => ({ state: "ended" }),
+): Promise<T> {
+  const { clock } = options;
+  const { report, warn } = newReporter(options);
   await report({ state: "running" }).catch((error: unknown) => {
     if (hasCode(error, "FORBIDDEN") || hasCode(error, "PEER_FAILED")) throw error;
     warn(error);
@@ -42,19 +55,33 @@ export async function whileAnnounced<T extends { readonly problems: number; read
     }
   };
   const renewing = renew().catch(() => undefined); // its sleep was aborted
-  let last: Omit<BackupState, "id"> = { state: "failed" };
+  let last: Report = { state: "failed" };
   try {
     const result = await work();
-    last = {
-      state: "saved",
-      problems: result.problems,
-      every_seconds: everySeconds,
-      shrunk: result.shrunk || undefined,
-    };
+    last = reportOf(result);
     return result;
   } finally {
     ended.abort();
     await renewing;
     await report(last).catch(warn);
   }
+}
+
+/** Reports a backup that has failed before it was announced, such as one whose target can't be reached. */
+export async function announceFailure(options: AnnouncementOptions): Promise<void> {
+  const { report, warn } = newReporter(options);
+  await report({ state: "failed" }).catch(warn);
+}
+
+/** Returns a function that sends the reports of one backup, and one that notes their errors. */
+function newReporter({ cask, label, everySeconds, onNote }: AnnouncementOptions) {
+  const id = new SystemRandom().hex(ID_BYTES);
+  const query = label === undefined ? "" : `?target=${encodeURIComponent(label)}`;
+  const report = (state: Report) => {
+    const text = JSON.stringify({ id, every_seconds: everySeconds, ...state });
+    const body = () => new Blob([text], { type: "application/json" });
+    return cask.requests.json(pathTo("backup-state") + query, { method: "POST", body });
+  };
+  const warn = (error: unknown) => onNote?.(`the cluster did not note this backup: ${messageOf(error)}`);
+  return { report, warn };
 }

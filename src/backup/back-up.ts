@@ -1,60 +1,27 @@
-import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
-import { inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
-import { Semaphore } from "../core/async/semaphore.ts";
-import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { hexOf, type Key } from "../core/key.ts";
-import type { ObjectPart } from "../metadata/object-version.ts";
-import { kindOfSize } from "../metadata/store/codec.ts";
-import type { BackupLine } from "../protocol/backup.ts";
-import { pathTo } from "../protocol/routes.ts";
-import type { KeyTable } from "../storage/key-table.ts";
-import { type AnnouncementOptions, whileAnnounced } from "./announcement.ts";
+import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
-import { ClusterLists } from "./cluster-lists.ts";
-import { Contents, isUnreadable } from "./contents.ts";
+import { ClusterLists, positionOf } from "./cluster-lists.ts";
+import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
-import { type ListedObject, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
-import {
-  type Saved,
-  type SavedNoncurrent,
-  type SavedObject,
-  snapshotName,
-  snapshotPath,
-  writeSnapshot,
-} from "./snapshot.ts";
+import { Saver, type SaverOptions } from "./saver.ts";
+import { snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
-import { Totals } from "./snapshots/comparison.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
-import { plainFetch } from "./streams/plain-fetch.ts";
-import { resumed } from "./streams/resumed.ts";
 import type { Target } from "./target.ts";
-import { weightOfSize } from "./transfer-weight.ts";
 
-const OBJECTS_CONCURRENCY = 32;
-/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
-const BLOBS_CONCURRENCY = 8;
-/** Limits the concurrent part transfers of one object. */
-const PARTS_CONCURRENCY = 4;
-/** Limits the large transfers of all objects together, because each can buffer three multipart parts. */
-const LARGE_CONCURRENCY = 8;
 const LOCK_RETRY_MS = 2_000;
 
-export interface BackupOptions extends Pick<AnnouncementOptions, "everySeconds" | "onNote"> {
-  readonly cask: Cask;
+export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
-  readonly signal?: AbortSignal;
   /** The operator accepts that the cluster lacks objects of earlier snapshots (`--accept-loss`). */
   readonly acceptsLoss?: boolean | undefined;
-  /** Called with the bytes that were sent until now. */
-  readonly onProgress?: (bytes: number) => void;
-  /** Called for each object or blob that could not be read. The snapshot does not name it. */
-  readonly onProblem: (problem: string) => void;
 }
 
 export interface BackupResult {
@@ -75,13 +42,25 @@ export interface BackupResult {
 
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
-  const { cask, target } = options;
-  const cluster = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
-  const { clock } = cluster;
-  const announced = (lock: Lock) => whileAnnounced({ ...options, clock }, () => save(options, lock, cluster));
+  const cluster = await fetchClusterInfo(options.cask, options.clock ?? new SystemClock());
+  const announcement = { ...options, clock: cluster.clock };
+  let isAnnounced = false;
+  try {
+    return await whileLocked(options, cluster.clock, (lock) => {
+      isAnnounced = true;
+      return whileAnnounced(announcement, () => save(options, lock, cluster));
+    });
+  } catch (error) {
+    if (!isAnnounced) await announceFailure(announcement);
+    throw error;
+  }
+}
+
+/** Takes the target's lock, and waits for it while old snapshots are being removed. */
+async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock: Lock) => Promise<T>): Promise<T> {
   for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
     try {
-      return await Lock.hold(target, "backup", clock, announced);
+      return await Lock.hold(options.target, "backup", clock, work);
     } catch (error) {
       if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
       if (waitedMs === 0) options.onNote?.(`waiting, because ${error.message}`);
@@ -105,12 +84,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       target,
       catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name,
     );
-    const backup = new Backup(
-      options,
-      new Contents(target, new RateLimit(options.bytesPerSecond, clock)),
-      previousParts,
-    );
-    await backup.contents.load();
+    const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), previousParts);
+    await saver.contents.load();
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
     let unverified: string | undefined;
@@ -119,21 +94,23 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       unverified = reason;
     });
     const { count: lost } = await lists.lost();
-    const lines = await lists.copy(backup.saveAll(await lists.metadata(), blobs));
+    const listedMs = clock.wallMs();
+    const metadata = await lists.metadata();
+    const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isAccepted = options.acceptsLoss === true && unverified === undefined;
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
     }
-    const isPartial = !isAccepted && (unverified !== undefined || backup.result().problems > 0);
-    const next = { lines, totals: backup.totals, timeMs, volumes, isAccepted, isPartial };
+    const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
+    const next = { lines, totals: saver.totals, timeMs, volumes, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
-    const header = await nextHeader(target, catalog, next);
-    // If the lock was lost, a removal may have deleted contents. Failing before the last line stores no snapshot.
-    async function* whileLocked() {
-      yield* lines;
-      await lock.confirm();
-    }
-    await writeSnapshot(target, snapshot, whileLocked(), header);
+    const header = {
+      ...(await nextHeader(target, catalog, next)),
+      position: (await positionOf(metadata))?.position,
+      listedMs,
+      unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
+    };
+    await writeSnapshot(target, snapshot, lock.guard(lines), header);
     if (lost > 0) {
       const what = `WARNING: the cluster can't read ${formatCount(lost, "object")}; "cask lost" lists them`;
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
@@ -147,7 +124,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
       onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
     }
-    return { snapshot, ...backup.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
+    return { snapshot, ...saver.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
   });
 }
 
@@ -156,153 +133,4 @@ function lossAdvice(previous: string): string {
     `WARNING: the cluster lacks many objects of the snapshot ${previous}, or of one of its buckets. ` +
     'If they were lost, run "cask restore". If that is intended, run this command once with --accept-loss'
   );
-}
-
-class Backup {
-  readonly contents: Contents;
-  readonly totals = new Totals();
-  private readonly options: BackupOptions;
-  private readonly previousParts: PreviousPartHashes;
-  private readonly largeTransfers = new Semaphore(
-    "large parts",
-    LARGE_CONCURRENCY,
-    OBJECTS_CONCURRENCY * PARTS_CONCURRENCY,
-  );
-  private problems = 0;
-
-  constructor(options: BackupOptions, contents: Contents, previousParts: PreviousPartHashes) {
-    this.options = options;
-    this.contents = contents;
-    this.previousParts = previousParts;
-  }
-
-  result() {
-    const { totals, contents, problems } = this;
-    return {
-      files: totals.files,
-      ...(totals.old > 0 && { old: totals.old }),
-      blobs: totals.blobs.count,
-      problems,
-      sent: contents.sentCount,
-      sentBytes: contents.sentBytes,
-    };
-  }
-
-  /** Yields the lines of the snapshot, each only after the target has stored its contents. */
-  async *saveAll(metadata: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
-    const versioned = new Set<string>();
-    const work = async (line: BackupLine): Promise<Saved | null> => {
-      if ("accessKey" in line || "accessPolicy" in line) return line;
-      if ("settings" in line) {
-        if (line.settings.versioning) versioned.add(line.bucket);
-        return { bucket: line.bucket, settings: line.settings, ...(line.isFromMinio && { isFromMinio: true }) };
-      }
-      if ("old" in line) return this.saveNoncurrent(line.old, blobs);
-      if (!("file" in line)) return null;
-      const saved = await this.saveObject(line.file, blobs);
-      const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
-      return saved && hasVersion ? { ...saved, version: savedVersionOf(line.file) } : saved;
-    };
-    const weightOf = (line: BackupLine) => {
-      if ("file" in line) return weightOfSize(line.file.sizeBytes);
-      return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
-    };
-    for await (const saved of inOrder(metadata, OBJECTS_CONCURRENCY, work, weightOf)) {
-      this.options.signal?.throwIfAborted();
-      if (saved) {
-        this.totals.add(saved);
-        yield saved;
-      }
-      this.options.onProgress?.(this.contents.sentBytes);
-    }
-    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
-      this.options.signal?.throwIfAborted();
-      if (key === null) continue;
-      this.totals.add({ blob: hexOf(key) });
-      yield { blob: hexOf(key) };
-      this.options.onProgress?.(this.contents.sentBytes);
-    }
-  }
-
-  private async saveNoncurrent(listed: ListedObject, blobs: KeyTable): Promise<SavedNoncurrent | null> {
-    const { id, bucket, name } = listed;
-    const version = savedVersionOf(listed);
-    if (kindOfSize(listed.sizeBytes) === "deleteMarker") return { old: { bucket, name }, id, contents: [], version };
-    const saved = await this.saveObject(listed, blobs, ` (version ${id})`);
-    return saved && { old: saved.file, id, contents: saved.contents, version };
-  }
-
-  /** Returns null if the bytes can't be read. Removes the blobs of the object from `blobs`. */
-  private async saveObject(object: ListedObject, blobs: KeyTable, detail = ""): Promise<SavedObject | null> {
-    const { id, bucket, name, details } = object;
-    for (const { key } of details.parts) blobs.delete(key);
-    try {
-      const hashes = details.sha1 === "" ? await this.previousParts.hashesOf(object) : [details.sha1];
-      const save = ([i, part]: [number, ObjectPart]) => {
-        const work = () => this.savePart(part, hashes?.[i]);
-        return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
-      };
-      const contents: SavedObject["contents"][number][] = [];
-      for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
-      return { file: savedFormOf(object), id, contents };
-    } catch (error) {
-      this.reportUnreadable(`${bucket}/${name}${detail}`, error);
-      return null;
-    }
-  }
-
-  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedObject["contents"][number]> {
-    const sha1 = known ?? (await this.hashOf(part));
-    await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
-    return [sha1, part.sizeBytes];
-  }
-
-  private async hashOf(part: ObjectPart): Promise<string> {
-    const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
-    const hash = response?.headers.get("x-content-sha1");
-    if (hash) return hash;
-    throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-  }
-
-  private async readPart(part: ObjectPart): Promise<AsyncIterable<Uint8Array>> {
-    const open = async (offset: number) => {
-      const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
-      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
-      if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-      return bodyOf(response);
-    };
-    const failed = (error: unknown) =>
-      new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
-    return resumed(await open(0), open, failed);
-  }
-
-  /** Returns null for blobs that belong to objects which were replaced or deleted. */
-  private async saveBlob(key: Key): Promise<Key | null> {
-    if (this.contents.has(hexOf(key))) return key;
-    try {
-      const response = await this.options.cask.fetch(key);
-      if (!response) return null;
-      const sizeBytes = Number(response.headers.get("content-length") ?? 0);
-      await this.contents.add(hexOf(key), sizeBytes, async () => bodyOf(response));
-      return key;
-    } catch (error) {
-      this.reportUnreadable(key, error);
-      return null;
-    }
-  }
-
-  /** Throws the error unless it concerns only this object. */
-  private reportUnreadable(what: string, error: unknown): void {
-    if (!isUnreadable(error)) throw error;
-    this.problems++;
-    this.options.onProblem(`${what}: ${(error as CaskError).message}`);
-  }
-}
-
-function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
-  return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
-}
-
-async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {
-  if (body) yield* body as unknown as AsyncIterable<Uint8Array>;
 }

@@ -1,9 +1,17 @@
 import { SystemClock } from "../core/async/clock.ts";
-import { inOrder } from "../core/async/concurrently.ts";
+import { forEachOf, inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
-import { hasCode } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import {
+  type ChangeFile,
+  type ChangeLine,
+  changePath,
+  listAllChanges,
+  readChanges,
+  verifyChanges,
+} from "./changes/change-file.ts";
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
@@ -32,7 +40,7 @@ export interface CheckResult {
 }
 
 /**
- * Reads and hashes all contents that any snapshot refers to. For each damaged or missing one, reports an affected
+ * Reads and hashes all contents that any snapshot or change file refers to. For each damaged or missing one, reports an affected
  * object.
  */
 export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
@@ -46,17 +54,17 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   /** Contents that were not read, or are damaged or missing. */
   const unproven = new KeyTable();
   const snapshots = (await readCatalog(target, options.onNote)).map(({ name }) => name);
-  for (const name of snapshots) {
-    const addAll = (saved: Saved) => hashesIn(saved).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
-    // The first pass only verifies the checksum, because the lines of a damaged snapshot may have any form.
-    await eachLine(target, name, () => undefined)
-      .then(() => eachLine(target, name, addAll))
-      .catch((error: unknown) => {
-        if (hasCode(error, "NOT_FOUND")) return; // a removal has deleted it
-        if (!hasCode(error, "CORRUPT")) throw error;
-        note(error.message);
-      });
-  }
+  const addAll = (line: Line) => hashesIn(line).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
+  await forEachOf(await indexFilesOf(target, snapshots), CONCURRENCY, async (file) => {
+    try {
+      await file.verify(); // first, because the lines of a damaged file may have any form
+      await eachLine(file.read(), addAll);
+    } catch (error) {
+      if (hasCode(error, "NOT_FOUND")) return; // a removal has deleted it
+      if (!hasCode(error, "CORRUPT")) throw error;
+      note(error.message);
+    }
+  });
   const contents = unproven.count;
   let bytes = 0;
   const check = async (key: Key) => {
@@ -82,23 +90,58 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
     onProgress?.(bytes);
   }
   // List the snapshots again: a concurrent removal may have deleted some, with the contents that only they used.
-  for (const name of unproven.count > 0 ? (await listSnapshots(target)).reverse() : []) {
-    const report = (saved: Saved) => {
+  const remaining = unproven.count > 0 ? await indexFilesOf(target, await listSnapshots(target)) : [];
+  for (const { name, read } of remaining.reverse()) {
+    const report = (saved: Line) => {
       for (const sha1 of hashesIn(saved)) {
         if (!unproven.delete(keyOfHex(sha1))) continue;
         note(`${describeLine(saved)} in ${name}: ${contentPath(sha1)} is damaged or missing`);
       }
     };
-    await eachLine(target, name, report).catch(() => undefined); // its damage is known
+    await eachLine(read(), report).catch(() => undefined); // its damage is known
   }
   return { snapshots, contents, bytes, problems };
 }
 
-async function eachLine(target: Target, name: string, use: (saved: Saved) => void): Promise<void> {
-  for await (const saved of readSnapshot(target, name)) use(saved);
+type Line = Saved | ChangeLine;
+
+/** A snapshot or a change file. */
+interface IndexFile {
+  readonly name: string;
+  /** Rejects with CORRUPT if the file can't be restored. */
+  readonly verify: () => Promise<void>;
+  readonly read: () => AsyncIterable<Line>;
 }
 
-function describeLine(saved: Saved): string {
+/** Returns each snapshot followed by its change files. */
+async function indexFilesOf(target: Target, snapshots: readonly string[]): Promise<IndexFile[]> {
+  const changes = await listAllChanges(target);
+  const ofChanges = (file: ChangeFile): IndexFile => ({
+    name: changePath(file),
+    verify: () => verifyWithParent(target, file),
+    read: () => readChanges(target, file),
+  });
+  return snapshots.flatMap((name) => {
+    const read = () => readSnapshot(target, name);
+    const snapshot: IndexFile = { name, read, verify: () => eachLine(read(), () => undefined) };
+    return [snapshot, ...(changes.get(name) ?? []).map(ofChanges)];
+  });
+}
+
+async function verifyWithParent(target: Target, file: ChangeFile): Promise<void> {
+  const { parent } = await verifyChanges(target, file);
+  if (parent === null) return;
+  const parentPath = changePath({ snapshot: file.snapshot, name: parent });
+  if (await target.exists(parentPath)) return;
+  if (!(await target.exists(changePath(file)))) return; // a removal has deleted both
+  throw new CaskError("CORRUPT", `${parentPath} is missing, so the changes that build on it can't be restored`);
+}
+
+async function eachLine(lines: AsyncIterable<Line>, use: (line: Line) => void): Promise<void> {
+  for await (const line of lines) use(line);
+}
+
+function describeLine(saved: Line): string {
   if ("old" in saved) return `${saved.old.bucket}/${saved.old.name} (version ${saved.id})`;
   return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "a blob";
 }

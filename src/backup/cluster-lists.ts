@@ -9,7 +9,8 @@ import { IdleTimeout } from "../core/async/clock.ts";
 import { asCaskError, CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { linesOf } from "../peer/lines.ts";
-import type { BackupLine, LostFile, LostLine } from "../protocol/backup.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
+import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { jsonLines } from "./streams/json-lines.ts";
@@ -47,11 +48,9 @@ export class ClusterLists {
     }
   }
 
-  /** Returns access keys, the settings of all buckets, then all versions in order. They can be read several times. */
-  metadata(): Promise<AsyncIterable<BackupLine>> {
-    return this.withRetries(() =>
-      this.copy(requestList<BackupLine>(this.cask, `${pathTo("backup")}?versions&encrypted&rewritten`)),
-    );
+  /** Returns the lines of `requestMetadata`. They can be read several times. */
+  metadata(since?: Vector): Promise<AsyncIterable<BackupLine>> {
+    return this.withRetries(() => this.copy(requestMetadata(this.cask, since)));
   }
 
   /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */
@@ -117,6 +116,21 @@ export class ClusterLists {
 export interface LostVersions {
   readonly count: number;
   has(id: string): boolean;
+}
+
+/**
+ * Yields the position, access keys and the settings of all buckets, then all versions in order. With `since`, it yields only
+ * the object keys that have changed, and may reject with CURSOR_EXPIRED.
+ */
+export function requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<BackupLine> {
+  const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";
+  return requestList(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`);
+}
+
+/** Returns the position of a metadata listing. Nodes before 0.6 send none. */
+export async function positionOf(metadata: AsyncIterable<BackupLine>): Promise<ListingPosition | undefined> {
+  for await (const first of metadata) return "position" in first ? first : undefined;
+  return undefined;
 }
 
 /** Lets a node search for objects whose bytes can't be read. */

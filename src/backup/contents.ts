@@ -32,18 +32,20 @@ export class Contents {
   private readonly rate: Rate;
   private readonly known = new KeyTable();
   private readonly sending = new Map<string, Promise<void>>();
+  private isLoaded = false;
 
   constructor(target: Target, rate: Rate) {
     this.target = target;
     this.rate = rate;
   }
 
-  /** Learns what the target has. */
+  /** Learns what the target has. Without this call, `add` asks for each content, which is cheaper for a few. */
   async load(): Promise<void> {
     for await (const path of this.target.list(CONTENTS)) {
       const key = contentAt(path);
       if (key) this.known.insert(key);
     }
+    this.isLoaded = true;
   }
 
   has(sha1: string): boolean {
@@ -69,9 +71,12 @@ export class Contents {
   }
 
   private async send(sha1: string, sizeBytes: number | undefined, read: () => Promise<AsyncIterable<Uint8Array>>) {
-    await this.target.put(contentPath(sha1), this.counted(verified(await read(), sha1, "CORRUPT")), sizeBytes);
+    const path = contentPath(sha1);
+    if (this.isLoaded || !(await this.target.exists(path))) {
+      await this.target.put(path, this.counted(verified(await read(), sha1, "CORRUPT")), sizeBytes);
+      this.sentCount++;
+    }
     this.known.insert(keyOfHex(sha1));
-    this.sentCount++;
   }
 
   private async *counted(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -1,9 +1,10 @@
-import { access, type FileHandle, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { access, type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
+import { CHANGES } from "./changes/change-file.ts";
 import { CONTENTS } from "./contents.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -148,11 +149,18 @@ export class FolderTarget implements Target {
   }
 
   async delete(path: string): Promise<void> {
-    await this.attempt(() => rm(join(this.name, path), { force: true }));
+    const file = join(this.name, path);
+    await this.attempt(() => rm(file, { force: true }));
+    // Each snapshot has a folder of change files, which goes with the last of them.
+    if (path.startsWith(CHANGES)) await rmdir(dirname(file)).catch(() => undefined);
   }
 
   async exists(path: string): Promise<boolean> {
-    return this.attempt(() => access(join(this.name, path)).then(() => true), false);
+    const file = join(this.name, path);
+    const exists = await this.attempt(() => access(file).then(() => true), false);
+    // A killed backup may not have synced the content that the next one finds.
+    if (exists && path.startsWith(CONTENTS)) this.unsynced.add(dirname(file)).add(join(this.name, CONTENTS));
+    return exists;
   }
 
   /** Never makes the parent of the target: it may be missing because a disk is not mounted. */

@@ -1,7 +1,17 @@
+import type { KeepRule } from "../config/backup-setting.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError } from "../core/errors.ts";
 import { keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import {
+  type ChangeFile,
+  type ChangeLine,
+  changeMs,
+  changePath,
+  listAllChanges,
+  readChanges,
+} from "./changes/change-file.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
 import { Lock } from "./lock.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
@@ -15,7 +25,10 @@ const DAY_MS = 86_400_000;
  * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the
  * same day replaces the last good one.
  */
-const MIN_AGE_MS = 2 * DAY_MS;
+export const MIN_AGE_MS = 2 * DAY_MS;
+
+/** Limits the concurrent requests to the target. */
+const CONCURRENCY = 16;
 
 /** 1970 began on a Thursday, and weeks begin on Mondays. */
 const DAYS_BEFORE_1970 = 3;
@@ -28,24 +41,6 @@ const PERIODS: Readonly<Record<string, (name: string) => string>> = {
   m: (name) => name.slice(0, "2026-12".length),
   y: (name) => name.slice(0, "2026".length),
 };
-
-export interface KeepRule {
-  readonly count: number;
-  /** A key of `PERIODS`. */
-  readonly unit: string;
-}
-
-/** Reads a text such as `7d,4w,12m`. Throws BAD_REQUEST. */
-export function parseKeep(text: string): KeepRule[] {
-  return text.split(",").map((part) => {
-    const [, count, unit] = /^([1-9]\d{0,4})([hdwmy])$/.exec(part.trim()) ?? [];
-    if (count !== undefined && unit !== undefined) return { count: Number(count), unit };
-    throw new CaskError(
-      "BAD_REQUEST",
-      `--keep ${text}: expected numbers of hours, days, weeks, months or years, such as 7d,4w,12m`,
-    );
-  });
-}
 
 /**
  * Returns the snapshots to keep: for each rule, the newest one of each of the last periods that have
@@ -81,14 +76,14 @@ export interface RemovalOptions {
   /** The snapshot that was just made. Default: the last one. */
   readonly after?: string;
   readonly clock?: Clock;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
 /**
- * Removes old snapshots of one cluster, and the contents that none of the others names. Rejects with
+ * Removes old snapshots and change files of one cluster, and the contents that none of the others names. Rejects with
  * PRECONDITION_FAILED while a backup runs or if the new snapshot is empty, partial or has shrunk, and with
- * CORRUPT if a snapshot to keep is damaged.
+ * CORRUPT if a file to keep is damaged.
  */
 export function removeOld(
   target: Target,
@@ -97,9 +92,13 @@ export function removeOld(
 ): Promise<RemovalResult> {
   return Lock.hold(target, "removal", options.clock ?? new SystemClock(), async (lock) => {
     const catalog = await readCatalog(target);
-    const old = await oldSnapshots(target, catalog, rules, options);
+    const changes = await listAllChanges(target);
+    const { old, withOldChanges } = await planRemoval(target, { catalog, changes }, rules, options);
     const kept = catalog.filter(({ name }) => !old.includes(name));
-    const referenced = await contentsReferencedBy(target, kept);
+    const keptChanges = new Set(
+      kept.flatMap(({ name }) => (withOldChanges.includes(name) ? [] : (changes.get(name) ?? []))),
+    );
+    const referenced = await contentsReferencedBy(target, kept, [...keptChanges]);
     await lock.confirm();
     const removed = { kept: kept.length, snapshots: 0, contents: 0 };
     const remove = async (path: string) => {
@@ -112,45 +111,71 @@ export function removeOld(
       await remove(snapshotPath(name));
       removed.snapshots++;
     }
-    for await (const path of target.list(CONTENTS)) {
-      const key = contentAt(path);
-      if (key === null || referenced.has(key)) continue;
+    // Each change file goes before its parent, so that an interrupted removal leaves no broken chain.
+    await forEachOf([...changes.values()], CONCURRENCY, async (files) => {
+      for (const file of files.toReversed()) if (!keptChanges.has(file)) await remove(changePath(file));
+    });
+    await forEachOf(unreferencedContents(target, referenced), CONCURRENCY, async (path) => {
       await remove(path);
       removed.contents++;
-    }
+    });
     return removed;
   });
 }
 
-/** Rejects if any snapshot can't be read, because its contents would otherwise look unused and be deleted. */
-async function contentsReferencedBy(target: Target, snapshots: readonly CatalogEntry[]): Promise<KeyTable> {
-  const referenced = new KeyTable();
-  for (const { name } of snapshots) {
-    for await (const saved of readSnapshot(target, name)) {
-      for (const sha1 of hashesIn(saved)) referenced.insert(keyOfHex(sha1));
-    }
+async function* unreferencedContents(target: Target, referenced: KeyTable): AsyncGenerator<string> {
+  for await (const path of target.list(CONTENTS)) {
+    const key = contentAt(path);
+    if (key !== null && !referenced.has(key)) yield path;
   }
+}
+
+/** Rejects if any file can't be read, because its contents would otherwise look unused and be deleted. */
+async function contentsReferencedBy(
+  target: Target,
+  snapshots: readonly CatalogEntry[],
+  changeFiles: readonly ChangeFile[],
+): Promise<KeyTable> {
+  const referenced = new KeyTable();
+  const addAll = async (lines: AsyncIterable<Saved | ChangeLine>) => {
+    for await (const line of lines) for (const sha1 of hashesIn(line)) referenced.insert(keyOfHex(sha1));
+  };
+  for (const { name } of snapshots) await addAll(readSnapshot(target, name));
+  await forEachOf(changeFiles, CONCURRENCY, (file) => addAll(readChanges(target, file)));
   return referenced;
 }
 
-/** Returns the snapshots that may be removed: no rule keeps them, and no recovery from a loss needs them. */
-async function oldSnapshots(
+interface RemovalPlan {
+  /** The snapshots that no rule keeps, and that no recovery from a loss needs. */
+  readonly old: readonly string[];
+  /** The snapshots that lose their change files, even if a rule keeps them. */
+  readonly withOldChanges: readonly string[];
+}
+
+async function planRemoval(
   target: Target,
-  catalog: readonly CatalogEntry[],
+  {
+    catalog,
+    changes,
+  }: { readonly catalog: readonly CatalogEntry[]; readonly changes: ReadonlyMap<string, ChangeFile[]> },
   rules: readonly KeepRule[],
   { after, onNote }: RemovalOptions,
-): Promise<string[]> {
+): Promise<RemovalPlan> {
   const at = after === undefined ? catalog.length - 1 : catalog.findLastIndex(({ name }) => name === after);
   const last = catalog[at];
-  if (!last) return [];
+  if (!last) return { old: [], withOldChanges: [] };
   if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many objects of ${last.previous}`);
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const readable = catalog.slice(0, at + 1).filter((entry) => hasGeneratedName(entry) && !entry.error);
   const own = readable.filter(({ cluster }) => cluster === last.cluster);
   const losses = unacceptedLosses(own);
   const needed = neededForRecovery(own, last, losses);
+  const isRecent = (file: ChangeFile) => snapshotMs(last.name) - changeMs(file) < MIN_AGE_MS;
+  for (const [name, files] of changes) if (files.some(isRecent)) needed.add(name);
   const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
-  if (last.isEmpty && old.length > 0) throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
+  const withOldChanges = own.map(({ name }) => name).filter((name) => changes.has(name) && !needed.has(name));
+  if (last.isEmpty && old.length + withOldChanges.length > 0)
+    throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
   if (losses.length > 0) {
     onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
   }
@@ -159,12 +184,13 @@ async function oldSnapshots(
       'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
     );
   }
-  const earlier = sinceAccepted(last, own).filter(({ name }) => old.includes(name));
+  const earlier = sinceAccepted(last, own).filter(({ name }) => old.includes(name) || withOldChanges.includes(name));
   const larger = await muchLargerSnapshots(target, earlier, last);
   if (larger.length > 0) {
     onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
   }
-  return old.filter((name) => !larger.includes(name));
+  const isDispensable = (name: string) => !larger.includes(name);
+  return { old: old.filter(isDispensable), withOldChanges: withOldChanges.filter(isDispensable) };
 }
 
 /** Returns the snapshots that have shrunk since the operator last accepted a loss. */
@@ -237,8 +263,8 @@ async function muchLargerSnapshots(
   return larger;
 }
 
-/** Returns the hashes of the contents that a line of a snapshot names. */
-export function hashesIn(saved: Saved): string[] {
+/** Returns the hashes of the contents that a line of a snapshot or a change file names. */
+export function hashesIn(saved: Saved | ChangeLine): string[] {
   if ("blob" in saved) return [saved.blob];
   return "contents" in saved ? saved.contents.map(([sha1]) => sha1) : [];
 }

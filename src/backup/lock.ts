@@ -73,6 +73,15 @@ export class Lock {
     this.check();
   }
 
+  /**
+   * Passes on the lines of a snapshot or a change file. If the lock was lost, a removal may have deleted their contents.
+   * It then fails before their end, so that the file is not stored.
+   */
+  async *guard<T>(lines: AsyncIterable<T>): AsyncGenerator<T> {
+    yield* lines;
+    await this.confirm();
+  }
+
   private async checkOthers(): Promise<void> {
     for await (const path of this.target.list(LOCKS)) {
       if (path === this.path || !LOCK_PATH.test(path)) continue;

@@ -29,15 +29,7 @@ import {
   restoreVersions,
   type SavedHistory,
 } from "./restoring/versions.ts";
-import {
-  readSnapshot,
-  type Saved,
-  type SavedBucket,
-  type SavedKey,
-  type SavedObject,
-  type SavedPolicy,
-  sizeOf,
-} from "./snapshot.ts";
+import { type Saved, type SavedBucket, type SavedKey, type SavedObject, type SavedPolicy, sizeOf } from "./snapshot.ts";
 import { findSnapshot } from "./snapshots/find-snapshot.ts";
 import { paced } from "./streams/paced.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
@@ -52,6 +44,8 @@ export interface RestoreOptions {
   readonly target: Target;
   /** The beginning of the name of a snapshot. Default: see `findSnapshot`. */
   readonly snapshot?: string | undefined;
+  /** Restore the last state that was saved by this time. */
+  readonly atMs?: number | undefined;
   /** Restore only objects whose `bucket/key` begins with this text. Without a slash, it names a bucket. */
   readonly place?: string | undefined;
   /** Restore only the one object whose `bucket/key` equals the given text. */
@@ -75,6 +69,8 @@ export interface RestoreOptions {
 
 export interface RestoreResult {
   readonly snapshot: string;
+  /** The time of the last change file that was applied to the snapshot, if any was. */
+  readonly changes_until?: string | undefined;
   /** The number of restored objects, noncurrent versions, delete markers, blobs and access keys. */
   readonly restored: number;
   /** The number of items that the cluster already had. */
@@ -93,18 +89,22 @@ interface Step {
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
-  const { cask, target, snapshot: wanted = "", onNote = () => undefined } = options;
+  const { cask, target, snapshot: wanted = "", atMs, onNote = () => undefined } = options;
   const { clock, volumes } = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
   let damaged = 0;
   const onDamaged = (problem: string) => {
     // Falling back to an earlier snapshot would overwrite objects with older data than the operator expects.
-    if (options.replace) throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot`);
+    if (options.replace) throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot or --at`);
     damaged++;
     options.onProblem(`${problem}; the one before it is used`);
   };
   return ClusterLists.use(cask, async (lists) => {
-    const read = (name: string) => lists.copy(readSnapshot(target, name));
-    const { name: snapshot, lines } = await findSnapshot(target, { wanted, volumes, read, onDamaged, onNote });
+    const read = (saved: AsyncIterable<Saved>) => lists.copy(saved);
+    const {
+      name: snapshot,
+      changesUntil,
+      lines,
+    } = await findSnapshot(target, { wanted, atMs, volumes, read, onDamaged, onNote });
     const metadata = await lists.metadata();
     const settings = await CurrentSettings.read(metadata);
     const blobs = await lists.blobs();
@@ -117,7 +117,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
       lost,
     };
     const counts = await new Restore({ ...options, clock }, cluster).run(lines);
-    return { snapshot, ...counts, problems: counts.problems + damaged };
+    return { snapshot, changes_until: changesUntil, ...counts, problems: counts.problems + damaged };
   });
 }
 

@@ -113,8 +113,8 @@ export class S3Target implements Target {
     return resumed(found.Body as Readable, reopen, (error) => this.failed(error));
   }
 
-  async *list(folder: string): AsyncGenerator<string> {
-    const query = { Bucket: this.bucket, Prefix: this.prefix + folder };
+  async *list(folder: string, after?: string): AsyncGenerator<string> {
+    const query = { Bucket: this.bucket, Prefix: this.prefix + folder, StartAfter: after && this.prefix + after };
     const pages: AsyncIterator<ListObjectsV2CommandOutput> = paginateListObjectsV2({ client: this.client }, query);
     for (;;) {
       const { done, value } = await pages.next().catch((error: unknown) => {

@@ -1,13 +1,10 @@
-import { Readable } from "node:stream";
-import { createGunzip, createGzip } from "node:zlib";
 import type { BucketSettings } from "../buckets/settings.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { Lock } from "../metadata/object-version.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
 import type { RestoredMarker, RestoredObject } from "../objects/restore.ts";
-import { linesOf } from "../peer/lines.ts";
-import { jsonLines } from "./streams/json-lines.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
+import { EXTENSION, readLines, writeLines } from "./line-file.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
@@ -21,10 +18,12 @@ function formatOf(header: Header | undefined): number {
 }
 
 export const SNAPSHOTS = "snapshots/";
-const END = ".jsonl.gz";
 
-/** A line must have room for an object with 10,000 parts. */
-const LINE_MAX_BYTES = 4 * 2 ** 20;
+/**
+ * Declares the format of change files, and is no snapshot. Releases before 0.6 take it for one that they can't read, and
+ * so refuse to prune. They would otherwise delete the contents that only change files name.
+ */
+export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 
 export interface SavedBucket {
   readonly bucket: string;
@@ -41,10 +40,12 @@ export interface SavedObject {
   readonly contents: readonly (readonly [sha1: string, sizeBytes: number])[];
   /** The version's position in the history, and its lock. Only objects in versioned buckets have this. */
   readonly version?: Placement & Lock;
+  /** What `version` would be. It takes that place if a change file enables versioning for the object's bucket. */
+  readonly placement?: Placement & Lock;
 }
 
-/** An noncurrent version, or a delete marker. A marker has only its bucket and name, and no contents. */
-export interface SavedNoncurrent extends Required<Omit<SavedObject, "file">> {
+/** A noncurrent version, or a delete marker. A marker has only its bucket and name, and no contents. */
+export interface SavedNoncurrent extends Required<Omit<SavedObject, "file" | "placement">> {
   readonly old: SavedObject["file"] | RestoredMarker;
 }
 
@@ -75,6 +76,8 @@ export interface Header {
   readonly previous?: string | undefined;
   /** The snapshot of another cluster whose objects this cluster had at its beginning. */
   readonly origin?: string | undefined;
+  /** The last change file of `origin` at that time. */
+  readonly originChanges?: string | undefined;
   /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */
@@ -91,6 +94,12 @@ export interface Header {
   readonly old?: number | undefined;
   /** The ids of the master keys that a restore needs. They are omitted unless the snapshot has encrypted objects. */
   readonly encryptionKeys?: readonly string[] | undefined;
+  /** The version vector of the listing, from which change files go on. Nodes before 0.6 report none. */
+  readonly position?: Vector | undefined;
+  /** When the objects were listed. The snapshot's name has the earlier time at which the blobs were. */
+  readonly listedMs?: number | undefined;
+  /** The number of versions that are left out because their data could not be read, unless that loss was accepted. */
+  readonly unreadable?: number | undefined;
 }
 
 export function sizeOf({ contents }: Pick<SavedObject, "contents">): number {
@@ -101,7 +110,7 @@ export function sizeOf({ contents }: Pick<SavedObject, "contents">): number {
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) {
-    if (path.endsWith(END)) names.push(path.slice(SNAPSHOTS.length, -END.length));
+    if (path.endsWith(EXTENSION) && path !== FORMAT_MARKER) names.push(path.slice(SNAPSHOTS.length, -EXTENSION.length));
   }
   const isTime = (name: string) => Number.isFinite(snapshotMs(name));
   return names.sort().sort((a, b) => Number(isTime(a)) - Number(isTime(b)));
@@ -119,7 +128,7 @@ export function snapshotMs(name: string): number {
 }
 
 export function snapshotPath(name: string): string {
-  return SNAPSHOTS + name + END;
+  return SNAPSHOTS + name + EXTENSION;
 }
 
 /** The snapshot exists when `saved` has ended. If that throws, nothing is stored. */
@@ -129,28 +138,8 @@ export async function writeSnapshot(
   saved: AsyncIterable<Saved>,
   header?: Header,
 ): Promise<void> {
-  async function* lines() {
-    let count = 0;
-    yield {
-      format: formatOf(header),
-      time: new Date(snapshotMs(name)).toISOString(),
-      ...header,
-    };
-    for await (const each of saved) {
-      count++;
-      yield each;
-    }
-    yield { end: count };
-  }
-  const zipped = createGzip().on("error", () => undefined); // the target gets it when it begins to read
-  const source = Readable.from(jsonLines(lines()));
-  source.once("error", (error) => zipped.destroy(error)).pipe(zipped);
-  try {
-    await target.put(snapshotPath(name), zipped);
-  } finally {
-    source.destroy();
-    zipped.destroy();
-  }
+  const time = new Date(snapshotMs(name)).toISOString();
+  await writeLines(target, snapshotPath(name), { format: formatOf(header), time, ...header }, saved);
 }
 
 /** Reads only the first lines. Rejects as `readSnapshot` does. */
@@ -166,43 +155,10 @@ export async function readBeginning(target: Target, name: string): Promise<Parti
 }
 
 /** Rejects with CORRUPT if the snapshot is damaged, also at its end, and with BAD_ROOT if its format is later. */
-export async function* readSnapshot(
+export function readSnapshot(
   target: Target,
   name: string,
   onHeader?: (header: Partial<Header>) => void,
 ): AsyncGenerator<Saved> {
-  const damaged = (reason: string, cause?: unknown) =>
-    new CaskError("CORRUPT", `${snapshotPath(name)} is damaged: ${reason}`, cause);
-  const zipped = await target.get(snapshotPath(name));
-  if (!zipped) throw new CaskError("NOT_FOUND", `${snapshotPath(name)} is missing in the backup`);
-  const source = Readable.from(zipped);
-  const text = createGunzip();
-  source.once("error", (error) => text.destroy(error)).pipe(text);
-  let count = -1;
-  let end: number | undefined;
-  try {
-    for await (const line of linesOf(text, LINE_MAX_BYTES)) {
-      const value = JSON.parse(line) as Saved & { readonly format?: number; readonly end?: number };
-      if (count === -1) {
-        checkFormat(value.format, snapshotPath(name));
-        onHeader?.(value as Partial<Header>);
-      } else if (value.end === undefined) yield value;
-      else end = value.end;
-      count++;
-    }
-  } catch (error) {
-    const isOwn = error instanceof CaskError && error.code !== "PEER_FAILED";
-    throw isOwn ? error : damaged(messageOf(error), error);
-  } finally {
-    source.destroy();
-    text.destroy();
-  }
-  if (end === undefined || end !== count - 1) throw damaged("lines are missing");
-}
-
-/** Throws BAD_ROOT if a later version of cask wrote it. */
-export function checkFormat(format: unknown, what: string): void {
-  if (typeof format !== "number") throw new CaskError("CORRUPT", `${what} is damaged: it has no format`);
-  if (format <= FORMAT) return;
-  throw new CaskError("BAD_ROOT", `a later version of cask wrote ${what} (format ${format}): use that version`);
+  return readLines(target, snapshotPath(name), FORMAT, onHeader);
 }

@@ -1,12 +1,14 @@
 import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
+import { changeMs, listAllChanges } from "../backup/changes/change-file.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
-import { parseKeep, type RemovalResult, removeOld } from "../backup/keep.ts";
+import { type RemovalResult, removeOld } from "../backup/keep.ts";
 import { openTarget } from "../backup/open-target.ts";
-import { restore } from "../backup/restore.ts";
+import { type RestoreResult, restore } from "../backup/restore.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
 import type { Cask } from "../client/cask-on-node.ts";
+import { parseKeep, targetLabel } from "../config/backup-setting.ts";
 import type { Environment } from "../config/config.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
 import { SystemClock } from "../core/async/clock.ts";
@@ -15,6 +17,7 @@ import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { type Terminal, table } from "./terminal.ts";
+import { timeIn } from "./times.ts";
 
 const MB = 1e6;
 
@@ -79,6 +82,7 @@ async function saveAndRemove(
     backUp({
       ...chosen,
       signal,
+      label: targetLabel(to, options.endpoint),
       acceptsLoss: options.acceptLoss,
       onProgress: growingWithFiles(onProgress),
       ...notesTo(terminal),
@@ -123,6 +127,11 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
   const target = openTarget(from, options);
   const entries = await listBackup(target, (text) => terminal.note(text));
   if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
+  const changes = await listAllChanges(target);
+  const changesUntil = (snapshot: string) => {
+    const last = changes.get(snapshot)?.at(-1);
+    return last && new Date(changeMs(last)).toISOString();
+  };
   const shown = entries.map(
     ({
       name,
@@ -145,6 +154,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       partial,
       previous,
       encryption_keys: encryptionKeys,
+      changes_until: changesUntil(name),
       problem: error?.message ?? null,
     }),
   );
@@ -154,7 +164,19 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     return;
   }
   const rows = shown.map(
-    ({ snapshot, cluster, files, bytes, blobs, shrunk, partial, previous, problem, encryption_keys }) => [
+    ({
+      snapshot,
+      cluster,
+      files,
+      bytes,
+      blobs,
+      shrunk,
+      partial,
+      previous,
+      problem,
+      encryption_keys,
+      changes_until,
+    }) => [
       snapshot,
       cluster.slice(0, 8) || "-",
       String(files ?? "-"),
@@ -162,9 +184,10 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       String(blobs ?? "-"),
       problem ?? completenessNote({ shrunk, partial, previous }),
       encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
+      changes_until ? `changes until ${changes_until}` : "",
     ],
   );
-  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", ""], ...rows]));
+  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
 }
 
 export interface CheckCommandOptions extends Options {
@@ -187,6 +210,7 @@ export async function runCheck(terminal: Terminal, from: string, options: CheckC
 
 export interface RestoreCommandOptions extends Options {
   readonly snapshot?: string;
+  readonly at?: string;
   readonly replace?: boolean;
   readonly expired?: boolean;
   readonly keys?: boolean;
@@ -221,7 +245,7 @@ export async function runRestore(
       `${result.snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
     );
   const lines = [
-    `${result.snapshot}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
+    `${describeState(result)}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
   ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
@@ -254,9 +278,9 @@ export async function runExport(
   const result = await terminal.progress("restore", null, (onProgress) =>
     exportSnapshot({ ...chosen, onProgress, ...notesTo(terminal) }),
   );
-  const { snapshot, restored, unchanged, escaped, problems } = result;
+  const { restored, unchanged, escaped, problems } = result;
   const lines = [
-    `${snapshot}: ${options.dryRun ? "would restore" : "restored"} ${restored} to ${to}, ${unchanged} were there already`,
+    `${describeState(result)}: ${options.dryRun ? "would restore" : "restored"} ${restored} to ${to}, ${unchanged} were there already`,
   ];
   if (escaped > 0) lines.push(`under an escaped name: ${escaped} (see above)`);
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
@@ -270,7 +294,17 @@ function choiceIn(terminal: Terminal, place: string | undefined, options: Restor
   const onPlanned = options.dryRun
     ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
     : undefined;
-  return { ...options, onPlanned, place, bytesPerSecond: rateIn(options) };
+  return { ...options, onPlanned, place, atMs: atMsIn(options), bytesPerSecond: rateIn(options) };
+}
+
+function atMsIn({ at }: RestoreCommandOptions): number | undefined {
+  if (at === undefined) return undefined;
+  // `now` means the newest state, even if this machine's clock is behind the cluster's.
+  return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
+}
+
+function describeState({ snapshot, changes_until }: Pick<RestoreResult, "snapshot" | "changes_until">): string {
+  return changes_until ? `${snapshot} with the changes until ${changes_until}` : snapshot;
 }
 
 function notesTo(terminal: Terminal) {

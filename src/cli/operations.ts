@@ -1,8 +1,9 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
-import { formatBytes, formatCount } from "../core/format.ts";
+import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
 import { lacks } from "../peer/capabilities.ts";
+import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
@@ -41,9 +42,19 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     ...outlook,
     ...(status.space ? describeSpace(status.space) : []),
     ...keys,
+    ...(status.continuous_backup ? describeBackup(status.continuous_backup) : []),
   ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
+}
+
+function describeBackup(backup: ContinuousBackupStatus): string[] {
+  const until = (time: string | null, lagSeconds: number) =>
+    time === null ? "not complete yet" : `saved until ${time} (${formatSeconds(lagSeconds)} ago)`;
+  return [
+    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}`,
+    `backup of blobs stored by hash, once a day: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
+  ];
 }
 
 function describeSpace(space: ClusterSpace): string[] {
@@ -143,6 +154,7 @@ export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
   const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const nodes = formatCount(result.nodes, "node");
   await terminal.result(result, `deleted objects lose their bytes now on ${nodes}, and on others when they are back`);
+  terminal.note("backups keep what they have saved of these objects, until their snapshots are pruned");
 }
 
 export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): Promise<void> {

@@ -1,5 +1,6 @@
 import { Command, InvalidArgumentError } from "commander";
 import { Cask } from "../client/cask-on-node.ts";
+import { regionIn } from "../config/backup-setting.ts";
 import { type Environment, environment } from "../config/config.ts";
 import { readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
@@ -206,7 +207,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
 }
 
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
-  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
+  const region = regionIn(env);
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
   const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
@@ -262,7 +263,8 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .description("restore all objects, or <bucket>/<prefix>, from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
-    .option("--snapshot <time>", "a snapshot whose name begins with this; by default the newest of this cluster")
+    .option("--snapshot <time>", "the snapshot whose name begins with this; its later changes only with --at")
+    .option("--at <time>", "the last state that was saved by then, such as '2 hours ago', 2026-12-24T09:00 or now")
     .option("--dry-run", "only print what would be restored")
     .option("--exact", "restore only the object with exactly this key")
     .option("--expired", "also restore objects that would expire at once, as new objects")

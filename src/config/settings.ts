@@ -397,6 +397,10 @@ export const SETTINGS = {
     example: "true",
     desc: "On a nearly full disk, purge the oldest deleted and overwritten objects, keeping one day",
   }),
+  CASK_BACKUP: v.backup({
+    example: "/mnt/backup/cask every=5m",
+    desc: "Folder or `s3://BUCKET/PREFIX` for a continuous backup, and its options (see docs/backup.md)",
+  }),
   CASK_WEBHOOKS: v.webhooks({
     default: "",
     example: "thumbnails=http://127.0.0.1:3000/",

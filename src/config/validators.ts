@@ -8,6 +8,7 @@ import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { authoritiesIn } from "./authorities.ts";
+import { readBackupSetting } from "./backup-setting.ts";
 import { readPublicFolder } from "./public-folders.ts";
 
 /** What docs/settings.md says of a setting. */
@@ -43,6 +44,7 @@ export const text = validator((value) => value);
 export const url = validator(readBaseUrl);
 export const neighbors = validator(readNeighbors);
 export const webhooks = validator(readWebhooks);
+export const backup = validator(readBackupSetting);
 export const hostPort = validator(readHostPort);
 
 export const whole = (min: number, max: number) => validator(readWhole(min, max));

@@ -230,3 +230,9 @@ export class IamRecords {
     return new Map(records.map(([key, record]) => [key, record.state === "present" ? record.value.value : null]));
   }
 }
+
+/** Returns a value that changes whenever a stored access key or policy does. */
+export function iamRevision(records: Pick<Records, "revisionOfAll">): string {
+  const kinds = [KEYS, SECRETS, ATTACHED, DISABLED, POLICIES, KEY_REVOCATIONS, POLICY_GENERATIONS];
+  return kinds.map((kind) => records.revisionOfAll(kind)).join(" ");
+}

@@ -5,7 +5,7 @@ import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf, withParents } from "./account-parents.ts";
-import { IamRecords, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
+import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
 import { Seals } from "./seal.ts";
 
@@ -238,6 +238,11 @@ export class StoredKeys {
       const key = this.seals.decrypt(row.sealed, contextInBackup(saved)) === null && this.open(row);
       return key ? { ...saved, sealed: this.seals.encrypt(key.secret, contextInBackup(saved)) } : row;
     });
+  }
+
+  /** A value that changes whenever a stored access key or policy does. */
+  get revision(): string {
+    return iamRevision(this.options.metastore.records);
   }
 
   /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */

@@ -9,11 +9,13 @@ import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext 
 import { metricsHandler } from "../serving/metrics-page.ts";
 import { healthCheck } from "../serving/status/health-check.ts";
 import type { buildAccess } from "./access.ts";
+import type { ContinuousBackup } from "./backup/continuous-backup.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
 import type { NodeParts } from "./parts.ts";
 
 export interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
+  readonly continuousBackup: ContinuousBackup;
   readonly declaredBuckets: DeclaredBuckets;
   /** Known after the start, because CASK_PORT may be 0. */
   readonly bound: { port: number };
@@ -64,6 +66,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     gossip: () => members.gossip?.gossip.status() ?? null,
     backendKind: parts.config.CASK_BACKEND,
     s3Figures: parts.opened.s3Figures,
+    backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,
   };
 }

@@ -63,15 +63,35 @@ function addSpace(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_reclaimable_bytes", reclaimable, () => ownSpace(sources).reclaimableBytes);
 }
 
-function addBackup(metrics: Metrics, { objects }: StatusContext): void {
-  const gauge = (name: string, help: string, field: "age_seconds" | "overdue" | "problems") =>
-    metrics.gauge(name, help, () => {
-      const last = objects.backups.last();
-      return last && Number(last[field]);
-    });
-  gauge("cask_backup_age_seconds", "Time since the last backup ended", "age_seconds");
-  gauge("cask_backup_overdue", "1 if a backup is later than `cask backup --every` has announced, else 0", "overdue");
-  gauge("cask_backup_problems", "Objects and blobs that the last backup could not save", "problems");
+function addBackup(metrics: Metrics, { objects: { backups }, backupStatus }: StatusContext): void {
+  /** Reports the worst of all targets. Both gauges that use it exist together, because alert rules add them. */
+  const worst = (read: (backup: { overdue: boolean; problems: number }) => number) => () => {
+    const continuous = backupStatus();
+    const all = [backups.last(), ...backups.schedules.list(), continuous && { ...continuous, problems: 0 }];
+    const values = all.filter((backup) => backup !== null).map(read);
+    return values.length > 0 ? Math.max(...values) : null;
+  };
+  const overdue = "1 if CASK_BACKUP or a job with `cask backup --every` is late, else 0";
+  const problems = "Objects and blobs that the last backup could not save";
+  const lag = "Age of the newest state that CASK_BACKUP has saved completely";
+  const blobsLag = "Age of the newest snapshot of CASK_BACKUP that has all blobs stored by hash";
+  metrics.gauge(
+    "cask_backup_age_seconds",
+    "Time since the last backup ended",
+    () => backups.last()?.age_seconds ?? null,
+  );
+  metrics.gauge(
+    "cask_backup_overdue",
+    overdue,
+    worst((backup) => Number(backup.overdue)),
+  );
+  metrics.gauge(
+    "cask_backup_problems",
+    problems,
+    worst((backup) => backup.problems),
+  );
+  metrics.gauge("cask_backup_lag_seconds", lag, () => backupStatus()?.lag_seconds ?? null);
+  metrics.gauge("cask_backup_blobs_lag_seconds", blobsLag, () => backupStatus()?.blobs_lag_seconds ?? null);
 }
 
 function addS3(metrics: Metrics, { s3Figures: s3 }: StatusContext): void {

@@ -25,6 +25,7 @@ import type { BaseContext, StatusContext } from "../serving/context.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
+import { buildContinuousBackup } from "./backup/continuous-backup.ts";
 import { renewCertificates } from "./certificates.ts";
 import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
@@ -121,7 +122,8 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
   const { lostFiles, worker } = buildLostFiles(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.objectLayer, cluster, hasGossip: gossip !== null });
-  const workers = [...built.workers, guards.keysWorker, worker];
+  const continuousBackup = buildContinuousBackup(built, () => servers.contexts);
+  const workers = [...built.workers, guards.keysWorker, worker, ...continuousBackup.workers];
   if (!declaredBuckets.isDone) {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
@@ -134,6 +136,7 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
   const parts: Parts = {
     ...built,
     ...buildEvents(built),
+    continuousBackup,
     guards,
     lostFiles,
     declaredBuckets,
@@ -175,6 +178,7 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
       if (read) renewSettings(read);
     },
     async stop() {
+      await parts.continuousBackup.stop();
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
@@ -269,6 +273,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const onStop = () => dashboard.stop();
   return {
     dashboard,
+    contexts,
     releaseS3: s3Release.resolve,
     main: new HttpServer({
       ...listening,

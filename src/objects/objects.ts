@@ -13,7 +13,8 @@ import { Keyring } from "../encryption/keyring.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { Api, DeleteMarker, ObjectAttributes, ObjectVersion } from "../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
-import type { Listing, SavedVersion } from "../metadata/store/lists.ts";
+import type { BackupItem, BackupQuery } from "../metadata/store/backup-listing.ts";
+import type { Listing } from "../metadata/store/lists.ts";
 import { allPages } from "../metadata/store/steps.ts";
 import { ChangeFeed } from "../notifications/change-feed.ts";
 import { EventReader } from "../notifications/reader.ts";
@@ -151,9 +152,15 @@ export class Objects {
     return observe(this, { bucket, name }, isMet);
   }
 
-  /** Returns a snapshot of all current versions in key order. Rejects with DONT_KNOW if some may be missing. */
-  listAll(withNoncurrent = false): Promise<Iterable<SavedVersion>> {
-    return this.options.replicator.read(() => this.options.metastore.allCurrent(withNoncurrent));
+  /** Returns the versions that a backup needs. Rejects with DONT_KNOW if some may be missing, or with CURSOR_EXPIRED. */
+  async listForBackup(query: BackupQuery): Promise<Iterable<BackupItem>> {
+    const { replicator, metastore } = this.options;
+    const { since } = query;
+    // The position may come from a peer that the read barrier has no need to ask.
+    if (since && !metastore.table.has(since)) await replicator.pull("all");
+    const items = await replicator.read(() => metastore.listForBackup(query));
+    if (since) metastore.table.assertKnowsChangesSince(since);
+    return items;
   }
 
   /** Lists current versions. Rejects with DONT_KNOW if objects may be missing. */

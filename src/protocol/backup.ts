@@ -2,10 +2,24 @@ import type { BucketSettings } from "../buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { ParsedRow } from "../metadata/store/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
 import type { Lack } from "../repair/lost-files.ts";
+
+/** Identifies the state that a listing shows. */
+export interface ListingPosition {
+  /** The node's version vector. `GET /backup/?since=` lists the object keys that change after it. */
+  readonly position: Vector;
+  /** Changes whenever a bucket setting, an access key or a policy does. */
+  readonly digest: string;
+}
 
 /** One line of `GET /backup/`. The last one has `done` or `error`. */
 export type BackupLine =
+  /** Only with `?position` or `?since`, as the first line. */
+  | ListingPosition
+  /** Only with `?since`: an object key that has changed. All its present versions follow. */
+  | { readonly key: ObjectLocation }
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
   | {
@@ -15,7 +29,7 @@ export type BackupLine =
       readonly isFromMinio?: true;
     }
   | { readonly file: ParsedRow }
-  /** Only with `?versions`: an noncurrent version or a delete marker. */
+  /** Only with `?versions`: a noncurrent version or a delete marker. */
   | { readonly old: ParsedRow }
   | { readonly keys: readonly string[] }
   /** Blob hashes from earlier lines that belong to overwritten or deleted objects. */

@@ -78,7 +78,8 @@ const SEALED_KEY = fields<SealedKey>({
 export type BackupState = Parsed<typeof STATE>;
 const STATE = v.strictObject({
   id: v.pipe(text, v.regex(/^\w{1,64}$/)),
-  state: picklist(["running", "saved", "failed"]),
+  // `ended` only releases the hold, after a change file.
+  state: picklist(["running", "saved", "failed", "ended"]),
   problems: maybeNumber,
   shrunk: optional(flag),
   every_seconds: v.nullish(number),
@@ -110,3 +111,7 @@ export const markerIn = checked("marker", fields<RestoredMarker>({ bucket: text,
 export const sealedKeyIn = checked("accessKey", SEALED_KEY);
 export const sealedPolicyIn = checked("accessPolicy", fields<SealedPolicy>({ name: text, sealed: mapOf(text) }));
 export const stateIn = checked("backup", STATE);
+export const positionIn = parserOf(
+  v.pipe(text, v.parseJson(), mapOf(number)),
+  () => "since: expected the position of an earlier listing, as JSON",
+);

@@ -1,4 +1,5 @@
 import type { Notice } from "../peer/overview-protocol.ts";
+import type { ContinuousBackupStatus } from "./continuous-backup.ts";
 
 export interface ListedNode {
   readonly uuid: string;
@@ -19,6 +20,7 @@ export interface NodeStatus {
       readonly for_new_files: boolean;
     }>;
   };
+  readonly continuous_backup?: ContinuousBackupStatus | null;
   readonly repair: { readonly drain: { readonly state: string; readonly text: string } };
 }
 

@@ -41,6 +41,7 @@ import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { Recovery } from "../objects/verify/recovery.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
 import type { NodeOverview } from "../peer/overview-protocol.ts";
+import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import type { LostFiles } from "../repair/lost-files.ts";
@@ -218,6 +219,8 @@ export interface StatusContext extends BaseContext {
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;
+  /** Returns the state of the continuous backup, or null without CASK_BACKUP. */
+  readonly backupStatus: () => ContinuousBackupStatus | null;
   readonly webhooks: Pick<Webhooks, "status" | "skip" | "replay">;
   /** The audit log, or undefined without CASK_AUDIT_LOG. */
   readonly auditFile: Pick<AuditFile, "status"> | undefined;

@@ -107,7 +107,7 @@ describe("with a file and a blob", () => {
     const send: Transfer = async (path, request) => {
       if (path === "/backup/?blobs") return listOf({ keys }, { done: true });
       if (path === "/files-lost/") return null;
-      return path === "/backup/?versions&encrypted&rewritten"
+      return path === "/backup/?versions&encrypted&rewritten&position"
         ? listOf(...names, { done: true })
         : transfer("file", request);
     };

@@ -188,7 +188,7 @@ describe("a restore", () => {
       lines.push(line);
       return new Response();
     });
-    const { snapshot: _name, ...counts } = await restore({ ...options, ...more });
+    const { snapshot: _name, changes_until: _time, ...counts } = await restore({ ...options, ...more });
     return {
       lines,
       notes: options.onNote.mock.calls.flat(),
@@ -214,6 +214,24 @@ describe("a restore", () => {
       });
     },
   );
+
+  const RETENTION = { byDefault: { mode: "COMPLIANCE", days: 30 } };
+  test.each([
+    [{ versioning: "Enabled" }, {}],
+    [{ versioning: "Enabled", objectLock: {} }, {}],
+    [{ tags: { own: "yes" } }, { tags: { own: "yes" } }],
+  ])("gives a bucket that an init script set up with %j the saved settings that it lacks", async (own, kept) => {
+    const settings = {
+      ...DEFAULTS,
+      createdMs: 1,
+      versioning: "Enabled",
+      objectLock: RETENTION,
+      tags: { saved: "yes" },
+    };
+    const names = [{ bucket: "docs", settings: { createdMs: 2, ...own } }];
+    const { lines } = await restored({ names, saved: [{ bucket: "docs", settings }] });
+    expect(lines).toEqual([{ bucket: "docs", settings: { ...settings, ...kept } }]);
+  });
 
   test("gives a bucket that was only created again its saved settings, but drops no Deny of its policy", async () => {
     const bucket = (settings: object) => [{ bucket: "docs", settings: { ...DEFAULTS, ...settings } }];

@@ -269,6 +269,7 @@ const STATUS = {
   members: [],
   replication: { wanted: 1 },
   names: { complete: true, older_nodes: [], learners: [] },
+  scheduled_backups: [],
   disagreements: [],
   access_keys: [],
   refused: [],

@@ -30,11 +30,12 @@ function metricsOf(sources: object = {}): Metrics {
     writes: { isWriteable: true, freeBytes: 1234 },
     gossip: () => null,
     antiEntropy: { status: () => REPAIR },
+    backupStatus: () => null,
     indexStatus: () => null,
     cache: { figures: () => ({ blobs: 1, bytes: 2, max_bytes: 3, hits: 4, misses: 5 }) },
     s3Figures: () => null,
     lostFiles: { counts: null },
-    objects: { status: () => ({ stale_reads: 0 }), backups: { last: () => null } },
+    objects: { status: () => ({ stale_reads: 0 }), backups: { schedules: { list: () => [] }, last: () => null } },
     ...sources,
   };
   addGauges(metrics, given as unknown as StatusContext);

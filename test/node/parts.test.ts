@@ -192,10 +192,11 @@ test("the metrics show the figures of all parts", async () => {
       replicator: { isComplete: false },
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
+      backupStatus: () => null,
       indexStatus: () => ({ waiting: 7 }),
       objects: {
         status: () => ({ stale_reads: 103 }),
-        backups: { last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
+        backups: { schedules: { list: () => [] }, last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
       },
       lostFiles: { counts: { lost: 101, unavailable: 102 } },
       s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),

@@ -129,7 +129,7 @@ describe("with a low quorum and an unreachable node", () => {
       expect(await answer()).toMatchObject({ files: [], folders: [], next: null });
       await partition();
       await expect(answer()).rejects.toThrow(": b");
-      await expect(finish(a.objects.listAll())).rejects.toThrow(": b");
+      await expect(finish(a.objects.listForBackup({ withNoncurrent: false }))).rejects.toThrow(": b");
     },
   );
 });

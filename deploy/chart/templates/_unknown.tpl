@@ -10,7 +10,7 @@ resources.limits resources.requests resources.claims
 service.type service.annotations
 ingress.s3Host ingress.consoleHost ingress.className ingress.annotations ingress.tlsSecret
 metrics.podMonitor metrics.labels
-backup.target backup.endpoint backup.existingSecret backup.schedule backup.every backup.keep
+backup.target backup.endpoint backup.existingSecret backup.continuous backup.schedule backup.every backup.keep
 {{- end }}
 
 {{- /* A warning that names the values that the chart does not know. It is empty if there are none. */}}

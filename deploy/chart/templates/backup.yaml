@@ -1,5 +1,5 @@
 {{- $name := include "cask.fullname" . }}
-{{- if .Values.backup.target }}
+{{- if and .Values.backup.target (not (include "cask.isOn" .Values.backup.continuous)) }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:

@@ -24,7 +24,19 @@
 {{- if .consoleHost }}{{ $_ := set $env "CASK_CONSOLE_URL" (printf "%s://%s" (ternary "http" "https" (empty .tlsSecret)) .consoleHost) }}{{ end }}
 {{- end }}
 {{- if not (include "cask.isOn" .Values.open) }}{{ $_ := set $env "CASK_ACCESS_KEYS_FILE" "/run/secrets/cask/access-keys" }}{{ end }}
+{{- $envFrom := .Values.extraEnvFrom | default list }}
+{{- with .Values.backup }}{{ if include "cask.isOn" .continuous }}
+{{- $args := list (required "backup.continuous needs backup.target" .target) }}
+{{- with .endpoint }}{{ $args = append $args (print "endpoint=" .) }}{{ end }}
+{{- with .keep }}{{ $args = append $args (print "keep=" . | nospace) }}{{ end }}
+{{- $_ := set $env "CASK_BACKUP" (join " " $args) }}
+{{- /* Optional, so that a missing secret fails the backup but lets the nodes start. */}}
+{{- with .existingSecret }}{{ $envFrom = append $envFrom (dict "secretRef" (dict "name" . "optional" true)) }}{{ end }}
+{{- end }}{{ end }}
 {{- range $key, $value := .Values.settings }}{{ $_ := set $env $key $value }}{{ end }}
+{{- /* A backup needs temporary files, also with readOnlyRootFilesystem. */}}
+{{- $needsTmp := hasKey $env "CASK_BACKUP" }}
+{{- range .Values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $needsTmp = false }}{{ end }}{{ end }}
 {{- range .Values.extraEnv }}{{ $_ := unset $env .name }}{{ end }}
 {{- $service := .Values.service | default dict }}
 apiVersion: v1
@@ -151,7 +163,7 @@ spec:
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
-          {{- with .Values.extraEnvFrom }}
+          {{- with $envFrom }}
           envFrom: {{ toJson . }}
           {{- end }}
           {{- with .Values.resources }}
@@ -176,12 +188,18 @@ spec:
             - { name: data{{ if $several }}{{ add1 $i }}{{ end }}, mountPath: {{ ternary (print "/disk" (add1 $i)) "/data" $several }} }
             {{- end }}
             - { name: secrets, mountPath: /run/secrets/cask, readOnly: true }
+            {{- if $needsTmp }}
+            - { name: backup-tmp, mountPath: /tmp }
+            {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         - name: secrets
           secret: { secretName: {{ include "cask.secret" . }} }
+        {{- if $needsTmp }}
+        - { name: backup-tmp, emptyDir: {} }
+        {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}

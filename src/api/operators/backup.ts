@@ -1,15 +1,12 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { type Request, type Response, Router } from "express";
-import { allKeys } from "../../blobs/all-keys.ts";
+import { type Request, type RequestHandler, type Response, Router } from "express";
 import { beginSlice } from "../../core/async/slice.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
-import { asStored } from "../../encryption/hashes.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
-import { storedFormOf } from "../../metadata/store/codec.ts";
 import { ObjectContent } from "../../objects/object-content.ts";
 import { restoreMarker, restoreObject, restoreVersion } from "../../objects/restore.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
@@ -29,6 +26,7 @@ import { bytesOf } from "../../replica/opened.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
+import { blobLines, metadataLines } from "./backup-lines.ts";
 import { operation } from "./operation.ts";
 
 const WRITE_MIN_CHARS = 32_768;
@@ -36,36 +34,41 @@ const WRITE_MIN_CHARS = 32_768;
 /** What `cask backup` and `cask restore` need beside the routes for clients. */
 export function backupRoutes(context: OperatorContext): Router {
   const router = Router();
-  router.get(expressPath("backup"), async (req, res) => {
+  const forOperators: RequestHandler = (req, _res, next) => {
     authorize(context, req, {});
-    const signal = closeSignal(res);
-    const lines =
-      req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
-    await sendLines(res, withFinalLine(context, lines), WRITE_MIN_CHARS);
+    next();
+  };
+  router.get(expressPath("backup"), forOperators, (req, res) => sendListing(context, req, res));
+  router.post(expressPath("backup"), forOperators, (req, res) => restore(context, req, res));
+  router.get(expressPath("backup-state"), forOperators, (_req, res) => sendJson(res, 200, clusterState(context)));
+  router.post(expressPath("backup-state"), async (req, res) => {
+    const { secret: _checked, ...given } = await operation(context, req, res);
+    sendJson(res, 200, await noteState(context, given, req.query));
   });
-  router.post(expressPath("backup"), (req, res) => restore(context, req, res));
-  router.get(expressPath("backup-state"), (req, res) => {
-    authorize(context, req, {});
-    sendJson(res, 200, clusterState(context));
-  });
-  router.post(expressPath("backup-state"), (req, res) => noteState(context, req, res));
-  router.get(expressPath("backup-content"), (req, res) => sendContent(context, req, res));
+  router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(context, req, res));
   return router;
 }
 
-function clusterState({ cluster, backend, objects }: OperatorContext): ClusterState {
+/** `GET /backup/`: lists the metadata, or with `?blobs` the blob hashes. */
+export async function sendListing(context: OperatorContext, req: Request, res: Response): Promise<void> {
+  const signal = closeSignal(res);
+  const lines = req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
+  await sendLines(res, withFinalLine(context, lines), WRITE_MIN_CHARS);
+}
+
+export function clusterState({ cluster, backend, objects }: OperatorContext): ClusterState {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
   return { time_ms: objects.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
 }
 
 async function* withFinalLine(
   { log, clock }: OperatorContext,
-  lines: Iterable<BackupLine> | AsyncIterable<BackupLine>,
+  lines: Iterable<BackupLine | null> | AsyncIterable<BackupLine>,
 ) {
   try {
     let mustPause = beginSlice(clock);
     for await (const line of lines) {
-      yield line;
+      if (line) yield line;
       if (!mustPause()) continue;
       await turn();
       mustPause = beginSlice(clock);
@@ -77,59 +80,11 @@ async function* withFinalLine(
   }
 }
 
-async function metadataLines(
-  { objects, storedKeys, policies, backupSeals }: OperatorContext,
-  query: object,
-): Promise<Iterable<BackupLine>> {
-  const all = await objects.listAll("versions" in query);
-  const origin = objects.buckets.minioOrigin.isSet && ({ isFromMinio: true } as const);
-  function* lines(): Generator<BackupLine> {
-    for (const policy of policies.sealed()) yield { accessPolicy: backupSeals.toBackup(policy) };
-    for (const key of storedKeys.sealed()) yield { accessKey: backupSeals.toBackup(key) };
-    for (const bucket of objects.buckets.listWithQuotas()) {
-      objects.buckets.assertIntact(bucket);
-      yield {
-        bucket,
-        settings: objects.buckets.settings(bucket),
-        hasSettings: objects.buckets.hasSettings(bucket),
-        ...origin,
-      };
-    }
-    for (const version of all) {
-      const row = storedFormOf(version);
-      const { details } = row;
-      // An older CLI would take the former parts of a re-encrypted version from its last snapshot.
-      const needed = details.rewrite && details.sha1 === "" ? "rewritten" : "encrypted";
-      if (details.encryption && !(needed in query)) {
-        throw new CaskError("NOT_BUILT", "the cluster has encrypted objects: upgrade the cask command");
-      }
-      const object = asStored(row);
-      yield version.isOld ? { old: object } : { file: object };
-    }
-  }
-  return lines();
-}
-
-async function* blobLines({ cluster, objects }: OperatorContext, signal: AbortSignal): AsyncGenerator<BackupLine> {
-  let doubt: CaskError | undefined;
-  try {
-    for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
-  } catch (error) {
-    if (!hasCode(error, "DONT_KNOW")) throw error;
-    doubt = error;
-  }
-  for (const ended of objects.history.endedBlobs()) yield { ended };
-  if (!doubt) return;
-  yield { unverified: doubt.message };
-  throw doubt;
-}
-
 /**
  * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to an object. HEAD returns
  * their hash. Both sizes are in the metadata listing.
  */
-async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  authorize(context, req, {});
+export async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   const sizeBytes = sizeIn(req, "size");
   const blobBytes = sizeIn(req, "blob");
@@ -158,7 +113,6 @@ function sizeIn({ query }: Request, name: string): number {
  * first line.
  */
 async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  authorize(context, req, {});
   const { objects, multipart } = context;
   const body = new LineAndBytes(receivedChunks(req, context));
   try {
@@ -195,12 +149,14 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
   }
 }
 
-async function noteState(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const { secret: _checked, ...given } = await operation(context, req, res);
-  const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(given);
-  const nodes = await context.objects.noteBackup(async (backups) => {
+/** `POST /backup-state/`. The target is named in the query, because nodes before 0.6 refuse unknown fields. */
+export async function noteState({ objects }: OperatorContext, body: unknown, query: Record<string, unknown>) {
+  const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(body);
+  const { target } = query;
+  const nodes = await objects.noteBackup(async (backups) => {
     if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
     await (state === "running" ? backups.hold(id) : backups.release(id));
+    if (typeof target === "string") await backups.schedules.note(target, { state, problems, everySeconds, shrunk });
   });
-  sendJson(res, 200, { nodes });
+  return { nodes };
 }

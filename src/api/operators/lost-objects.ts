@@ -9,10 +9,10 @@ import type { OperatorContext } from "../../serving/context.ts";
 /** Searches now, and sends the objects whose bytes no node has. */
 export async function answerLost(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
-  await sendLines(res, linesOf(context, closeSignal(res)));
+  await sendLines(res, lostLines(context, closeSignal(res)));
 }
 
-async function* linesOf({ lostFiles }: OperatorContext, signal: AbortSignal): AsyncGenerator<LostLine> {
+export async function* lostLines({ lostFiles }: OperatorContext, signal: AbortSignal): AsyncGenerator<LostLine> {
   let checked = 0;
   try {
     for await (const page of lostFiles.search(signal)) {

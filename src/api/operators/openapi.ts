@@ -170,6 +170,8 @@ const backupPaths = {
           ...inQuery("versions", "Without a value: also list noncurrent versions and delete markers"),
           allowEmptyValue: true,
         },
+        { ...inQuery("position", "Without a value: begin with the position of this listing"), allowEmptyValue: true },
+        inQuery("since", "A position, as JSON: list only the object keys that have changed after it, or answer 410"),
       ],
     }),
     post: operation("Restore an object or the settings of a bucket, for `cask restore`", jsonResponse, upload),

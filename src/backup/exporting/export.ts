@@ -4,8 +4,8 @@ import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
-import type { RestoreOptions } from "../restore.ts";
-import { readSnapshot, type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
+import type { RestoreOptions, RestoreResult } from "../restore.ts";
+import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
 import { findSnapshot } from "../snapshots/find-snapshot.ts";
 import { weightOfSize } from "../transfer-weight.ts";
 import { ExportDatabase } from "./export-database.ts";
@@ -23,7 +23,7 @@ export interface ExportOptions extends Omit<RestoreOptions, "cask" | "replace" |
   readonly onEscaped: (object: string, path: string) => Promise<void>;
 }
 
-export type ExportResult = { readonly snapshot: string } & Record<Outcome | "escaped", number>;
+export type ExportResult = Pick<RestoreResult, "snapshot" | "changes_until"> & Record<Outcome | "escaped", number>;
 
 type Outcome = "restored" | "unchanged" | "problems";
 
@@ -37,7 +37,7 @@ interface ExportItem {
 
 /** Writes the current objects of a snapshot as ordinary files. Needs no node, and may be killed and repeated. */
 export async function exportSnapshot(options: ExportOptions): Promise<ExportResult> {
-  const { target, keyring, snapshot: wanted = "", place, onNote = () => undefined } = options;
+  const { target, keyring, snapshot: wanted = "", atMs, place, onNote = () => undefined } = options;
   const scratch = new ExportDatabase();
   const folder = new OutputFolder(options.to);
   const counts = { restored: 0, unchanged: 0, escaped: 0, problems: 0 };
@@ -53,8 +53,15 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
   };
   const source = { target, keyring, rate: { take, bytesPerSecond: limit.bytesPerSecond } };
   try {
-    const read = (name: string) => scratch.load(readSnapshot(target, name));
-    const { name: snapshot } = await findSnapshot(target, { wanted, volumes: [], read, onDamaged, onNote });
+    const read = (saved: AsyncIterable<Saved>) => scratch.load(saved);
+    const { name: snapshot, changesUntil } = await findSnapshot(target, {
+      wanted,
+      atMs,
+      volumes: [],
+      read,
+      onDamaged,
+      onNote,
+    });
     if (place !== undefined && !hasChosen(scratch.lines(), options))
       throw new CaskError(
         "NOT_FOUND",
@@ -73,7 +80,7 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
       counts.escaped++;
       await options.onEscaped(name, written);
     }
-    return { snapshot, ...counts };
+    return { snapshot, changes_until: changesUntil, ...counts };
   } finally {
     scratch.close();
     await folder.close();

@@ -37,7 +37,7 @@ export class ListingCursor<Item extends ObjectLocation = ListedObject> {
   async find(location: ObjectLocation): Promise<Item | null> {
     for (;;) {
       const object = await this.current();
-      const order = object === null ? 1 : compare(object, location);
+      const order = object === null ? 1 : compareLocations(object, location);
       if (order >= 0) return order === 0 ? object : null;
       this.next = undefined;
     }
@@ -55,7 +55,7 @@ export class ListingCursor<Item extends ObjectLocation = ListedObject> {
 }
 
 /** Compares by UTF-8 bytes, as the metadata database does. */
-function compare(a: ObjectLocation, b: ObjectLocation): number {
+export function compareLocations(a: ObjectLocation, b: ObjectLocation): number {
   if (a.bucket !== b.bucket) return Buffer.compare(Buffer.from(a.bucket), Buffer.from(b.bucket));
   return a.name === b.name ? 0 : Buffer.compare(Buffer.from(a.name), Buffer.from(b.name));
 }

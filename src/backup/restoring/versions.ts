@@ -9,7 +9,7 @@ import type { ListedObject } from "./listed-objects.ts";
 
 export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
 
-type SavedVersion = Required<SavedObject> | SavedNoncurrent;
+type SavedVersion = Required<Omit<SavedObject, "placement">> | SavedNoncurrent;
 
 /** The snapshot's lines for one object key in a versioned bucket, the latest first. */
 export interface SavedHistory {

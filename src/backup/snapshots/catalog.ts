@@ -42,6 +42,11 @@ export function hasGeneratedName({ name }: Pick<CatalogEntry, "name">): boolean 
   return Number.isFinite(snapshotMs(name));
 }
 
+/** Returns the time as of which a snapshot has the objects, or NaN for a renamed snapshot of a release before 0.6. */
+export function stateMsOf({ name, listedMs }: CatalogEntry): number {
+  return listedMs ?? snapshotMs(name);
+}
+
 /** Returns the `cluster` of the snapshots that were made while it had one of these volumes. */
 export function clusterWith(volumes: readonly string[], entries: readonly CatalogEntry[]): string | undefined {
   return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;

@@ -56,6 +56,8 @@ export interface Comparison {
   readonly isIncomplete: boolean;
   /** More than half of the objects or bytes are missing or have other contents. */
   readonly isUnlike: boolean;
+  /** No object or blob is missing or has other contents. */
+  readonly hasAll: boolean;
   /** Both snapshots have a version with the same id. Ids are random, and a restore keeps them only with versioning. */
   readonly isSameCluster: boolean;
 }
@@ -86,7 +88,7 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   const hasShrunk = losses.exceed(1 / 2);
   const isIncomplete = losses.exceed(1 / 10);
   const isUnlike = changes.exceed(1 / 2);
-  return { hasShrunk, isIncomplete, isUnlike, isSameCluster };
+  return { hasShrunk, isIncomplete, isUnlike, hasAll: !changes.exceed(0), isSameCluster };
 }
 
 /** Whether expiry, cache eviction or a lifecycle rule would explain that an object is missing. */

@@ -1,50 +1,143 @@
-import { CaskError, hasCode } from "../../core/errors.ts";
-import { formatBytes, formatCount } from "../../core/format.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { formatCount } from "../../core/format.ts";
+import { newestIntactChain } from "../changes/chain.ts";
+import { type ChangeFile, changeMs, listAllChanges } from "../changes/change-file.ts";
+import { readState, type SavedState } from "../changes/saved-state.ts";
+import { DamagedFile } from "../line-file.ts";
+import { readSnapshot, type Saved, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, sinceAccepted } from "./catalog.ts";
+import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, sinceAccepted, stateMsOf } from "./catalog.ts";
+import { type Candidate, laterThan, nextToTry } from "./choice.ts";
+import { compare, type NewSnapshot, Totals } from "./comparison.ts";
 
 const SHOWN_COUNT = 20;
 
 export interface SnapshotQuery<T> {
   /** The name of the wanted snapshot, or its beginning. The empty text matches all. */
   readonly wanted: string;
+  /** Only states up to this time count. Without it, a `wanted` snapshot comes without its change files. */
+  readonly atMs?: number | undefined;
   /** The volume ids of the cluster that is restored, which identify its own snapshots. */
   readonly volumes: readonly string[];
   /** Must read the snapshot to its end, because only the checksum there shows that all lines are right. */
-  readonly read: (name: string) => Promise<T>;
-  /** Called for each damaged snapshot that would have been chosen. */
+  readonly read: (lines: AsyncIterable<Saved>) => Promise<T>;
+  /** Called for each damaged snapshot or change file that would have been chosen. */
   readonly onDamaged: (problem: string) => void;
   readonly onNote: (text: string) => void;
 }
 
+export interface FoundSnapshot<T> {
+  readonly name: string;
+  /** The time of the last change file that the lines include, if they include any. */
+  readonly changesUntil: string | undefined;
+  readonly lines: T;
+}
+
 /**
- * Chooses the snapshot to restore. Rejects with NOT_FOUND or CORRUPT, and with PRECONDITION_FAILED if only
- * a person can choose.
+ * Chooses the snapshot and the change files to restore. Rejects with NOT_FOUND or CORRUPT, and with PRECONDITION_FAILED if
+ * only a person can choose.
  */
-export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<{ name: string; lines: T }> {
+export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
   const catalog = await readCatalog(target);
   const ownCluster = clusterWith(query.volumes, catalog);
-  let candidates = matchingName(catalog, query.wanted);
+  let candidates = await candidatesFor(target, catalog, query);
   while (candidates.length > 0) {
     const entry = nextToTry(candidates, ownCluster);
     try {
       if (entry.error) throw entry.error;
-      const lines = await query.read(entry.name);
+      const chain = await newestIntactChain(target, changesFor(entry, candidates), query.onDamaged);
+      const found = await readChosen(target, { snapshot: entry.name, chain }, query);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
-      noteCaveats(entry, catalog, ownCluster, query);
-      return { name: entry.name, lines };
+      noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
+      return found;
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
-      if (!hasCode(error, "CORRUPT") || candidates.length === 1) throw error;
-      query.onDamaged(error.message);
-      candidates = candidates.filter((candidate) => candidate !== entry);
+      const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
+      if (!damaged || candidates.length === 1) throw error;
+      query.onDamaged(messageOf(error));
+      candidates = candidates.filter((candidate) => candidate !== damaged);
     }
   }
   const names = catalog.slice(-SHOWN_COUNT).map(({ name }) => name);
-  throw new CaskError("NOT_FOUND", `${target.name} has no such snapshot: there are ${names.join(", ") || "none"}`);
+  const what = Number.isFinite(query.atMs) ? "no snapshot from before that time" : "no such snapshot";
+  throw new CaskError("NOT_FOUND", `${target.name} has ${what}: there are ${names.join(", ") || "none"}`);
+}
+
+/** Returns the snapshots that the query allows, each with the change files that it allows. */
+async function candidatesFor(
+  target: Target,
+  catalog: readonly CatalogEntry[],
+  { wanted, atMs }: SnapshotQuery<unknown>,
+): Promise<Candidate[]> {
+  const isTooLate = (ms: number) => atMs !== undefined && ms > atMs;
+  const allChanges = wanted === "" || atMs !== undefined ? await listAllChanges(target) : undefined;
+  const candidates: Candidate[] = [];
+  for (const entry of matchingName(catalog, wanted)) {
+    if (isTooLate(stateMsOf(entry))) continue;
+    const changes = (allChanges?.get(entry.name) ?? []).filter((file) => !isTooLate(changeMs(file)));
+    const isEmpty = entry.isEmpty && !(await addsVersions(target, changes));
+    candidates.push({ ...entry, changes, isEmpty });
+  }
+  return candidates;
+}
+
+/** Whether change files give an empty snapshot any versions. Damaged ones count, so that their damage is reported. */
+async function addsVersions(target: Target, files: readonly ChangeFile[]): Promise<boolean> {
+  const last = files.at(-1);
+  if (!last) return false;
+  const chain = await newestIntactChain(target, files);
+  if (chain.at(-1)?.name !== last.name) return true;
+  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if ("contents" in line) return true;
+  return false;
+}
+
+/**
+ * Returns the change files that lead to the newest state. While `cask backup` makes a snapshot, the server goes on adding
+ * change files to the previous one. Until it has noticed the new snapshot, those files are ahead of it.
+ */
+function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readonly ChangeFile[] {
+  if (chosen.changes.length > 0) return chosen.changes;
+  const earlier = candidates.slice(0, candidates.indexOf(chosen));
+  const followed = earlier.findLast(({ cluster, changes }) => cluster === chosen.cluster && changes.length > 0);
+  // If the earlier snapshot has the later time, a clock was wrong, and the times of its files mean nothing here.
+  if (!followed || followed.error || stateMsOf(followed) > stateMsOf(chosen)) return [];
+  return followed.changes.filter((file) => changeMs(file) > stateMsOf(chosen));
+}
+
+async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
+  const last = state.chain.at(-1);
+  if (!last)
+    return { name: state.snapshot, changesUntil: undefined, lines: await query.read(readState(target, state)) };
+
+  const totals = new Totals();
+  async function* counted() {
+    for await (const saved of readState(target, state)) {
+      totals.add(saved);
+      yield saved;
+    }
+  }
+  const lines = await query.read(counted());
+  const changesUntil = new Date(changeMs(last)).toISOString();
+  if (query.atMs === undefined) await assertNotShrunk(target, state, { totals, timeMs: changeMs(last) });
+  if (last.partial) query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
+  return { name: state.snapshot, changesUntil, lines };
+}
+
+/** Change files save deletions too. A state is compared with its snapshot, so that many small deletions add up. */
+async function assertNotShrunk(target: Target, state: SavedState, summary: Omit<NewSnapshot, "lines">): Promise<void> {
+  const lines = readState(target, state);
+  const comparing = compare(readSnapshot(target, state.snapshot), { ...summary, lines });
+  const { hasShrunk } = await comparing.finally(() => lines.return(undefined));
+  if (!hasShrunk) return;
+  const message = [
+    `nothing was restored, because many objects were deleted after the snapshot ${state.snapshot}. Choose:`,
+    `  --at TIME  the state at a time before the deletions, such as '2 hours ago'`,
+    `  --at now   the last saved state, with ${formatCount(summary.totals.files, "object")}`,
+  ];
+  throw new CaskError("PRECONDITION_FAILED", message.join("\n"));
 }
 
 /** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
@@ -54,22 +147,6 @@ function matchingName(catalog: readonly CatalogEntry[], wanted: string): Catalog
   const matches = catalog.filter(({ name }) => name.startsWith(wanted));
   const originals = matches.filter(hasGeneratedName);
   return originals.length > 0 ? originals : matches;
-}
-
-/**
- * Returns the best candidate, unless a later one is unreadable. That one might have been the right choice, so it is
- * returned first: its error must reach the operator before older data is restored.
- */
-function nextToTry(candidates: readonly CatalogEntry[], ownCluster: string | undefined): CatalogEntry {
-  const newest = candidates.at(-1) as CatalogEntry;
-  if (newest.error) return newest;
-  const best = chooseAmongNonEmpty(candidates, ownCluster) ?? newest;
-  const unreadable = laterThan(best, candidates).findLast(({ error }) => error);
-  return unreadable ?? best;
-}
-
-function laterThan(entry: CatalogEntry, entries: readonly CatalogEntry[]): CatalogEntry[] {
-  return entries.slice(entries.indexOf(entry) + 1);
 }
 
 /** Tells the operator why the chosen snapshot may not have everything that they expect. */
@@ -84,7 +161,9 @@ function noteCaveats(
     onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks`);
   }
   if (chosen.partial) {
-    onNote(`${chosen.name} is partial; if something stays missing, restore an earlier --snapshot too`);
+    onNote(
+      `${chosen.name} is partial; if something stays missing, restore an earlier --snapshot too${chosen.position ? ", with --at now for its changes" : ""}`,
+    );
   }
   if (chosen.name === wanted) return;
   const fullest = sinceAccepted(chosen, catalog).reduce(fuller, chosen);
@@ -97,50 +176,4 @@ function noteCaveats(
 function fuller(a: CatalogEntry, b: CatalogEntry): CatalogEntry {
   const countOf = ({ files = Number.NaN, blobs = 0 }: CatalogEntry) => files + blobs;
   return countOf(b) > countOf(a) ? b : a;
-}
-
-/**
- * Returns the newest snapshot with data, if there is one. Throws PRECONDITION_FAILED if the choice is ambiguous.
- *
- * Scheduled backups keep running after a loss, so the newest snapshot may record the loss rather than the data. Only
- * the operator knows whether a shrunk snapshot or its predecessor is wanted, or which of several clusters.
- */
-function chooseAmongNonEmpty(
-  candidates: readonly CatalogEntry[],
-  ownCluster: string | undefined,
-): CatalogEntry | undefined {
-  const nonEmpty = candidates.filter(({ isEmpty, error }) => !isEmpty && !error);
-  // A cluster whose snapshots have all shrunk may be the replacement for any of the other clusters.
-  const isEstablished = candidates.some(({ cluster, shrunk }) => cluster === ownCluster && !shrunk);
-  const newest = newestByCluster(nonEmpty, isEstablished ? ownCluster : undefined);
-  const beforeLoss = nonEmpty.filter(({ name }) => newest.some(({ shrunk, previous }) => shrunk && previous === name));
-  const choices = nonEmpty.filter((entry) => newest.includes(entry) || beforeLoss.includes(entry));
-  if (choices.length <= 1) return choices[0];
-
-  const why =
-    beforeLoss.length > 0
-      ? "the last snapshot lacks many objects of an earlier one"
-      : "several clusters use this target";
-  const lines = choices.map((entry) => `  --snapshot ${entry.name}  ${describeSnapshot(entry, ownCluster)}`);
-  throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
-}
-
-/**
- * Returns the newest snapshot of the preferred cluster. If that has none, returns the newest of each cluster, except
- * those from which a later cluster was restored.
- */
-function newestByCluster(entries: readonly CatalogEntry[], preferredCluster: string | undefined): CatalogEntry[] {
-  const preferred = entries.findLast(({ cluster }) => cluster === preferredCluster);
-  if (preferred) return [preferred];
-  const byCluster = new Map<string, CatalogEntry>();
-  for (const entry of entries) byCluster.set(entry.cluster, entry);
-  const newest = [...byCluster.values()];
-  const continued = new Set(newest.map(({ origin }) => origin));
-  return newest.filter(({ name }) => !continued.has(name));
-}
-
-function describeSnapshot({ files, bytes = 0, cluster }: CatalogEntry, own: string | undefined): string {
-  if (files === undefined) return "made by version 0.2";
-  const whose = cluster === own ? "this cluster" : "another cluster, or lost disks";
-  return `${formatCount(files, "file")}, ${formatBytes(bytes)}, from ${whose}`;
 }

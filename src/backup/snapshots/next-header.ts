@@ -1,5 +1,8 @@
 import { hasCode } from "../../core/errors.ts";
 import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
+import { newestIntactChain } from "../changes/chain.ts";
+import { listChanges } from "../changes/change-file.ts";
+import { readState } from "../changes/saved-state.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type CatalogEntry, clusterWith, hasGeneratedName } from "./catalog.ts";
@@ -26,8 +29,6 @@ export async function nextHeader(
   const found = await compareWithPredecessor(target, catalog, known, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
-  const origin = found?.previous.cluster === cluster ? found.previous.origin : found?.previous.name;
-  const isOfOther = found !== null && found.previous.cluster !== cluster;
   const hasShrunk = found !== null && showsLoss(found, cluster, catalog);
   const keys = [...totals.encryptionKeys].sort();
   return {
@@ -35,7 +36,7 @@ export async function nextHeader(
     cluster,
     volumes,
     previous: found?.previous.name,
-    origin: isOfOther && hasShrunk ? undefined : origin,
+    ...(found && originOf(found, cluster, isAccepted && !hasShrunk)),
     shrunk: (hasShrunk && !isAccepted) || undefined,
     partial: next.isPartial || undefined,
     accepted: isAccepted || undefined,
@@ -49,6 +50,22 @@ export async function nextHeader(
 
 interface PredecessorComparison extends Comparison {
   readonly previous: CatalogEntry;
+  /** The last change file of `previous`, if the comparison included its changes. */
+  readonly lastChanges: string | undefined;
+}
+
+/**
+ * Returns the state of another cluster that this one continues. A restore prefers the successor without asking, so a test
+ * cluster must not pass for one: its first snapshot needs all objects of that state unchanged, or the operator's word.
+ */
+function originOf(
+  found: PredecessorComparison,
+  cluster: string,
+  isAccepted: boolean,
+): Pick<Header, "origin" | "originChanges"> {
+  const { previous, lastChanges, hasAll } = found;
+  if (previous.cluster === cluster) return { origin: previous.origin, originChanges: previous.originChanges };
+  return hasAll || isAccepted ? { origin: previous.name, originChanges: lastChanges } : {};
 }
 
 function compareWithPredecessor(
@@ -61,7 +78,8 @@ function compareWithPredecessor(
   const own = usable.filter(({ cluster }) => cluster === ownCluster);
   if (own.length > 0) return compareWithOwn(target, own, next);
   const nonEmpty = usable.filter(({ isEmpty }) => !isEmpty);
-  return compareWithLast(target, nonEmpty, next);
+  // A new cluster was restored from the last state of the former one, which includes its change files.
+  return compareWithLast(target, nonEmpty, next, { withChanges: true });
 }
 
 /**
@@ -87,11 +105,18 @@ async function compareWithOwn(target: Target, own: readonly CatalogEntry[], next
 }
 
 /** Compares with the newest of the snapshots that is intact. Returns null if none is. */
-async function compareWithLast(target: Target, entries: readonly CatalogEntry[], next: NewSnapshot) {
+async function compareWithLast(
+  target: Target,
+  entries: readonly CatalogEntry[],
+  next: NewSnapshot,
+  { withChanges = false } = {},
+): Promise<PredecessorComparison | null> {
   for (const previous of entries.toReversed()) {
     try {
       for await (const _line of readSnapshot(target, previous.name)); // verifies the checksum before any line is used
-      return { previous, ...(await compare(readSnapshot(target, previous.name), next)) };
+      const files = withChanges ? await listChanges(target, previous.name) : [];
+      const state = { snapshot: previous.name, chain: await newestIntactChain(target, files) };
+      return { previous, lastChanges: files.at(-1)?.name, ...(await compare(readState(target, state), next)) };
     } catch (error) {
       if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;
     }

@@ -159,7 +159,14 @@ ${metadataFigure("Last backup", backup.value, backup.more)}
 </dl>`;
 }
 
-function lastBackup({ last_backup: last }: Status): { value: string; more: Html | string } {
+function lastBackup(status: Status): { value: string; more: Html | string } {
+  const { last_backup: last, continuous_backup: continuous } = status;
+  if (continuous?.saved_until) {
+    const blobs = continuous.blobs_saved_until ? `${formatSeconds(continuous.blobs_lag_seconds)} ago` : "not yet";
+    const more = html`saved until ${time(continuous.saved_until, "minutes")}; blobs by hash: ${blobs}`;
+    return { value: `${formatSeconds(continuous.lag_seconds)} ago`, more };
+  }
+  if (continuous) return { value: "not complete yet", more: `to ${continuous.target}` };
   if (last) return { value: `${formatSeconds(last.age_seconds)} ago`, more: time(last.ended, "minutes") };
   return { value: "none known", more: '"cask backup" makes one' };
 }

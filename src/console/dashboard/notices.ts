@@ -3,6 +3,7 @@ import { UPLOADS_FAILING_COUNT } from "../../core/limits.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import { doubtAboutNames } from "../../serving/status/readiness.ts";
 import type { MemberStatus, Status } from "../../serving/status/status.ts";
+import { aboutBackup } from "./backup-notices.ts";
 import { encryptionNotices } from "./encryption-notices.ts";
 import { aboutAuditLog, aboutEvents } from "./event-notices.ts";
 
@@ -59,27 +60,6 @@ export function allIsWell({ repair }: Status, recovering: readonly string[] = []
     ? "Healthy. All blobs on this node are fully replicated, and no damaged replicas are known."
     : "No problems are known. The first comparison with the other nodes is not complete yet.";
   return { level: "good", text };
-}
-
-function aboutBackup({ last_backup: last }: Status): Notice[] {
-  const notices: Notice[] = [];
-  if (last?.overdue) {
-    const text =
-      `The last backup is ${formatSeconds(last.age_seconds)} old, ` +
-      `but one is expected every ${formatSeconds(last.every_seconds)}. Check the job that runs "cask backup".`;
-    notices.push({ level: "warn", text });
-  }
-  if (last?.shrunk) {
-    const text =
-      "The last backup lacks many objects of an earlier one, so old snapshots stay. " +
-      'If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
-    notices.push({ level: "warn", text });
-  }
-  if (last && last.problems > 0) {
-    const text = `The last backup lacks ${formatCount(last.problems, "object")}. Run "cask backup" again: it names what it can't save.`;
-    notices.push({ level: "warn", text });
-  }
-  return notices;
 }
 
 function aboutOwnPurge({ purge }: Status): Notice[] {

@@ -258,15 +258,10 @@ export function buckets(db: SqliteFile): string[] {
 }
 
 /**
- * Yields all current versions in key order, from a snapshot taken at the first `next`. Nothing else may use the table
- * meanwhile. Throws CORRUPT if rows are missing. `withNoncurrent`: each object's noncurrent versions and delete markers
- * follow it, latest first.
+ * Yields all current versions in key order, within the caller's transaction. Throws CORRUPT if rows are missing.
+ * `withNoncurrent`: each object's noncurrent versions and delete markers follow it, latest first.
  */
-export function allCurrent(db: SqliteFile, withNoncurrent = false): Generator<SavedVersion> {
-  return db.atOneMoment(currentVersions(db, withNoncurrent));
-}
-
-function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion> {
+export function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion> {
   let count = 0;
   let last: VersionRow | undefined;
   for (const row of db.iterate<VersionRow>(withNoncurrent ? ALL_WITH_NONCURRENT : ALL)) {

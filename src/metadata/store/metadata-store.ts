@@ -10,9 +10,9 @@ import type { Random } from "../../core/random.ts";
 import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import type { BackupItem, BackupQuery } from "./backup-listing.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { type Condition, PROPOSAL_ID } from "./decisions.ts";
-import type { SavedVersion } from "./lists.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
@@ -277,9 +277,9 @@ export class MetadataStore {
     throw new CaskError("CORRUPT", "the metadata database is damaged");
   }
 
-  /** Yields all current versions in key order, from one snapshot. */
-  allCurrent(withNoncurrent = false): Generator<SavedVersion> {
-    return this.onOwnConnection((table) => table.allCurrent(withNoncurrent));
+  /** Yields what a backup needs, from one snapshot. */
+  listForBackup(query: BackupQuery): Generator<BackupItem> {
+    return this.onOwnConnection((table) => table.listForBackup(query));
   }
 
   private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {

@@ -57,6 +57,13 @@ export class Records {
     return revisionOf(this.entries(kind.prefix + key, `${kind.prefix + key}\0`));
   }
 
+  /** Returns a value that changes with each write of any record of a collection. */
+  revisionOfAll({ prefix }: Collection<unknown>): string {
+    return this.entries(prefix, after(prefix) as string)
+      .map(({ id }) => id)
+      .join();
+  }
+
   /** Returns the present and the corrupt records whose keys begin with `below`, sorted by the rest of their keys. */
   list<T>(kind: Collection<T>, below = ""): [key: string, record: Reading<T>][] {
     const prefix = kind.prefix + below;

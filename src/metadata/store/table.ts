@@ -1,3 +1,4 @@
+import { assertKnowsChangesSince, listForBackup } from "./backup-listing.ts";
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
 import { hasPurgedEvents, trackPurgedEvents } from "./events/purged-events.ts";
@@ -22,7 +23,7 @@ import * as versions from "./versions/versions.ts";
 import { WRITES, type WriteName } from "./writes.ts";
 
 const QUERIES = {
-  ...pick(lists, "find", "version", "list", "liveIds", "allCurrent", "uploads", "buckets", "totals", "greatestId"),
+  ...pick(lists, "find", "version", "list", "liveIds", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
   ...pick(lists, "lastEnded"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
@@ -42,6 +43,8 @@ const QUERIES = {
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
   isUntrackedContent,
   keyUses,
+  listForBackup,
+  assertKnowsChangesSince,
   hasPurgedEvents,
 };
 

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { collection, isCorrupt, json, type Reading } from "../../metadata/collection.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import { BackupSchedules, OVERDUE_FACTOR } from "../backup-schedules.ts";
 
 const LAST = collection("backups/last", { report: json<BackupReport>(v.object({ problems: v.number() })) });
 const HOLDS = collection("backups/running/", { sinceMs: json<number>(v.number()) });
@@ -10,9 +11,6 @@ export const HOLD_MS = 15 * 60_000;
 
 /** Nodes learn of a change at different times, and their clocks differ. */
 const MARGIN_MS = 60_000;
-
-/** Backups neither begin at the same minute nor take the same time. */
-const OVERDUE_FACTOR = 1.5;
 
 export interface BackupReport {
   /** Objects and blobs that could not be saved. */
@@ -35,10 +33,12 @@ export interface LastBackup {
 
 /** What `cask backup` reports to the cluster, stored as replicated records. */
 export class Backups {
+  readonly schedules: BackupSchedules;
   private readonly metastore: MetadataStore;
 
   constructor(metastore: MetadataStore) {
     this.metastore = metastore;
+    this.schedules = new BackupSchedules(metastore);
   }
 
   /** The time of the cluster, or of this node while too few others respond. */

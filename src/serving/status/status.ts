@@ -40,6 +40,8 @@ export function statusJson(context: StatusContext) {
     names: context.objects.status(),
     ...(purge && { purge }),
     last_backup: context.objects.backups.last(),
+    scheduled_backups: context.objects.backups.schedules.list(),
+    continuous_backup: context.backupStatus(),
     events: context.webhooks.status(),
     audit_log: context.auditFile?.status() ?? null,
     files_without_names: context.orphans.lastCheck,

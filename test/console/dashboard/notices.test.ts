@@ -166,6 +166,8 @@ function statusOf({
     events: { queues: [], problems: [] },
     audit_log: null,
     last_backup: null,
+    scheduled_backups: [],
+    continuous_backup: null,
     cache: { blobs: 0, bytes: 0, max_bytes: 0, hits: 0, misses: 0 },
     s3: null,
     gossip: null,

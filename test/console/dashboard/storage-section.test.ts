@@ -121,6 +121,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       backend: {},
       workers: [],
       gossip: none,
+      backupStatus: () => null,
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,
@@ -135,7 +136,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       },
       objects: {
         status: () => status.names,
-        backups: { last: none },
+        backups: { schedules: { list: () => [] }, last: none },
         buckets: { endedTotals: jest.fn(), totals: () => [] },
       },
       orphans: { lastCheck: { found: 0 } },

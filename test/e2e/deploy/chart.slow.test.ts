@@ -193,6 +193,20 @@ const ALL = {
     expect(text).not.toContain("runAsUser");
   });
 
+  test("lets the nodes run a continuous backup in place of the CronJob", () => {
+    const backup = { target: "s3://backups/cask", endpoint: "https://s3.example.org" };
+    const nightly = helm("template cask", { backup });
+    expect(nightly).toContain("kind: CronJob");
+    expect(nightly).not.toContain("CASK_BACKUP");
+
+    const continuous = helm("template cask", { backup: { ...backup, continuous: true } });
+    expect(continuous).not.toContain("kind: CronJob");
+    expect(continuous).toContain('value: "s3://backups/cask endpoint=https://s3.example.org keep=7d,4w,12m"');
+    expect(continuous).toContain('envFrom: [{"secretRef":{"name":"cask-backup","optional":true}}]');
+    expect(continuous).toContain("mountPath: /tmp");
+    expect(() => helm("template cask", { backup: { continuous: true } })).toThrow("needs backup.target");
+  });
+
   test("is the source of the plain manifests", async () => {
     const folder = await folders.make();
     execFileSync("sh", ["deploy/render-manifests.sh", folder]);

@@ -6,6 +6,7 @@ import type { MetadataStore } from "../../../src/metadata/store/metadata-store.t
 import { openMetadataStore } from "../../conformance/metadata-store.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { versionsIn } from "../../support/metadata/listed-versions.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
 /** Two nodes with the same names. `damage` changes a row on the first one, as a disk would. */
@@ -74,9 +75,9 @@ test("a database that has lost a row gives no backup until the row is restored",
   const { own, comparison } = await setUp(["a", "b"]);
   const { db } = own.table as unknown as { db: { exec(sql: string): void } };
   db.exec("DELETE FROM versions WHERE name = 'a'; UPDATE totals SET files = 2"); // a disk fires no trigger
-  expect(() => [...own.allCurrent()]).toThrow("damaged");
+  expect(() => versionsIn(own.listForBackup({ withNoncurrent: false }))).toThrow("damaged");
   await comparison.step();
-  expect([...own.allCurrent()].map(({ name }) => name)).toEqual(["a", "b"]);
+  expect(versionsIn(own.listForBackup({ withNoncurrent: false })).map(({ name }) => name)).toEqual(["a", "b"]);
 });
 
 test("a peer that can't compare metadata yet is asked again soon, and that is no failure", async () => {
@@ -133,7 +134,9 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
 test("a backup has the same object key in each of two buckets", async () => {
   const { own } = await setUp(["a"]);
   await addObject(own, "photos", "a");
-  expect([...own.allCurrent()].map(({ bucket, name }) => `${bucket}/${name}`)).toEqual(["docs/a", "photos/a"]);
+  expect(
+    versionsIn(own.listForBackup({ withNoncurrent: false })).map(({ bucket, name }) => `${bucket}/${name}`),
+  ).toEqual(["docs/a", "photos/a"]);
 });
 
 test("continues 50 ms later after the last key of an answer that may lack the rest, with a random live peer", async () => {

@@ -4,6 +4,7 @@ import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/stored-
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { versionsIn } from "../../support/metadata/listed-versions.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 let table: MetadataTable;
@@ -99,7 +100,7 @@ test("a bucket shrinks exactly to its limit, and its deleted objects are listed 
 test("empty objects count for backups and for peers", () => {
   for (const id of "ab") put(id);
   expect([
-    [...table.allCurrent()].length,
+    versionsIn(table.listForBackup({ withNoncurrent: false })).length,
     ...table.countChanges("docs", {}),
     ...table.countChanges("docs", { own: 2 }),
   ]).toEqual([2, 2, 1]);

@@ -26,6 +26,27 @@ describe("a backup", () => {
     expect(backups.last()?.overdue).toBe(true);
   });
 
+  test("that has only failed is overdue, whatever succeeds for other targets", async () => {
+    const { schedules } = (await setUp()).backups;
+    await schedules.note("/remote", { state: "failed", problems: 0, everySeconds: 100 });
+    await schedules.note("/local", { state: "saved", problems: 0, everySeconds: 100 });
+    await schedules.note("/once", { state: "failed", problems: 0 });
+    const overdue = () => Object.fromEntries(schedules.list().map((each) => [each.target, each.overdue]));
+    expect(overdue()).toEqual({ "/remote": true, "/local": false });
+
+    await schedules.note("/remote", { state: "failed", problems: 0, everySeconds: null });
+    expect(overdue()).toEqual({ "/local": false });
+  });
+
+  test("that is killed each time becomes overdue", async () => {
+    const { clock, backups } = await setUp();
+    for (const isOverdue of [false, false, true]) {
+      await backups.schedules.note("/remote", { state: "running", problems: 0, everySeconds: 100 });
+      expect(backups.schedules.list()).toMatchObject([{ overdue: isOverdue, ended: null }]);
+      await clock.advance(100_000);
+    }
+  });
+
   test("from a clock that was ahead has the age 0", async () => {
     const { metastore, backups } = await setUp();
     await backups.noteSaved({ problems: 2, everySeconds: 100 });

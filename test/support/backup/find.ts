@@ -1,11 +1,10 @@
-import { readSnapshot } from "../../../src/backup/snapshot.ts";
 import { findSnapshot } from "../../../src/backup/snapshots/find-snapshot.ts";
 import type { Target } from "../../../src/backup/target.ts";
 
 /** Returns the name of the snapshot that new nodes would restore. */
 export async function nameFound(target: Target, wanted: string): Promise<string> {
-  const read = async (name: string) => {
-    for await (const _line of readSnapshot(target, name));
+  const read = async (lines: AsyncIterable<unknown>) => {
+    for await (const _line of lines);
   };
   const ignore = () => undefined;
   return (await findSnapshot(target, { wanted, volumes: [], read, onDamaged: ignore, onNote: ignore })).name;

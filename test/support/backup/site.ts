@@ -1,8 +1,9 @@
 import { type BackupOptions, type BackupResult, backUp } from "../../../src/backup/back-up.ts";
-import { parseKeep, removeOld } from "../../../src/backup/keep.ts";
+import { removeOld } from "../../../src/backup/keep.ts";
 import { type RestoreOptions, type RestoreResult, restore } from "../../../src/backup/restore.ts";
 import type { Target } from "../../../src/backup/target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
+import { parseKeep } from "../../../src/config/backup-setting.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { hasCode } from "../../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";

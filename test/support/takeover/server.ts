@@ -24,6 +24,8 @@ export const VARIABLES = {
 export class Server {
   private static readonly all = new Set<Server>();
   output = "";
+  /** Further variables for `cask`. */
+  cliVariables = {};
   readonly url: string;
   readonly consoleUrl: string;
   readonly s3: S3;
@@ -77,7 +79,13 @@ export class Server {
   }
 
   cask(...words: string[]) {
-    const env = { ...INHERITED, ...VARIABLES, CASK_URL: this.consoleUrl, CASK_TOKEN: ROOT.secret };
+    const env = {
+      ...INHERITED,
+      ...VARIABLES,
+      ...this.cliVariables,
+      CASK_URL: this.consoleUrl,
+      CASK_TOKEN: ROOT.secret,
+    };
     return promisify(execFile)(process.execPath, [...CASK.slice(1), ...words], { env });
   }
 

@@ -10,6 +10,7 @@ import { restoreObject } from "../../../../src/objects/restore.ts";
 import type { BackupLine } from "../../../../src/protocol/backup.ts";
 import { settingsIn } from "../../../../src/protocol/restore-line.ts";
 import { allow, deny, forEverybody } from "../../access/policies.ts";
+import { versionsIn } from "../../metadata/listed-versions.ts";
 import { AS_BOSS } from "./front.ts";
 import type { Ledger, Rules } from "./ledger.ts";
 import { BUCKETS, NAMES, type Site } from "./site.ts";
@@ -156,7 +157,9 @@ export class Operator {
 
   private linesOf(bucket: string): Promise<BackupLine[]> {
     return this.site.must(async ({ objects }) => {
-      const files = [...(await objects.listAll())].filter((file) => file.bucket === bucket).map((file) => ({ file }));
+      const files = versionsIn(await objects.listForBackup({ withNoncurrent: false }))
+        .filter((file) => file.bucket === bucket)
+        .map((file) => ({ file }));
       const { buckets } = objects;
       const settings = { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket) };
       return JSON.parse(JSON.stringify(buckets.exists(bucket) ? [settings, ...files] : []));

@@ -6,6 +6,7 @@ import { storedFormOf } from "../../../../src/metadata/store/codec.ts";
 import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
 import { stemOf } from "../../../../src/metadata/store/order.ts";
 import { type RestoreOptions, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
+import { versionsIn } from "../../metadata/listed-versions.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { versionOf } from "./clients.ts";
@@ -20,7 +21,9 @@ const NO_BODY = { take: () => Readable.from([]), end: async () => undefined };
 export type Backup = readonly SavedVersion[];
 
 export async function backUp({ machines }: Parts, host: Host): Promise<Backup | undefined> {
-  const saved = await machines.ask(host, async ({ objects }) => [...(await objects.listAll(true))]);
+  const saved = await machines.ask(host, async ({ objects }) =>
+    versionsIn(await objects.listForBackup({ withNoncurrent: true })),
+  );
   machines.say(`at ${host.uuid}: backup -> ${saved instanceof CaskError ? saved.code : "done"}`);
   return saved instanceof CaskError ? undefined : saved;
 }

@@ -1,0 +1,97 @@
+/** Change files, which add to a snapshot what has happened since. docs/formats.md describes them. */
+
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
+import { FORMAT_MARKER, type Saved, type SavedBlob, snapshotMs, snapshotName } from "../snapshot.ts";
+import type { Target } from "../target.ts";
+
+export const CHANGES = "changes/";
+
+const FORMAT = 5;
+const PATH = /^changes\/([^/]+)\/([^/]+-[0-9a-f]+)\.jsonl\.gz$/;
+
+export interface ChangeFile {
+  readonly snapshot: string;
+  /** A time and a random suffix. Later states of a snapshot have greater names. */
+  readonly name: string;
+}
+
+export interface ChangeHeader {
+  /** The name of the change file that this one builds on, or null if it builds on the snapshot. */
+  readonly parent: string | null;
+  /** Changed objects could not be read, and are left as the parent has them. Such a file is never a parent. */
+  readonly partial?: true | undefined;
+}
+
+/** A file has all policies, access keys and bucket settings, then each changed `key` followed by all its versions. */
+export type ChangeLine = Exclude<Saved, SavedBlob> | { readonly key: ObjectLocation };
+
+export function changeName(timeMs: number, suffix: string): string {
+  return `${snapshotName(timeMs)}-${suffix}`;
+}
+
+/** Returns the time as of which a change file has the objects. */
+export function changeMs({ name }: ChangeFile): number {
+  return snapshotMs(name.slice(0, name.lastIndexOf("-")));
+}
+
+export function changePath({ snapshot, name }: ChangeFile): string {
+  return `${CHANGES}${snapshot}/${name}${EXTENSION}`;
+}
+
+/** Returns the change files of each snapshot that has any, the oldest first. */
+export async function listAllChanges(target: Target): Promise<Map<string, ChangeFile[]>> {
+  return Map.groupBy(await changeFilesIn(target.list(CHANGES)), ({ snapshot }) => snapshot);
+}
+
+/** Returns a snapshot's change files, the oldest first, beginning with the name `from`. */
+export async function listChanges(target: Target, snapshot: string, from = ""): Promise<ChangeFile[]> {
+  const folder = `${CHANGES}${snapshot}/`;
+  const files = await changeFilesIn(target.list(folder, from === "" ? undefined : folder + from));
+  return files.filter(({ name }) => name >= from);
+}
+
+/** Leaves out the files of other programs. */
+async function changeFilesIn(paths: AsyncIterable<string>): Promise<ChangeFile[]> {
+  const files: ChangeFile[] = [];
+  for await (const path of paths) {
+    const [, snapshot, name] = PATH.exec(path.replaceAll("\\", "/")) ?? [];
+    if (snapshot && name && Number.isFinite(changeMs({ snapshot, name }))) files.push({ snapshot, name });
+  }
+  return files.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export function writeFormatMarker(target: Target): Promise<void> {
+  return writeLines(target, FORMAT_MARKER, { format: FORMAT }, []);
+}
+
+export function writeChanges(
+  target: Target,
+  file: ChangeFile,
+  header: ChangeHeader,
+  lines: AsyncIterable<ChangeLine>,
+): Promise<void> {
+  return writeLines(target, changePath(file), { format: FORMAT, ...header }, lines);
+}
+
+/** Rejects as `readLines` does. */
+export function readChanges(
+  target: Target,
+  file: ChangeFile,
+  onHeader?: (header: ChangeHeader) => void,
+): AsyncGenerator<ChangeLine> {
+  return readLines(target, changePath(file), FORMAT, onHeader);
+}
+
+/** Reads a change file up to its checksum, and returns its header. Rejects as `readLines` does. */
+export async function verifyChanges(target: Target, file: ChangeFile): Promise<ChangeHeader> {
+  let header: Partial<ChangeHeader> = {};
+  const onHeader = (first: ChangeHeader) => {
+    header = first;
+  };
+  for await (const _line of readChanges(target, file, onHeader));
+  const { parent, partial } = header;
+  // A parent is older than its child, so no chain is circular.
+  if (parent === null || (typeof parent === "string" && parent < file.name)) return { parent, partial };
+  throw new DamagedFile(changePath(file), "it has no valid parent");
+}

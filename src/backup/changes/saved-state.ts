@@ -1,0 +1,74 @@
+/** Merges a snapshot and its change files into the lines that a snapshot of that moment would have. */
+
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import { compareLocations } from "../restoring/listed-objects.ts";
+import { readSnapshot, type Saved, type SavedNoncurrent, type SavedObject } from "../snapshot.ts";
+import type { Target } from "../target.ts";
+import type { Chain } from "./chain.ts";
+import { type ChangeLine, readChanges } from "./change-file.ts";
+
+/** One state of a cluster that a target can restore. */
+export interface SavedState {
+  /** The snapshot that has the blobs. The chain builds on it or, if the two overlap in time, on an earlier one. */
+  readonly snapshot: string;
+  readonly chain: Chain;
+}
+
+type Line = Saved | ChangeLine;
+type ObjectLine = SavedObject | SavedNoncurrent | { readonly key: ObjectLocation };
+
+/** Streams the lines of a state, whose chain must be verified. Rejects as `readSnapshot` does. */
+export function readState(target: Target, state: SavedState): AsyncGenerator<Saved> {
+  return state.chain.length === 0 ? readSnapshot(target, state.snapshot) : mergedLines(target, state);
+}
+
+async function* mergedLines(target: Target, { snapshot, chain }: SavedState): AsyncGenerator<Saved> {
+  const base = chain[0]?.snapshot ?? snapshot;
+  for await (const _line of readSnapshot(target, base)); // the lines of a damaged snapshot may have any form
+  const files: AsyncGenerator<Line>[] = [readSnapshot(target, base), ...chain.map((file) => readChanges(target, file))];
+  const versioned = new Set<string>();
+  // The oldest files are the largest. Merged last, their lines pass through the fewest steps.
+  for await (const line of files.reduceRight((newer, older) => overlay(older, newer))) {
+    if ("key" in line || ("blob" in line && base !== snapshot)) continue;
+    if ("settings" in line && line.settings.versioning) versioned.add(line.bucket);
+    yield "file" in line && versioned.has(line.file.bucket) ? asVersioned(line) : line;
+  }
+  if (base === snapshot) return;
+  for await (const line of readSnapshot(target, snapshot)) if ("blob" in line) yield line;
+}
+
+/** Enabling versioning changes no object, so an object's line may date from before that. */
+function asVersioned({ placement, ...object }: SavedObject): SavedObject {
+  return placement ? { ...object, version: placement } : object;
+}
+
+/** Lets the settings and object keys of a newer file replace those of an older one. Both are sorted by object key. */
+async function* overlay(older: AsyncGenerator<Line>, newer: AsyncGenerator<Line>): AsyncGenerator<Line> {
+  const nextOlder = async (): Promise<Line | undefined> => (await older.next()).value;
+  try {
+    let pending = await nextOlder();
+    while (pending && !isAboutObject(pending) && !("blob" in pending)) pending = await nextOlder();
+    for await (const line of newer) {
+      while ("key" in line && pending && isAboutObject(pending)) {
+        const order = compareLocations(locationOf(pending), line.key);
+        if (order > 0) break;
+        if (order < 0) yield pending;
+        pending = await nextOlder();
+      }
+      yield line;
+    }
+    if (pending) yield pending;
+    yield* older;
+  } finally {
+    await older.return(undefined);
+  }
+}
+
+function isAboutObject(line: Line): line is ObjectLine {
+  return "key" in line || "contents" in line;
+}
+
+function locationOf(line: ObjectLine): ObjectLocation {
+  if ("key" in line) return line.key;
+  return "old" in line ? line.old : line.file;
+}

@@ -1,0 +1,71 @@
+/** The process in which a node runs its continuous backup. `node/backup/runner-process.ts` starts it. */
+
+import { setMaxListeners } from "node:events";
+import { Cask } from "../../client/cask-on-node.ts";
+import { regionIn } from "../../config/backup-setting.ts";
+import { processVariables } from "../../config/process-variables.ts";
+import { SystemClock } from "../../core/async/clock.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import type { RoundRequest, RunnerMessage } from "../../protocol/continuous-backup.ts";
+import { CONTENTS } from "../contents.ts";
+import { openTarget } from "../open-target.ts";
+import type { Target } from "../target.ts";
+import { Rounds } from "./rounds.ts";
+
+/** The time to remove the lock and unfinished uploads, if the node has died. */
+const CLEAN_UP_MS = 10_000;
+
+const clock = new SystemClock();
+const stopper = new AbortController();
+let rounds: Rounds | undefined;
+let running: Promise<void> = Promise.resolve();
+
+function tell(message: RunnerMessage): void {
+  process.send?.(message, undefined, undefined, () => undefined); // the node may have ended
+}
+
+/** Tells the node of each stored lock, snapshot and change file. Locks are renewed every minute while a round works. */
+function reportingProgress(target: Target): Target {
+  const put = target.put.bind(target);
+  target.put = async (path, chunks, sizeBytes) => {
+    await put(path, chunks, sizeBytes);
+    if (!path.startsWith(CONTENTS)) tell({ kind: "progress" });
+  };
+  return target;
+}
+
+function createRounds({ setting, source }: RoundRequest): Rounds {
+  const { signal } = stopper;
+  const server = { endpoint: setting.endpoint, region: regionIn(processVariables()), signal };
+  return new Rounds({
+    cask: new Cask({ nodes: source.url, token: source.token }),
+    setting,
+    openTarget: () => reportingProgress(openTarget(setting.target, server)),
+    clock,
+    signal,
+    onNote: (text) => tell({ kind: "note", text }),
+  });
+}
+
+async function runRound(request: RoundRequest): Promise<void> {
+  try {
+    rounds ??= createRounds(request);
+    tell({ kind: "finished", result: await rounds.run(request.isNewTarget) });
+  } catch (error) {
+    tell({ kind: "failed", error: messageOf(error) });
+  }
+}
+
+function stop(): void {
+  stopper.abort(new CaskError("STOPPING", "the backup was interrupted"));
+  // An ordinary exit would wait for a thread that hangs in the target's file system.
+  clock.timer(CLEAN_UP_MS, () => process.kill(process.pid, "SIGKILL"));
+  void running.then(() => process.exit());
+}
+
+setMaxListeners(0, stopper.signal); // one for each transfer
+process.on("message", (request: RoundRequest) => {
+  running = runRound(request);
+});
+process.on("SIGTERM", stop).on("SIGINT", stop).on("disconnect", stop);
+process.on("SIGHUP", () => undefined); // a reload of the server may signal its whole process group

@@ -1,0 +1,216 @@
+import type { Cask } from "../client/cask-on-node.ts";
+import { inOrder } from "../core/async/concurrently.ts";
+import { Semaphore } from "../core/async/semaphore.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import { hexOf, type Key } from "../core/key.ts";
+import type { ObjectPart } from "../metadata/object-version.ts";
+import { kindOfSize } from "../metadata/store/codec.ts";
+import type { BackupLine } from "../protocol/backup.ts";
+import { pathTo } from "../protocol/routes.ts";
+import type { KeyTable } from "../storage/key-table.ts";
+import type { ChangeLine } from "./changes/change-file.ts";
+import { type Contents, isUnreadable } from "./contents.ts";
+import { type ListedObject, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
+import type { Saved, SavedNoncurrent, SavedObject } from "./snapshot.ts";
+import { Totals } from "./snapshots/comparison.ts";
+import type { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
+import { plainFetch } from "./streams/plain-fetch.ts";
+import { resumed } from "./streams/resumed.ts";
+import { weightOfSize } from "./transfer-weight.ts";
+
+const OBJECTS_CONCURRENCY = 32;
+/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
+const BLOBS_CONCURRENCY = 8;
+/** Limits the concurrent part transfers of one object. */
+const PARTS_CONCURRENCY = 4;
+/** Limits the large transfers of all objects together, because each can buffer three multipart parts. */
+const LARGE_CONCURRENCY = 8;
+
+export interface SaverOptions {
+  readonly cask: Cask;
+  readonly signal?: AbortSignal | undefined;
+  /** Called with the bytes that were sent until now. */
+  readonly onProgress?: (bytes: number) => void;
+  /** Called for each object or blob that could not be read, and is left out. */
+  readonly onProblem: (problem: string) => void;
+}
+
+/** Sends the contents that a listing names to the target, and turns the listing into the lines of a backup. */
+export class Saver {
+  readonly contents: Contents;
+  readonly totals = new Totals();
+  /** The number of versions whose data could not be read. */
+  unreadableVersions = 0;
+  private readonly options: SaverOptions;
+  private readonly previousParts: PreviousPartHashes | undefined;
+  private readonly largeTransfers = new Semaphore(
+    "large parts",
+    LARGE_CONCURRENCY,
+    OBJECTS_CONCURRENCY * PARTS_CONCURRENCY,
+  );
+  private problems = 0;
+
+  constructor(options: SaverOptions, contents: Contents, previousParts?: PreviousPartHashes) {
+    this.options = options;
+    this.contents = contents;
+    this.previousParts = previousParts;
+  }
+
+  result() {
+    const { totals, contents, problems } = this;
+    return {
+      files: totals.files,
+      ...(totals.old > 0 && { old: totals.old }),
+      blobs: totals.blobs.count,
+      problems,
+      sent: contents.sentCount,
+      sentBytes: contents.sentBytes,
+    };
+  }
+
+  /** Yields the lines of the snapshot, each only after the target has stored its contents. */
+  async *saveAll(metadata: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
+    for await (const saved of this.saveMetadata(metadata, blobs)) {
+      if (saved === "unreadable" || "key" in saved) continue;
+      this.totals.add(saved);
+      yield saved;
+    }
+    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
+      this.options.signal?.throwIfAborted();
+      if (key === null) continue;
+      this.totals.add({ blob: hexOf(key) });
+      yield { blob: hexOf(key) };
+      this.options.onProgress?.(this.contents.sentBytes);
+    }
+  }
+
+  /** Yields the lines of a change file. An object key with an unreadable version is left out, and so keeps its earlier lines. */
+  async *saveChanges(changes: AsyncIterable<BackupLine>): AsyncGenerator<ChangeLine> {
+    let group: ChangeLine[] | null = [];
+    for await (const saved of this.saveMetadata(changes)) {
+      if (saved === "unreadable") {
+        group = null;
+      } else if ("key" in saved) {
+        yield* group ?? [];
+        group = [saved];
+      } else {
+        this.totals.add(saved);
+        group?.push(saved);
+      }
+    }
+    yield* group ?? [];
+  }
+
+  private async *saveMetadata(
+    metadata: AsyncIterable<BackupLine>,
+    blobs?: KeyTable,
+  ): AsyncGenerator<ChangeLine | "unreadable"> {
+    const versioned = new Set<string>();
+    const work = async (line: BackupLine): Promise<ChangeLine | "unreadable" | null> => {
+      if ("accessKey" in line || "accessPolicy" in line || "key" in line) return line;
+      if ("settings" in line) {
+        if (line.settings.versioning) versioned.add(line.bucket);
+        return { bucket: line.bucket, settings: line.settings, ...(line.isFromMinio && { isFromMinio: true }) };
+      }
+      if ("old" in line) return (await this.saveNoncurrent(line.old, blobs)) ?? "unreadable";
+      if (!("file" in line)) return null;
+      const saved = await this.saveObject(line.file, blobs);
+      if (!saved) return "unreadable";
+      const version = savedVersionOf(line.file);
+      const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
+      return hasVersion ? { ...saved, version } : { ...saved, placement: version };
+    };
+    const weightOf = (line: BackupLine) => {
+      if ("file" in line) return weightOfSize(line.file.sizeBytes);
+      return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
+    };
+    for await (const saved of inOrder(metadata, OBJECTS_CONCURRENCY, work, weightOf)) {
+      this.options.signal?.throwIfAborted();
+      if (saved === "unreadable") this.unreadableVersions++;
+      if (saved) yield saved;
+      this.options.onProgress?.(this.contents.sentBytes);
+    }
+  }
+
+  private async saveNoncurrent(listed: ListedObject, blobs?: KeyTable): Promise<SavedNoncurrent | null> {
+    const { id, bucket, name } = listed;
+    const version = savedVersionOf(listed);
+    if (kindOfSize(listed.sizeBytes) === "deleteMarker") return { old: { bucket, name }, id, contents: [], version };
+    const saved = await this.saveObject(listed, blobs, ` (version ${id})`);
+    return saved && { old: saved.file, id, contents: saved.contents, version };
+  }
+
+  /** Returns null if the bytes can't be read. Removes the blobs of the object from `blobs`. */
+  private async saveObject(object: ListedObject, blobs?: KeyTable, detail = ""): Promise<SavedObject | null> {
+    const { id, bucket, name, details } = object;
+    for (const { key } of details.parts) blobs?.delete(key);
+    try {
+      const hashes = details.sha1 === "" ? await this.previousParts?.hashesOf(object) : [details.sha1];
+      const save = ([i, part]: [number, ObjectPart]) => {
+        const work = () => this.savePart(part, hashes?.[i]);
+        return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
+      };
+      const contents: SavedObject["contents"][number][] = [];
+      for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
+      return { file: savedFormOf(object), id, contents };
+    } catch (error) {
+      this.reportUnreadable(`${bucket}/${name}${detail}`, error);
+      return null;
+    }
+  }
+
+  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedObject["contents"][number]> {
+    const sha1 = known ?? (await this.hashOf(part));
+    await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
+    return [sha1, part.sizeBytes];
+  }
+
+  private async hashOf(part: ObjectPart): Promise<string> {
+    const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
+    const hash = response?.headers.get("x-content-sha1");
+    if (hash) return hash;
+    throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
+  }
+
+  private async readPart(part: ObjectPart): Promise<AsyncIterable<Uint8Array>> {
+    const open = async (offset: number) => {
+      const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
+      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
+      if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
+      return bodyOf(response);
+    };
+    const failed = (error: unknown) =>
+      new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
+    return resumed(await open(0), open, failed);
+  }
+
+  /** Returns null for blobs that belong to objects which were replaced or deleted. */
+  private async saveBlob(key: Key): Promise<Key | null> {
+    if (this.contents.has(hexOf(key))) return key;
+    try {
+      const response = await this.options.cask.fetch(key);
+      if (!response) return null;
+      const sizeBytes = Number(response.headers.get("content-length") ?? 0);
+      await this.contents.add(hexOf(key), sizeBytes, async () => bodyOf(response));
+      return key;
+    } catch (error) {
+      this.reportUnreadable(key, error);
+      return null;
+    }
+  }
+
+  /** Throws the error unless it concerns only this object. */
+  private reportUnreadable(what: string, error: unknown): void {
+    if (!isUnreadable(error)) throw error;
+    this.problems++;
+    this.options.onProblem(`${what}: ${(error as CaskError).message}`);
+  }
+}
+
+function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
+  return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
+}
+
+async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {
+  if (body) yield* body as unknown as AsyncIterable<Uint8Array>;
+}

@@ -1,0 +1,84 @@
+/** Decides which of several snapshots a restore takes, or that the operator must choose. */
+
+import { CaskError } from "../../core/errors.ts";
+import { formatBytes, formatCount } from "../../core/format.ts";
+import { type ChangeFile, changeMs } from "../changes/change-file.ts";
+import type { CatalogEntry } from "./catalog.ts";
+
+/** A snapshot with the change files that a restore may use. It is empty only if they add no object either. */
+export interface Candidate extends CatalogEntry {
+  readonly changes: readonly ChangeFile[];
+}
+
+/**
+ * Returns the best candidate, unless a later one is unreadable. That one might have been the right choice, so it is
+ * returned first: its error must reach the operator before older data is restored.
+ */
+export function nextToTry(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate {
+  const newest = candidates.at(-1) as Candidate;
+  if (newest.error) return newest;
+  const best = chooseAmongNonEmpty(candidates, ownCluster) ?? newest;
+  const unreadable = laterThan(best, candidates).findLast(({ error }) => error);
+  return unreadable ?? best;
+}
+
+export function laterThan(entry: Candidate, entries: readonly Candidate[]): Candidate[] {
+  return entries.slice(entries.indexOf(entry) + 1);
+}
+
+/**
+ * Returns the newest snapshot with data, if there is one. Throws PRECONDITION_FAILED if the choice is ambiguous.
+ *
+ * Scheduled backups keep running after a loss, so the newest snapshot may record the loss rather than the data. Only
+ * the operator knows whether a shrunk snapshot or its predecessor is wanted, or which of several clusters.
+ */
+function chooseAmongNonEmpty(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate | undefined {
+  const nonEmpty = candidates.filter(({ isEmpty, error }) => !isEmpty && !error);
+  // A cluster whose snapshots have all shrunk may be the replacement for any of the other clusters.
+  const isEstablished = candidates.some(({ cluster, shrunk }) => cluster === ownCluster && !shrunk);
+  const newest = newestByCluster(nonEmpty, isEstablished ? ownCluster : undefined);
+  const beforeLoss = nonEmpty.filter(({ name }) => newest.some(({ shrunk, previous }) => shrunk && previous === name));
+  const choices = nonEmpty.filter((entry) => newest.includes(entry) || beforeLoss.includes(entry));
+  if (choices.length <= 1) return choices[0];
+
+  const why =
+    beforeLoss.length > 0
+      ? "the last snapshot lacks many objects of an earlier one"
+      : "several clusters use this target";
+  const lines = choices.map((entry) => describeChoice(entry, ownCluster));
+  if (beforeLoss.some(({ changes }) => changes.length > 0)) {
+    lines.push("Changes include deletions. To undo these, give --at a time before them.");
+  }
+  throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
+}
+
+/**
+ * Returns the newest snapshot of the preferred cluster. If that has none, returns the newest of each cluster, except
+ * those from which a later cluster was restored.
+ */
+function newestByCluster(entries: readonly Candidate[], preferredCluster: string | undefined): Candidate[] {
+  const preferred = entries.findLast(({ cluster }) => cluster === preferredCluster);
+  if (preferred) return [preferred];
+  const byCluster = new Map<string, Candidate>();
+  for (const entry of entries) byCluster.set(entry.cluster, entry);
+  const newest = [...byCluster.values()];
+  return newest.filter((entry) => !newest.some((other) => continues(other, entry)));
+}
+
+/** If the former cluster has saved changes since, it was still running, and the other one is only a copy. */
+function continues({ origin, originChanges = "" }: Candidate, former: Candidate): boolean {
+  return origin === former.name && former.changes.every(({ name }) => name <= originChanges);
+}
+
+function describeChoice(entry: Candidate, own: string | undefined): string {
+  const last = entry.changes.at(-1);
+  if (!last) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
+  const time = new Date(changeMs(last)).toISOString();
+  return `  --snapshot ${entry.name} --at ${time}  ${describeSnapshot(entry, own)}, and the changes until then`;
+}
+
+function describeSnapshot({ files, bytes = 0, cluster }: Candidate, own: string | undefined): string {
+  if (files === undefined) return "made by version 0.2";
+  const whose = cluster === own ? "this cluster" : "another cluster, or lost disks";
+  return `${formatCount(files, "file")}, ${formatBytes(bytes)}, from ${whose}`;
+}

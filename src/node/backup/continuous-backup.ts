@@ -1,0 +1,69 @@
+import { Worker } from "../../core/async/worker.ts";
+import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts";
+import type { MainPortContexts } from "../../serving/context.ts";
+import type { NodeParts } from "../parts.ts";
+import { overdueAfterMs, PROGRESS, statusOf } from "./progress.ts";
+import { RunnerProcess } from "./runner-process.ts";
+import { BackupScheduler } from "./scheduler.ts";
+
+/** A round begins at most this late. */
+const STEP_MAX_MS = 1_000;
+
+export interface ContinuousBackup {
+  status(): ContinuousBackupStatus | null;
+  /** Without CASK_BACKUP, there are none. */
+  readonly workers: readonly Worker[];
+  stop(): Promise<void>;
+}
+
+/** Builds the parts for CASK_BACKUP. `contexts` is called only after the start. */
+export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPortContexts): ContinuousBackup {
+  const { config, metastore, objectLayer, members, clock, random, log } = parts;
+  const setting = config.CASK_BACKUP;
+  if (!setting) return { status: () => statusOfPeers(metastore), workers: [], stop: async () => undefined };
+
+  const handlerFor = async (token: string) => {
+    const { backupSourceHandler } = await import("../../api/backup-source.ts");
+    return backupSourceHandler(contexts(), token);
+  };
+  const scheduler = new BackupScheduler({
+    setting,
+    url: config.CASK_BASE_URL,
+    runner: new RunnerProcess({ setting, handlerFor, clock, random, log }),
+    metastore,
+    replicator: objectLayer.replicator,
+    view: () => members.cluster.view(),
+    clock,
+    log,
+  });
+  const worker = new Worker({
+    name: "backup",
+    intervalMs: Math.min(setting.everyMs / 4, STEP_MAX_MS),
+    step: () => scheduler.step().then(() => "idle"),
+    clock,
+    random,
+    log,
+  });
+  return {
+    status: () => scheduler.status(),
+    workers: [worker],
+    async stop() {
+      await worker.stop();
+      await scheduler.stop();
+    },
+  };
+}
+
+/** A node without the setting shows the backup that another node runs. Once no node renews it, it was switched off. */
+function statusOfPeers({ records, clock }: MetadataStore): ContinuousBackupStatus | null {
+  const nowMs = clock.wallMs();
+  const self = clock.view?.().self;
+  const active = records
+    .list(PROGRESS)
+    .flatMap(([, record]) => (record.state === "present" ? record.value.progress : []))
+    .find(
+      (progress) => progress.runner?.uuid !== self && Math.abs(nowMs - progress.renewedMs) < overdueAfterMs(progress),
+    );
+  return active ? statusOf(active, nowMs) : null;
+}

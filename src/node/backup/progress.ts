@@ -1,0 +1,58 @@
+/** The replicated record of a continuous backup, from which each node derives its status. */
+
+import { hash } from "node:crypto";
+import * as v from "valibot";
+import { collection, json } from "../../metadata/collection.ts";
+import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts";
+
+/** A backup is overdue after this many intervals without a complete round. */
+const OVERDUE_INTERVALS_COUNT = 15;
+/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. */
+const OVERDUE_MAX_MS = 36 * 3_600_000;
+
+const SHAPE = v.object({ target: v.string(), everyMs: v.number(), sinceMs: v.number(), renewedMs: v.number() });
+
+/** There is one record for each target, under `keyOf`. */
+export const PROGRESS = collection("backups/continuous/", { progress: json<Progress>(SHAPE) });
+
+export interface Progress {
+  readonly target: string;
+  readonly everyMs: number;
+  /** When the backup was set up. */
+  readonly sinceMs: number;
+  readonly runner: { readonly uuid: string; readonly url: string } | null;
+  /** When the runner last wrote this record. */
+  readonly renewedMs: number;
+  /** Whether the runner's last round has failed. Another node may reach the target. */
+  readonly isFailing: boolean;
+  /** False once the target has held a snapshot of this cluster. */
+  readonly isNewTarget: boolean;
+  readonly savedUntilMs: number | null;
+  readonly blobsSavedUntilMs: number | null;
+  readonly error: string | null;
+}
+
+export function keyOf(target: string): string {
+  return hash("sha1", target);
+}
+
+export function overdueAfterMs({ everyMs }: Progress): number {
+  return Math.min(OVERDUE_INTERVALS_COUNT * everyMs, OVERDUE_MAX_MS);
+}
+
+export function statusOf(progress: Progress, nowMs: number): ContinuousBackupStatus {
+  const { target, runner, sinceMs, savedUntilMs, blobsSavedUntilMs, error } = progress;
+  const isoOf = (ms: number | null) => (ms === null ? null : new Date(ms).toISOString());
+  // A time in the future comes from a clock that was ahead, and must not hide an outage.
+  const lagMsOf = (ms: number | null) => Math.abs(nowMs - (ms ?? sinceMs));
+  return {
+    target,
+    runner: runner?.url ?? null,
+    saved_until: isoOf(savedUntilMs),
+    lag_seconds: Math.round(lagMsOf(savedUntilMs) / 1_000),
+    blobs_saved_until: isoOf(blobsSavedUntilMs),
+    blobs_lag_seconds: Math.round(lagMsOf(blobsSavedUntilMs) / 1_000),
+    overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress),
+    error,
+  };
+}

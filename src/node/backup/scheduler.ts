@@ -1,0 +1,171 @@
+import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts";
+import { messageOf } from "../../core/errors.ts";
+import type { MetadataServices } from "../../metadata/replication/replicator.ts";
+import type { ContinuousBackupStatus, RoundResult } from "../../protocol/continuous-backup.ts";
+import { keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
+
+/** The runner renews its record at least once in each interval, within these limits. */
+const RENEW_MIN_MS = 3_000;
+const RENEW_MAX_MS = 60_000;
+/** The next node takes over from a runner that is silent or failing for this many renewals. */
+const STALLED_RENEWALS_COUNT = 3;
+/** The delay before a dead runner is replaced, because a node that has just started may take a running one for dead. */
+const DEAD_RUNNER_MS = 2_000;
+const ERROR_MAX_CHARS = 1_000;
+
+/** Carries out rounds, one at a time. */
+export interface Runner {
+  round(isNewTarget: boolean): Promise<RoundResult>;
+  /** Interrupts a running round, and forgets the earlier ones. */
+  stop(): Promise<void>;
+}
+
+export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
+  readonly setting: BackupSetting;
+  /** This node's address, for the status. */
+  readonly url: string;
+  readonly runner: Runner;
+}
+
+/**
+ * Decides whether this node runs the continuous backup, starts its rounds, and records their results.
+ *
+ * The runner stays until it is dead, silent or failing. Then the other nodes try in the order of their UUIDs. This is no
+ * consensus, and need not be: two runners only write independent chains of change files.
+ */
+export class BackupScheduler {
+  private readonly options: SchedulerOptions;
+  private readonly target: string;
+  private readonly startedMs: number;
+  private readonly renewMs: number;
+  /** What this node knows while it is the runner. On a full disk, it is ahead of the record. */
+  private own: Progress | undefined;
+  private round: Promise<void> | undefined;
+  private nextRoundMs = 0;
+  private nextRenewalMs = 0;
+  /** The runner's last sign of life in the record, and when this node noticed it. */
+  private lastSign: { readonly text: string; readonly seenMs: number } | undefined;
+
+  constructor(options: SchedulerOptions) {
+    const { setting, clock } = options;
+    this.options = options;
+    this.target = targetLabel(setting.target, setting.endpoint);
+    this.startedMs = clock.wallMs();
+    this.renewMs = Math.min(Math.max(setting.everyMs, RENEW_MIN_MS), RENEW_MAX_MS);
+  }
+
+  status(): ContinuousBackupStatus {
+    return statusOf(this.own ?? this.stored(), this.options.metastore.clock.wallMs());
+  }
+
+  /** Must be called several times in each interval. It never waits for the target. */
+  async step(): Promise<void> {
+    const { clock } = this.options;
+    if (!this.isOwnTurn()) return this.stop();
+    if (!this.own && !(await this.takeOver())) return;
+    if (!this.round && clock.nowMs() >= this.nextRoundMs) {
+      this.round = this.runRound().finally(() => {
+        this.round = undefined;
+      });
+    } else if (clock.nowMs() >= this.nextRenewalMs) {
+      await this.record({});
+    }
+  }
+
+  async stop(): Promise<void> {
+    if (!this.own) return;
+    this.own = undefined;
+    await this.options.runner.stop();
+    await this.round;
+  }
+
+  private stored(): Progress {
+    const { metastore, setting } = this.options;
+    const record = metastore.records.get(PROGRESS, keyOf(this.target));
+    if (record.state === "present") return record.value.progress;
+    return {
+      target: this.target,
+      everyMs: setting.everyMs,
+      sinceMs: this.startedMs,
+      runner: null,
+      renewedMs: 0,
+      isFailing: false,
+      isNewTarget: record.state === "absent",
+      savedUntilMs: null,
+      blobsSavedUntilMs: null,
+      error: null,
+    };
+  }
+
+  private isOwnTurn(): boolean {
+    const { view, clock } = this.options;
+    const { self, nodes } = view();
+    const { runner, isFailing, renewedMs } = this.stored();
+    const current = runner?.uuid ?? "";
+    const text = isFailing ? current : `${current} ${renewedMs}`;
+    if (this.lastSign?.text !== text) this.lastSign = { text, seenMs: clock.nowMs() };
+    if (current === self) return true;
+
+    const running = nodes.flatMap(({ uuid, live }) => (live || uuid === self ? uuid : [])).sort();
+    const successors = [...running.filter((uuid) => uuid >= current), ...running, self];
+    const waitMs = successors.indexOf(self) * STALLED_RENEWALS_COUNT * this.renewMs + (runner ? DEAD_RUNNER_MS : 0);
+    return clock.nowMs() - this.lastSign.seenMs >= waitMs;
+  }
+
+  /** Returns false if this node may lack the newest record. It could then mistake an unmounted target for a new one. */
+  private async takeOver(): Promise<boolean> {
+    const { replicator, view, setting, url, log } = this.options;
+    const silent = await replicator.pull("quorum");
+    if (silent.length > 0 || !replicator.isComplete || !this.isOwnTurn()) return false;
+    log.info({}, `this node runs the backup to ${this.target}`);
+    this.own = this.stored();
+    this.nextRoundMs = 0;
+    await this.record({ runner: { uuid: view().self, url }, everyMs: setting.everyMs, isFailing: false });
+    return true;
+  }
+
+  private async runRound(): Promise<void> {
+    const { runner, setting, clock } = this.options;
+    const before = this.own;
+    if (!before) return;
+    this.nextRoundMs = clock.nowMs() + setting.everyMs;
+    try {
+      const { savedUntilMs, blobsSavedUntilMs, problem } = await runner.round(before.isNewTarget);
+      await this.recordRound(problem, {
+        isFailing: false,
+        isNewTarget: false,
+        savedUntilMs: savedUntilMs ?? before.savedUntilMs,
+        blobsSavedUntilMs,
+      });
+    } catch (error) {
+      // Even a round that took long to fail is followed by a pause, so that retries never keep the node busy.
+      this.nextRoundMs = clock.nowMs() + Math.min(setting.everyMs, RENEW_MAX_MS);
+      await this.recordRound(messageOf(error), { isFailing: true });
+    }
+  }
+
+  /** Records the end of a round, unless another node has taken over meanwhile. Logs only what has changed. */
+  private async recordRound(problem: string | null, change: Partial<Progress>): Promise<void> {
+    const { log } = this.options;
+    if (!this.own || !this.isOwnTurn()) return;
+    const error = problem?.slice(0, ERROR_MAX_CHARS) ?? null;
+    if (error !== null && error !== this.own.error)
+      log.warn({}, `the backup to ${this.target} has a problem: ${error}`);
+    if (error === null && this.own.error !== null) log.info({}, `the backup to ${this.target} works again`);
+    await this.record({ ...change, error });
+  }
+
+  /** Needs no quorum and never rejects, because a backup matters most while nodes are down or disks are full. */
+  private async record(change: Partial<Progress>): Promise<void> {
+    const { metastore, replicator, clock, log } = this.options;
+    if (!this.own) return;
+    const progress = { ...this.own, ...change, renewedMs: metastore.clock.wallMs() };
+    this.own = progress;
+    // The margin lets the end of the next round serve as the renewal.
+    this.nextRenewalMs = clock.nowMs() + 1.5 * this.renewMs;
+    const store = () => metastore.records.put(PROGRESS, keyOf(this.target), { progress });
+    await replicator.write({ needs: "nothing", quorum: 1, store }).catch((error: unknown) => {
+      log.warn({ err: error }, `could not record the progress of the backup, which goes on: ${messageOf(error)}`);
+    });
+  }
+}

@@ -1,0 +1,43 @@
+/** What a node and its backup process tell each other, and what `/status/` shows of their work. */
+
+import type { BackupSetting } from "../config/backup-setting.ts";
+
+/** Asks the backup process for one round. */
+export interface RoundRequest {
+  readonly setting: BackupSetting;
+  /** The node's port for this process, and the token that it demands. */
+  readonly source: { readonly url: string; readonly token: string };
+  /** Whether the target is known never to have held this cluster's backup. Only then may an empty target be filled. */
+  readonly isNewTarget: boolean;
+}
+
+/** The result of a round that found or made a snapshot of this cluster. */
+export interface RoundResult {
+  /** All objects, settings and users that were acknowledged before this time can be restored. Null: not all were saved. */
+  readonly savedUntilMs: number | null;
+  /** The time of the newest snapshot that has all blobs stored by hash, or null if none has. */
+  readonly blobsSavedUntilMs: number | null;
+  /** What needs the operator's attention. Another node would do no better. */
+  readonly problem: string | null;
+}
+
+export type RunnerMessage =
+  | { readonly kind: "finished"; readonly result: RoundResult }
+  | { readonly kind: "failed"; readonly error: string }
+  | { readonly kind: "note"; readonly text: string }
+  /** The target has accepted a file, so the round is not stuck. */
+  | { readonly kind: "progress" };
+
+/** `continuous_backup` in `GET /status/`. */
+export interface ContinuousBackupStatus {
+  readonly target: string;
+  /** The URL of the node that runs the backup. */
+  readonly runner: string | null;
+  readonly saved_until: string | null;
+  /** The age of `saved_until`. Before the first success, the time since the backup was set up. */
+  readonly lag_seconds: number;
+  readonly blobs_saved_until: string | null;
+  readonly blobs_lag_seconds: number;
+  readonly overdue: boolean;
+  readonly error: string | null;
+}

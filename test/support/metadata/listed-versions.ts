@@ -1,0 +1,7 @@
+import type { BackupItem } from "../../../src/metadata/store/backup-listing.ts";
+import type { SavedVersion } from "../../../src/metadata/store/lists.ts";
+
+/** Returns the versions in the result of `listForBackup`. */
+export function versionsIn(items: Iterable<BackupItem>): SavedVersion[] {
+  return [...items].flatMap((item) => (item && "version" in item ? item.version : []));
+}
