@@ -1,4 +1,5 @@
 import { ACCESS_MUTANTS } from "./sim/access/mutants.ts";
+import { BACKUP_MUTANTS } from "./sim/backup/mutants.ts";
 import { CAPACITY_MUTANTS } from "./sim/capacity/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
@@ -20,7 +21,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity";
+  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity" | "backup";
   /** The test file that must find the defect, if the simulators reach the situation rarely or never. */
   readonly test?: string;
 }
@@ -467,6 +468,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...EVENT_MUTANTS,
   ...CAPACITY_MUTANTS,
+  ...BACKUP_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

@@ -1,0 +1,258 @@
+import { hash } from "node:crypto";
+import { newestIntactChain } from "../../src/backup/changes/chain.ts";
+import { listChanges } from "../../src/backup/changes/change-file.ts";
+import { checkBackup } from "../../src/backup/check.ts";
+import { FORMAT_MARKER, listSnapshots } from "../../src/backup/snapshot.ts";
+import { CaskError } from "../../src/core/errors.ts";
+import { MemoryTarget } from "../support/backup/memory-target.ts";
+import { BackupProcess } from "../support/sim/backup/backup-process.ts";
+import { Clients } from "../support/sim/backup/clients.ts";
+import { assertEqualsFreshSnapshot, restorable, valuesIn } from "../support/sim/backup/judge.ts";
+import { DAY_MS, HOUR_MS, Site } from "../support/sim/backup/site.ts";
+
+const NOW = { atMs: Number.POSITIVE_INFINITY };
+const sha1 = (text: string) => hash("sha1", text);
+
+/** A simulated node, which has not run a round yet. */
+async function newServer(target = new MemoryTarget(), seed = 1) {
+  const site = await Site.start(seed, 1);
+  const newProcess = () => new BackupProcess(site, site.first, target);
+  const runner = newProcess();
+  return {
+    ...{ site, target, runner, newProcess },
+    clients: new Clients(site),
+    round: () => runner.rounds.run(false),
+    saved: async (query = {}) => valuesIn((await restorable(target, query)).lines),
+    paths: (folder: string) => [...target.files.keys()].filter((path) => path.startsWith(folder)).sort(),
+  };
+}
+
+/** A node whose twelve objects are in its first snapshot. */
+async function setUp() {
+  const server = await newServer();
+  await server.clients.begin();
+  await server.runner.rounds.run(true);
+  return server;
+}
+
+/** Lets something happen when a process next reaches a point. */
+function interrupt(process: BackupProcess, wanted: string, event: () => Promise<unknown>): void {
+  process.onPoint = async (point) => {
+    if (point !== wanted) return;
+    process.onPoint = async () => undefined;
+    await event();
+  };
+}
+
+const failTarget = () => Promise.reject(new CaskError("STORAGE_FAILED", "the target has failed"));
+
+describe("a round", () => {
+  test("costs one request while idle, and otherwise seven and two for each new content", async () => {
+    const { clients, runner, round } = await setUp();
+    runner.requests.length = 0;
+    await round();
+    expect(runner.requests.splice(0)).toEqual(["list snapshots/"]);
+    for (let i = 0; i < 10; i++) await clients.put("docs", `new/${i}`);
+    await round();
+    expect(runner.requests).toHaveLength(7 + 2 * 10);
+  });
+
+  test("begins a new chain after 60 files", async () => {
+    const { site, target, clients, round } = await setUp();
+    for (let i = 0; i < 61; i++) await clients.put("docs", `new/${i % 7}`).then(round);
+    const [snapshot = ""] = await listSnapshots(target);
+    const files = await listChanges(target, snapshot);
+    expect(await newestIntactChain(target, files.slice(0, 60))).toHaveLength(60);
+    expect(await newestIntactChain(target, files)).toHaveLength(2);
+    await assertEqualsFreshSnapshot(site, target);
+  }, 60_000);
+
+  test("gives unchanged objects their versions when versioning is enabled", async () => {
+    const { site, target, clients, round } = await setUp();
+    await clients.configure("later", { versioning: "Enabled" }).then(round);
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
+  test("saves a change again that an overlapping round of another runner lacks", async () => {
+    const { clients, runner, newProcess, round, saved } = await setUp();
+    await clients.put("docs", "a", "first");
+    interrupt(runner, "after list changes", async () =>
+      interrupt(runner, "before listing", async () => {
+        await newProcess().rounds.run(false);
+        await clients.put("docs", "a", "second");
+      }),
+    );
+    await round().then(round);
+    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+  });
+
+  test("supersedes a file whose write failed but took effect, even if its change was undone", async () => {
+    const { clients, runner, round, saved } = await setUp();
+    await clients.setBucketTag("red").then(round);
+    await clients.setBucketTag("blue");
+    interrupt(runner, "after put changes", failTarget);
+    await expect(round()).rejects.toThrow("has failed");
+    await clients.setBucketTag("red").then(round);
+    expect((await saved()).get("tags of docs")).toBe("red");
+  });
+
+  test("stays the newest after the clock has gone back", async () => {
+    const { site, clients, round, saved } = await setUp();
+    await site.skip(2 * HOUR_MS);
+    await clients.put("docs", "a", "first").then(round);
+    await site.skip(-HOUR_MS);
+    await clients.put("docs", "a", "second").then(round);
+    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+  });
+
+  test("keeps the saved version of an unreadable object, also after a restart, and tries again", async () => {
+    const { clients, newProcess, round, saved } = await setUp();
+    await clients.put("docs", "a", "first").then(round);
+    await clients.put("docs", "a", "second");
+    await clients.remove("docs", "lasting/1");
+    const restarted = newProcess();
+    restarted.isDataUnreadable = true;
+    expect(await restarted.rounds.run(false)).toMatchObject({
+      savedUntilMs: null,
+      problem: expect.stringContaining("1 object could not"),
+    });
+    expect((await saved()).get("docs/a")).toBe(sha1("first"));
+    expect((await saved()).has("docs/lasting/1")).toBe(false);
+
+    restarted.isDataUnreadable = false;
+    expect(await restarted.rounds.run(false)).toMatchObject({ savedUntilMs: expect.any(Number), problem: null });
+    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+  });
+
+  test("makes a snapshot if the row of an unsaved deletion is purged", async () => {
+    const { site, target, clients, round } = await setUp();
+    await clients.remove("docs", "lasting/1");
+    for (let i = 0; i < 3; i++) await site.skip(2 * HOUR_MS);
+    await round();
+    expect(await listSnapshots(target)).toHaveLength(2);
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
+  test("follows a metadata database that was put back from a copy", async () => {
+    const { site, target, clients, round } = await setUp();
+    const copy = site.first.run?.copyOfDirectory();
+    await clients.put("docs", "undone").then(round);
+    site.cluster.kill(site.first, "for the copy", 0);
+    site.first.disk.metastore = copy;
+    await site.heal().then(round);
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
+  test("goes on saving changes if the daily snapshot fails, and repeats that an hour later", async () => {
+    const { site, target, clients, runner, round, saved } = await setUp();
+    site.first.run?.worker("removal").pause(); // purged rows would force a snapshot
+    await site.skip(DAY_MS);
+    interrupt(runner, "before put snapshots", failTarget);
+    await round();
+    expect((await clients.put("docs", "a").then(round)).problem).toContain("a new snapshot failed");
+    expect((await saved()).has("docs/a")).toBe(true);
+    expect((await site.skip(HOUR_MS).then(round)).problem).toBeNull();
+    expect(await listSnapshots(target)).toHaveLength(2);
+  });
+
+  test("writes nothing to another cluster's target, nor to an empty one that held its backup", async () => {
+    const { target, round } = await setUp();
+    const before = new Map(target.files);
+    expect(before.has(FORMAT_MARKER)).toBe(true);
+    const { runner } = await newServer(target, 2);
+    await expect(runner.rounds.run(true)).rejects.toThrow('run "cask restore /backup --keys"');
+    expect(target.files).toEqual(before);
+
+    target.files.clear();
+    await expect(round()).rejects.toThrow("Mount its disk");
+    expect(target.files.size).toBe(0);
+  });
+});
+
+describe("a restore", () => {
+  test("takes changes by default and up to --at, but not with --snapshot alone", async () => {
+    const { site, target, clients, round, saved } = await setUp();
+    await clients.put("docs", "a", "first").then(round);
+    const atMs = site.nowMs;
+    await clients.put("docs", "a", "second").then(round);
+    const [wanted] = await listSnapshots(target);
+    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+    expect((await saved({ atMs })).get("docs/a")).toBe(sha1("first"));
+    expect((await saved({ wanted })).has("docs/a")).toBe(false);
+    expect((await saved({ wanted, ...NOW })).get("docs/a")).toBe(sha1("second"));
+    await expect(saved({ atMs: 0 })).rejects.toThrow("no snapshot from before that time");
+  });
+
+  test("has what was saved while a manual snapshot was still being written", async () => {
+    const { clients, newProcess, round, saved } = await setUp();
+    const manual = newProcess();
+    interrupt(manual, "before put snapshots", () => clients.put("docs", "a").then(round));
+    await manual.backUp();
+    expect((await saved()).has("docs/a")).toBe(true);
+  });
+
+  test("asks for --at after many small deletions", async () => {
+    const { clients, round, saved } = await setUp();
+    for (let i = 0; i < 7; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`).then(round);
+    await expect(saved()).rejects.toThrow("--at now   the last saved state, with 5 objects");
+    expect((await saved(NOW)).has("docs/lasting/1")).toBe(false);
+  });
+
+  test.each(["missing", "damaged"])(
+    "reports a %s change file, as the check does, and takes the state before it",
+    async (state) => {
+      const { target, clients, round, saved, paths } = await setUp();
+      for (const text of ["first", "second", "third"]) await clients.put("docs", "a", text).then(round);
+      const path = paths("changes/").at(-2) as string;
+      if (state === "missing") target.files.delete(path);
+      else target.files.set(path, (target.files.get(path) as Buffer).subarray(0, -3));
+      const onDamaged = jest.fn();
+      expect((await saved({ onDamaged })).get("docs/a")).toBe(sha1("first"));
+      await checkBackup({ target, bytesPerSecond: 1e12, onProblem: onDamaged });
+      const report = [expect.stringContaining(`${path} is ${state}`)];
+      expect(onDamaged.mock.calls).toEqual([report, report]);
+    },
+  );
+
+  async function withRestoredCopy() {
+    const production = await setUp();
+    await production.clients.put("docs", "a", "real").then(production.round);
+    const copy = await newServer(production.target, 2);
+    await copy.site.skip(HOUR_MS);
+    await copy.clients.begin();
+    await copy.clients.put("docs", "a", "real");
+    return { production, copy };
+  }
+
+  test("prefers a restored cluster, unless the former one has saved changes since", async () => {
+    const { production, copy } = await withRestoredCopy();
+    await copy.runner.backUp();
+    await copy.clients.put("docs", "b").then(copy.round);
+    expect((await production.saved()).has("docs/b")).toBe(true);
+    await production.clients.put("docs", "c").then(production.round);
+    await expect(production.saved()).rejects.toThrow(/several clusters.*\n {2}--snapshot \S+ --at /);
+  });
+
+  test("does not prefer a drill that has changed one object", async () => {
+    const { production, copy } = await withRestoredCopy();
+    await copy.clients.put("docs", "a", "test");
+    await copy.runner.backUp();
+    await expect(production.saved()).rejects.toThrow("several clusters");
+  });
+});
+
+test("pruning keeps change files and their contents for two days", async () => {
+  const { site, clients, round, saved, paths } = await setUp();
+  await site.skip(HOUR_MS / 2);
+  await clients.put("docs", "brief", "brief").then(round);
+  const atMs = site.nowMs;
+  await clients.remove("docs", "brief").then(round);
+  const early = paths("changes/");
+  await site.skip(DAY_MS - HOUR_MS / 2).then(round);
+  await site.skip(DAY_MS).then(round);
+  expect((await saved({ atMs })).get("docs/brief")).toBe(sha1("brief"));
+
+  for (let day = 0; day < 2; day++) await site.skip(DAY_MS).then(round);
+  expect(paths("changes/").filter((path) => early.includes(path))).toEqual([]);
+  expect(paths("contents/")).toHaveLength(1);
+});

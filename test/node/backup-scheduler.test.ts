@@ -1,0 +1,86 @@
+import { readBackupSetting } from "../../src/config/backup-setting.ts";
+import { aboutBackup } from "../../src/console/dashboard/backup-notices.ts";
+import { Worker } from "../../src/core/async/worker.ts";
+import { BackupScheduler } from "../../src/node/backup/scheduler.ts";
+import { stub } from "../support/fakes/stub.ts";
+import { Site } from "../support/sim/backup/site.ts";
+import type { NodeRun } from "../support/sim/node-run.ts";
+
+/** Simulated nodes with `every=1s`, whose rounds succeed unless a test says otherwise. */
+async function setUp(count: number) {
+  const site = await Site.start(1, count);
+  const schedule = (run: NodeRun) => {
+    const parts = run["parts"];
+    const runner = {
+      round: jest.fn(async (_isNewTarget: boolean) => ({
+        savedUntilMs: site.nowMs,
+        blobsSavedUntilMs: null,
+        problem: null,
+      })),
+      stop: jest.fn(async () => undefined),
+    };
+    const setting = readBackupSetting("/backup every=1s");
+    const { replicator } = parts.objectLayer;
+    const scheduler = new BackupScheduler({
+      ...parts,
+      setting,
+      runner,
+      replicator,
+      url: run.uuid,
+      view: () => run.cluster.view(),
+    });
+    new Worker({ ...parts, name: "backup", intervalMs: 250, step: () => scheduler.step().then(() => "idle") }).start();
+    return { ...runner, status: () => scheduler.status() };
+  };
+  type Scheduled = ReturnType<typeof schedule>;
+  const [first, second, third] = site.cluster.running().map(schedule) as [Scheduled, Scheduled, Scheduled];
+  return { site, first, second, third, schedule, pass: (ms: number) => site.cluster.pass(ms) };
+}
+
+test("one node runs the rounds, even a long one, and all nodes show the result", async () => {
+  const { first, second, third, pass } = await setUp(3);
+  await pass(3_000);
+  expect(first.round.mock.calls.flat()).toEqual([true, false, false]);
+  expect(third.status()).toMatchObject({ runner: "n0", saved_until: expect.any(String), overdue: false });
+
+  first.round.mockReturnValue(new Promise(() => undefined));
+  await pass(20_000);
+  expect(third.status()).toMatchObject({ runner: "n0", overdue: true });
+  expect(second.round).not.toHaveBeenCalled();
+});
+
+test("the next node takes over from a runner that fails, and knows that the target is not new", async () => {
+  const { first, second, third, pass } = await setUp(3);
+  await pass(2_000);
+  first.round.mockRejectedValue(new Error("no route"));
+  await pass(3_000);
+  expect(third.status()).toMatchObject({ runner: "n0", error: "no route" });
+  await pass(12_000);
+  expect(third.status()).toMatchObject({ runner: "n1", error: null, overdue: false });
+  expect(second.round).toHaveBeenNthCalledWith(1, false);
+  expect(first.stop).toHaveBeenCalledTimes(1);
+});
+
+test("the next node takes over from a dead runner", async () => {
+  const { site, third, pass } = await setUp(3);
+  await pass(2_000);
+  site.cluster.kill(site.first, "a crash", Number.POSITIVE_INFINITY);
+  await pass(14_000);
+  expect(third.status()).toMatchObject({ runner: "n1", overdue: false });
+});
+
+test("a backup that has never succeeded is overdue after 15 intervals, despite a restart", async () => {
+  const { site, first, schedule, pass } = await setUp(1);
+  first.round.mockRejectedValue(new Error("no such bucket"));
+  await pass(10_000);
+  expect(first.status().overdue).toBe(false);
+  site.cluster.kill(site.first, "a restart", 0);
+  await site.heal();
+  const restarted = schedule(site.first.run as NodeRun);
+  restarted.round.mockRejectedValue(new Error("no such bucket"));
+  await pass(3_000);
+  expect(restarted.status()).toMatchObject({ overdue: true, saved_until: null });
+  expect(aboutBackup(stub({ continuous_backup: restarted.status(), scheduled_backups: [] }))).toEqual([
+    { level: "warn", text: "The continuous backup to /backup is not complete yet: no such bucket." },
+  ]);
+});

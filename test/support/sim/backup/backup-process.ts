@@ -1,0 +1,115 @@
+import { clusterState, noteState } from "../../../../src/api/operators/backup.ts";
+import { metadataLines } from "../../../../src/api/operators/backup-lines.ts";
+import { type BackupOptions, backUp } from "../../../../src/backup/back-up.ts";
+import { Rounds } from "../../../../src/backup/continuous/rounds.ts";
+import type { Target } from "../../../../src/backup/target.ts";
+import type { Cask } from "../../../../src/client/cask-on-node.ts";
+import { readBackupSetting } from "../../../../src/config/backup-setting.ts";
+import { CaskError, hasCode } from "../../../../src/core/errors.ts";
+import type { Key } from "../../../../src/core/key.ts";
+import { readFooter } from "../../../../src/replica/footer.ts";
+import { bytesOf } from "../../../../src/replica/opened.ts";
+import type { OperatorContext } from "../../../../src/serving/context.ts";
+import type { Host } from "../sim-cluster.ts";
+import type { Node, Site } from "./site.ts";
+
+/**
+ * The production code of a runner or of `cask backup`, connected to a simulated node without sockets. It knows no blobs
+ * stored by hash.
+ */
+export class BackupProcess {
+  readonly host: Host;
+  readonly rounds: Rounds;
+  readonly target: Target;
+  /** The requests to the target, such as "put locks/a.json". */
+  readonly requests: string[] = [];
+  /** Called at the points between two steps, such as "before put changes". It may throw an error of the target. */
+  onPoint: (point: string) => Promise<void> = async () => undefined;
+  /** Whether the node can't read the data of objects. */
+  isDataUnreadable = false;
+  isTargetFull = false;
+  /** A killed process sends nothing more, so its locks stay. */
+  isKilled = false;
+  private readonly site: Site;
+  private readonly cask: Cask;
+
+  constructor(site: Site, host: Host, target: Target) {
+    this.site = site;
+    this.host = host;
+    this.target = this.watched(target);
+    const send = this.send.bind(this);
+    const json = async (...args: Parameters<typeof send>) => (await send(...args))?.json();
+    this.cask = { requests: { send, json, clock: site.clock } } as unknown as Cask;
+    this.rounds = new Rounds({
+      cask: this.cask,
+      setting: readBackupSetting("/backup keep=1d,1w rate=1000000"),
+      openTarget: () => this.target,
+      clock: site.clock,
+      signal: new AbortController().signal,
+      onNote: (text) => site.cluster.say(`== ${host.uuid}: ${text}`),
+    });
+  }
+
+  /** Does what `cask backup` does. */
+  backUp(more: Partial<BackupOptions> = {}) {
+    const { cask, target, site } = this;
+    return backUp({ cask, target, clock: site.clock, bytesPerSecond: 1e12, onProblem: () => undefined, ...more });
+  }
+
+  private async send(path: string, request?: { body?: () => Blob }): Promise<Response | null> {
+    const { pathname, searchParams } = new URL(path, "http://node");
+    const query = Object.fromEntries(searchParams);
+    const body = await request?.body?.().text();
+    if ("versions" in query) await this.onPoint("before listing");
+    if (this.isKilled) throw new CaskError("FORBIDDEN", "killed");
+    return this.site.ask(this.host, async (node) => {
+      const context = { ...node, backend: { store: node.store } } as unknown as OperatorContext;
+      if (body) return Response.json(await noteState(context, JSON.parse(body), query));
+      if (pathname === "/backup-state/") return Response.json(clusterState(context));
+      if ("size" in query) return this.content(node, pathname.split("/")[2] as Key, Number(query["size"]));
+      const lines = "versions" in query ? [...(await metadataLines(context, query))].filter(Boolean) : [];
+      return new Response([...lines, { done: true }].map((line) => `${JSON.stringify(line)}\n`).join(""));
+    });
+  }
+
+  private async content(node: Node, key: Key, sizeBytes: number): Promise<Response | null> {
+    if (this.isDataUnreadable) return null;
+    try {
+      const blob = await bytesOf(await node.blobs.get.open(key));
+      const headers = { "x-content-sha1": readFooter(blob)?.sha1 ?? "" };
+      return new Response(Buffer.from(blob.subarray(0, sizeBytes)), { headers });
+    } catch (error) {
+      if (hasCode(error, "NOT_FOUND") || hasCode(error, "DELETED")) return null;
+      throw error;
+    }
+  }
+
+  private watched(target: Target): Target {
+    const begin = (method: string, path: string) => {
+      if (this.isKilled) throw new CaskError("STORAGE_FAILED", "killed");
+      this.requests.push(`${method} ${path}`);
+      return target;
+    };
+    const point = (name: string, path: string) => this.onPoint(`${name} ${path.split("/")[0]}`);
+    return {
+      name: target.name,
+      get: async (path) => begin("get", path).get(path),
+      exists: async (path) => begin("exists", path).exists(path),
+      delete: async (path) => begin("delete", path).delete(path),
+      async *list(folder) {
+        const paths = begin("list", folder).list(folder);
+        await point("after list", folder);
+        yield* paths;
+      },
+      put: async (path, chunks) => {
+        if (path.startsWith("contents/")) {
+          if (this.isTargetFull) throw new CaskError("STORAGE_FAILED", "the target is full");
+          return begin("put", path).put(path, chunks); // concurrent, so a point here could not be replayed
+        }
+        await point("before put", path);
+        await begin("put", path).put(path, chunks);
+        await point("after put", path);
+      },
+    };
+  }
+}

@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { contentPath } from "../../../../src/backup/contents.ts";
+import { hashesIn } from "../../../../src/backup/keep.ts";
+import type { Saved } from "../../../../src/backup/snapshot.ts";
+import { readCatalog } from "../../../../src/backup/snapshots/catalog.ts";
+import { findSnapshot, type SnapshotQuery } from "../../../../src/backup/snapshots/find-snapshot.ts";
+import { contextInBackup } from "../../../../src/iam/key-validation.ts";
+import { contextOfPolicy } from "../../../../src/iam/stored-policies.ts";
+import { MemoryTarget } from "../../backup/memory-target.ts";
+import { BackupProcess } from "./backup-process.ts";
+import type { Write } from "./clients.ts";
+import { SEALS, type Site } from "./site.ts";
+
+/** Returns what a restore into a new cluster would use, with secrets decrypted. All its contents must be intact. */
+export async function restorable(target: MemoryTarget, query: Partial<SnapshotQuery<Saved[]>> = {}) {
+  const read = async (lines: AsyncIterable<Saved>) => {
+    const all: Saved[] = [];
+    for await (const line of lines) all.push(decrypted(line));
+    return all;
+  };
+  const defaults = { wanted: "", volumes: [], read, onDamaged: assert.fail, onNote: () => undefined };
+  const found = await findSnapshot(target, { ...defaults, ...query });
+  for (const sha1 of found.lines.flatMap(hashesIn)) {
+    assert.equal(hash("sha1", target.files.get(contentPath(sha1)) ?? ""), sha1, `the content ${sha1} is missing`);
+  }
+  return found;
+}
+
+function decrypted(line: Saved): Saved {
+  if ("accessKey" in line) {
+    const text = SEALS.decrypt(line.accessKey.sealed, contextInBackup(line.accessKey));
+    return { accessKey: { ...line.accessKey, sealed: { text: text ?? assert.fail("an access key is unreadable") } } };
+  }
+  if (!("accessPolicy" in line)) return line;
+  const { name, sealed } = line.accessPolicy;
+  const text = SEALS.decrypt(sealed, contextOfPolicy(name));
+  return { accessPolicy: { name, sealed: { text: text ?? assert.fail("a policy is unreadable") } } };
+}
+
+/** Asserts that the newest state in the target has the lines of a snapshot that is made now. Returns them. */
+export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget): Promise<Saved[]> {
+  const fresh = new MemoryTarget();
+  assert.equal((await new BackupProcess(site, site.pick(site.hosts), fresh).backUp()).problems, 0);
+  const { lines } = await restorable(target);
+  assert.deepEqual(lines, (await restorable(fresh)).lines);
+  return lines;
+}
+
+/** Asserts that a restore gives each subject the last write that was acknowledged before `savedUntilMs`, or a later one. */
+export async function assertPromiseKept(
+  target: MemoryTarget,
+  ledger: ReadonlyMap<string, Write[]>,
+  savedUntilMs: number,
+) {
+  const values = await restoredValues(target);
+  for (const [subject, writes] of ledger) {
+    const lastSaved = writes.findLastIndex(
+      ({ acknowledgedMs }) => acknowledgedMs !== null && acknowledgedMs < savedUntilMs,
+    );
+    const allowed = writes.filter(({ acknowledgedMs }, i) => i >= lastSaved || acknowledgedMs === null);
+    const found = values.get(subject) ?? null;
+    const time = new Date(savedUntilMs).toISOString();
+    assert(
+      allowed.some(({ value }) => value === found),
+      `${subject} is ${found}, but ${writes[lastSaved]?.value} was acknowledged before ${time}`,
+    );
+  }
+}
+
+/** If the newest snapshot lacks objects, a restore advises taking an earlier one. */
+async function restoredValues(target: MemoryTarget): Promise<Map<string, string | undefined>> {
+  const catalog = await readCatalog(target);
+  const complete = new MemoryTarget();
+  const partial = catalog.flatMap(({ name, partial }) => (partial ? name : []));
+  for (const [path, bytes] of target.files) {
+    if (!partial.some((name) => path.startsWith(`snapshots/${name}`))) complete.files.set(path, bytes);
+  }
+  return valuesIn((await restorable(complete)).lines);
+}
+
+export function valuesIn(lines: readonly Saved[]): Map<string, string | undefined> {
+  const values = new Map<string, string | undefined>();
+  for (const line of lines) {
+    if ("file" in line) values.set(`${line.file.bucket}/${line.file.name}`, hashesIn(line)[0]);
+    if ("settings" in line) values.set(`tags of ${line.bucket}`, line.settings.tags?.["color"]);
+    if ("accessKey" in line) values.set(`user ${line.accessKey.name}`, line.accessKey.sealed["text"]);
+  }
+  return values;
+}

@@ -1,0 +1,186 @@
+import assert, { AssertionError } from "node:assert/strict";
+import { checkBackup } from "../../../../src/backup/check.ts";
+import { removeOld } from "../../../../src/backup/keep.ts";
+import type { Saved } from "../../../../src/backup/snapshot.ts";
+import { parseKeep } from "../../../../src/config/backup-setting.ts";
+import { CaskError } from "../../../../src/core/errors.ts";
+import { MemoryTarget } from "../../backup/memory-target.ts";
+import { SimDisk } from "../sim-disk.ts";
+import { BackupProcess } from "./backup-process.ts";
+import { Clients } from "./clients.ts";
+import { assertEqualsFreshSnapshot, assertPromiseKept, restorable } from "./judge.ts";
+import { DAY_MS, HOUR_MS, Site } from "./site.ts";
+
+const EPISODES_COUNT = 5;
+const STEPS_COUNT = 6;
+
+/** What must happen in a campaign, so that it tests what it claims to. */
+export const EVENTS = [
+  ...["write", "deletion", "multipart upload", "tags", "setting", "policy", "legal hold", "version destroyed"],
+  ...[
+    "re-encryption",
+    "purge",
+    "node killed",
+    "partition",
+    "disk lost",
+    "runner killed",
+    "target error",
+    "target full",
+  ],
+  ...["overlapping rounds", "manual backup", "incomplete round", "idle round", "snapshot by a runner"],
+  ...["snapshots pruned", "changes pruned", "contents pruned", "earlier state restored"],
+];
+
+/** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. */
+export async function runBackup(seed: number) {
+  const site = await Site.start(seed, [3, 3, 1, 4][seed % 4] as number);
+  let problem: string | null = null;
+  try {
+    await new Run(site).all();
+  } catch (error) {
+    if (!(error instanceof AssertionError || error instanceof CaskError)) throw error;
+    problem = error.message;
+  }
+  return { problem, log: site.cluster.history, events: site.cluster.events };
+}
+
+class Run {
+  private readonly site: Site;
+  private readonly clients: Clients;
+  private readonly target = new MemoryTarget();
+  private readonly runners: (BackupProcess | undefined)[] = [];
+  private readonly busy = new Set<BackupProcess>();
+  private readonly earlierStates: { readonly atMs: number; readonly lines: Saved[] }[] = [];
+  /** The latest time that any runner has reported. */
+  private savedUntilMs = 0;
+  private isCalm = true;
+  private violation: unknown;
+
+  constructor(site: Site) {
+    this.site = site;
+    this.clients = new Clients(site);
+  }
+
+  async all(): Promise<void> {
+    const { site, target } = this;
+    await this.clients.begin();
+    await this.round(0);
+    for (let episode = 0; episode < EPISODES_COUNT; episode++) {
+      this.isCalm = false;
+      await this.clients.change();
+      await site.skip(site.pick([2 * HOUR_MS, DAY_MS, DAY_MS, 3 * DAY_MS]));
+      await this.injectFault();
+      for (let step = 0; step < STEPS_COUNT; step++) await this.step();
+      await this.calmDownAndCompare();
+    }
+    await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
+  }
+
+  private async step(): Promise<void> {
+    const { site } = this;
+    while (site.chance(0.6)) await this.clients.change();
+    if (site.chance(0.1)) await this.clients.purge();
+    await (site.chance(0.1) ? this.manualBackup() : this.round(site.chance(0.8) ? 0 : 1));
+  }
+
+  private async injectFault(): Promise<void> {
+    const { site } = this;
+    const host = site.pick(site.hosts);
+    const fault = site.pick(
+      site.hosts.length === 1 ? ["none", "node killed"] : ["none", "node killed", "partition", "disk lost"],
+    );
+    site.note(fault, host.uuid);
+    if (fault === "none") return;
+    if (fault === "partition") return site.isolate(host);
+    site.cluster.powerCut(host, fault, site.pick([0, 0, 3_000, Number.POSITIVE_INFINITY]));
+    if (fault === "disk lost") host.disk = new SimDisk({ totalBytes: host.disk.totalBytes });
+    for (const runner of this.runners) if (runner?.host === host) runner.isKilled = true;
+    await site.cluster.pass(1_000);
+  }
+
+  /** Returns whether the round was complete. */
+  private async round(index: number): Promise<boolean> {
+    const { site } = this;
+    const former = this.runners[index];
+    if (former && this.busy.has(former)) return false;
+    const runner = former && !former.isKilled ? former : this.newProcess();
+    this.runners[index] = runner;
+    if (this.busy.size > 0) site.note("overlapping rounds");
+    let isComplete = false;
+    await this.attempt(runner, async () => {
+      const { savedUntilMs, problem } = await runner.rounds.run(this.savedUntilMs === 0);
+      isComplete = savedUntilMs !== null;
+      site.note(isComplete ? "round" : "incomplete round", `of runner ${index}: ${problem}`);
+      this.savedUntilMs = Math.max(this.savedUntilMs, savedUntilMs ?? 0);
+      if (runner.requests.length === 1) site.note("idle round");
+      if (runner.requests.some((request) => request.startsWith("put snapshots/2"))) site.note("snapshot by a runner");
+    });
+    return isComplete;
+  }
+
+  private manualBackup(): Promise<void> {
+    const manual = this.newProcess();
+    return this.attempt(manual, async () => {
+      const { snapshot } = await manual.backUp();
+      this.site.note("manual backup", snapshot);
+      await removeOld(manual.target, parseKeep("1d"), { after: snapshot, clock: this.site.clock });
+    });
+  }
+
+  /** Lets a process work under faults. The whole cluster may be lost afterwards, so the promise must hold. */
+  private async attempt(process: BackupProcess, work: () => Promise<void>): Promise<void> {
+    const { site } = this;
+    process.requests.length = 0;
+    process.isDataUnreadable = !this.isCalm && site.chance(0.1);
+    process.isTargetFull = !this.isCalm && site.chance(0.05);
+    this.busy.add(process);
+    await work().catch((error: unknown) => {
+      if (!(error instanceof CaskError)) throw error;
+      site.note(error.message === "the target is full" ? "target full" : "failure", error.message);
+    });
+    this.busy.delete(process);
+    for (const folder of ["snapshots", "changes", "contents"]) {
+      if (process.requests.some((request) => request.startsWith(`delete ${folder}`))) site.note(`${folder} pruned`);
+    }
+    site.cluster.say(`== ${process.requests.filter((request) => /^put (snapshots|changes)/.test(request)).join(", ")}`);
+    // A violation is thrown only when no round runs, because that might take it for an error of the target.
+    await assertPromiseKept(this.target, this.clients.ledger, this.savedUntilMs).catch((error: unknown) => {
+      this.violation ??= error;
+    });
+    if (this.violation && this.busy.size === 0) throw this.violation;
+  }
+
+  private newProcess(): BackupProcess {
+    const { site } = this;
+    const process = new BackupProcess(site, site.pick(site.hosts), this.target);
+    process.onPoint = async (point) => {
+      if (this.isCalm || process.isKilled) return;
+      if (this.busy.size === 1 && site.chance(0.06)) await this.step();
+      if (site.chance(0.06)) await this.clients.change();
+      if (site.chance(0.006)) {
+        site.note("runner killed", point);
+        process.isKilled = true;
+      } else if (point !== "before listing" && site.chance(0.012)) {
+        site.note("target error", point);
+        throw new CaskError("STORAGE_FAILED", "the target has failed");
+      }
+    };
+    return process;
+  }
+
+  private async calmDownAndCompare(): Promise<void> {
+    const { site, target } = this;
+    this.isCalm = true;
+    await site.heal();
+    if (!(await this.round(0))) {
+      await site.skip(HOUR_MS);
+      assert(await this.round(0), "the backup has not recovered an hour after the last fault");
+    }
+    const lines = await assertEqualsFreshSnapshot(site, target);
+    for (const state of this.earlierStates.filter(({ atMs }) => site.nowMs - atMs < 2 * DAY_MS)) {
+      assert.deepEqual((await restorable(target, { atMs: state.atMs })).lines, state.lines);
+      site.note("earlier state restored");
+    }
+    this.earlierStates.push({ atMs: site.nowMs, lines });
+  }
+}
