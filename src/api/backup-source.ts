@@ -26,7 +26,9 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
   });
   app.get(expressPath("backup"), (req, res) => sendListing(operators, req, res));
   app.get(expressPath("backup-content"), (req, res) => sendContent(operators, req, res));
-  app.get(expressPath("backup-state"), (_req, res) => sendJson(res, 200, clusterState(operators)));
+  app.get(expressPath("backup-state"), async (req, res) => {
+    sendJson(res, 200, await clusterState(operators, req.query));
+  });
   app.post(expressPath("backup-state"), async (req, res) => {
     sendJson(res, 200, await noteState(operators, await fields(operators, req), req.query));
   });

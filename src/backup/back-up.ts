@@ -8,7 +8,7 @@ import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
-import { snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
@@ -16,7 +16,10 @@ import type { Target } from "./target.ts";
 
 const LOCK_RETRY_MS = 2_000;
 
-export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
+export interface BackupOptions
+  extends SaverOptions,
+    Pick<Header, "rolledBackFrom">,
+    Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
@@ -108,6 +111,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       ...(await nextHeader(target, catalog, next)),
       position: (await positionOf(metadata))?.position,
       listedMs,
+      rolledBackFrom: options.rolledBackFrom,
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);
@@ -118,6 +122,12 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     if (header.encryptionKeys?.length) {
       onNote?.(
         `a restore needs these encryption keys, which are not in the backup: ${header.encryptionKeys.join(", ")}`,
+      );
+    }
+    if (header.diverged && catalog.some(({ name }) => name === header.origin)) {
+      onNote?.(
+        `this cluster differs from ${header.origin}, from which it was restored, so a restore will ask which one you mean. ` +
+          'If it has replaced that cluster, run "cask backup" once with --accept-loss',
       );
     }
     if (header.shrunk) {

@@ -193,10 +193,10 @@ async function planRemoval(
   return { old: old.filter(isDispensable), withOldChanges: withOldChanges.filter(isDispensable) };
 }
 
-/** Returns the snapshots that have shrunk since the operator last accepted a loss. */
+/** Returns the snapshots that have shrunk or follow a rollback, since the operator last accepted a loss. */
 function unacceptedLosses(snapshots: readonly CatalogEntry[]): CatalogEntry[] {
   const acceptedAt = snapshots.findLastIndex(({ accepted }) => accepted);
-  return snapshots.slice(acceptedAt + 1).filter(({ shrunk }) => shrunk);
+  return snapshots.slice(acceptedAt + 1).filter(({ shrunk, rolledBackFrom }) => shrunk || rolledBackFrom);
 }
 
 /** Returns the names that stay whatever the rules say: the last snapshot, each loss, and their predecessors. */
@@ -214,6 +214,7 @@ function neededForRecovery(
     // A partial snapshot between a loss and its predecessor has the newest of the lost objects.
     const beforeLoss = snapshots.findLast(({ number, shrunk }) => !shrunk && number < loss.number);
     if (beforeLoss) needed.add(beforeLoss.name);
+    if (loss.rolledBackFrom) needed.add(loss.rolledBackFrom.snapshot);
   }
   return needed;
 }

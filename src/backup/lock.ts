@@ -85,6 +85,8 @@ export class Lock {
   private async checkOthers(): Promise<void> {
     for await (const path of this.target.list(LOCKS)) {
       if (path === this.path || !LOCK_PATH.test(path)) continue;
+      // Backups don't exclude each other, and killed ones may have left many locks.
+      if (this.purpose === "backup" && path.startsWith(`${LOCKS}backup-`)) continue;
       const holder = await this.read(path);
       if (!holder || (this.purpose === "backup" && holder.purpose === "backup")) continue;
       if (Math.abs(this.clock.wallMs() - holder.renewedMs) >= STALE_MS) {

@@ -8,6 +8,7 @@ import {
   PutObjectCommand,
   paginateListObjectsV2,
   S3Client,
+  type S3ServiceException,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
@@ -150,7 +151,9 @@ export class S3Target implements Target {
 
   private failed(error: unknown): CaskError {
     const { name } = error as Error;
-    const reason = messageOf(error);
+    // The SDK has no better message for a response without a body.
+    const status = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+    const reason = messageOf(error) === "UnknownError" ? `HTTP status ${status}` : messageOf(error);
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
     return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}`, error);
   }

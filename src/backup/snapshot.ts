@@ -78,6 +78,10 @@ export interface Header {
   readonly origin?: string | undefined;
   /** The last change file of `origin` at that time. */
   readonly originChanges?: string | undefined;
+  /** The cluster's first snapshot differed from `origin`, so it may be a test copy, and no operator has said otherwise. */
+  readonly diverged?: true | undefined;
+  /** An earlier state that has changes which the cluster has lost, as when its disks were put back from a copy. */
+  readonly rolledBackFrom?: { readonly snapshot: string; readonly time: string } | undefined;
   /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */

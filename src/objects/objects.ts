@@ -18,6 +18,7 @@ import type { Listing } from "../metadata/store/lists.ts";
 import { allPages } from "../metadata/store/steps.ts";
 import { ChangeFeed } from "../notifications/change-feed.ts";
 import { EventReader } from "../notifications/reader.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
 import { type Expected, observe } from "./conditional-writes.ts";
@@ -156,11 +157,21 @@ export class Objects {
   async listForBackup(query: BackupQuery): Promise<Iterable<BackupItem>> {
     const { replicator, metastore } = this.options;
     const { since } = query;
-    // The position may come from a peer that the read barrier has no need to ask.
-    if (since && !metastore.table.has(since)) await replicator.pull("all");
+    if (since) await this.pullUpTo(since);
     const items = await replicator.read(() => metastore.listForBackup(query));
     if (since) metastore.table.assertKnowsChangesSince(since);
     return items;
+  }
+
+  /** Whether the cluster has all changes up to the position of an earlier listing. Rejects with DONT_KNOW. */
+  async hasPosition(position: Vector): Promise<boolean> {
+    await this.pullUpTo(position);
+    return this.options.replicator.read(() => this.options.metastore.table.has(position));
+  }
+
+  /** A position may come from a peer that the read barrier has no need to ask. */
+  private async pullUpTo(position: Vector): Promise<void> {
+    if (!this.options.metastore.table.has(position)) await this.options.replicator.pull("all");
   }
 
   /** Lists current versions. Rejects with DONT_KNOW if objects may be missing. */

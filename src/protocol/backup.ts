@@ -58,6 +58,8 @@ export interface ClusterState {
   readonly time_ms: number;
   /** The ids of the volumes of all members. */
   readonly volumes: readonly string[];
+  /** Only with `?position=`: whether the cluster has all changes up to that position. */
+  readonly has_position?: boolean;
 }
 
 export interface LostFile {

@@ -113,5 +113,5 @@ export const sealedPolicyIn = checked("accessPolicy", fields<SealedPolicy>({ nam
 export const stateIn = checked("backup", STATE);
 export const positionIn = parserOf(
   v.pipe(text, v.parseJson(), mapOf(number)),
-  () => "since: expected the position of an earlier listing, as JSON",
+  () => "expected the position of an earlier listing, as JSON",
 );

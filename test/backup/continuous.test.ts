@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { gunzipSync, gzipSync } from "node:zlib";
 import { newestIntactChain } from "../../src/backup/changes/chain.ts";
 import { listChanges } from "../../src/backup/changes/change-file.ts";
 import { checkBackup } from "../../src/backup/check.ts";
@@ -47,14 +48,14 @@ function interrupt(process: BackupProcess, wanted: string, event: () => Promise<
 const failTarget = () => Promise.reject(new CaskError("STORAGE_FAILED", "the target has failed"));
 
 describe("a round", () => {
-  test("costs one request while idle, and otherwise seven and two for each new content", async () => {
+  test("costs one request while idle, and otherwise eight and two for each new content", async () => {
     const { clients, runner, round } = await setUp();
     runner.requests.length = 0;
     await round();
     expect(runner.requests.splice(0)).toEqual(["list snapshots/"]);
     for (let i = 0; i < 10; i++) await clients.put("docs", `new/${i}`);
     await round();
-    expect(runner.requests).toHaveLength(7 + 2 * 10);
+    expect(runner.requests).toHaveLength(8 + 2 * 10);
   });
 
   test("begins a new chain after 60 files", async () => {
@@ -133,14 +134,54 @@ describe("a round", () => {
     await assertEqualsFreshSnapshot(site, target);
   });
 
-  test("follows a metadata database that was put back from a copy", async () => {
-    const { site, target, clients, round } = await setUp();
+  test("follows disks that were put back from a copy, but keeps and names the lost state until that is accepted", async () => {
+    const { site, target, clients, runner, round, saved } = await setUp();
     const copy = site.first.run?.copyOfDirectory();
     await clients.put("docs", "undone").then(round);
     site.cluster.kill(site.first, "for the copy", 0);
     site.first.disk.metastore = copy;
     await site.heal().then(round);
     await assertEqualsFreshSnapshot(site, target);
+
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(round);
+    const [advice = "?", wanted, time = ""] = /--snapshot (\S+) --at (\S+Z)/.exec((await round()).problem ?? "") ?? [];
+    expect((await saved({ wanted, atMs: Date.parse(time) })).has("docs/undone")).toBe(true);
+    const onNote = jest.fn();
+    await saved({ onNote });
+    expect(onNote).toHaveBeenCalledWith(expect.stringContaining(advice));
+    await runner.backUp({ acceptsLoss: true });
+    expect((await round()).problem).toBeNull();
+  });
+
+  test("builds neither on a chain that has lost a file, nor after a restart on a damaged snapshot", async () => {
+    const { site, target, clients, newProcess, round, paths } = await setUp();
+    for (const name of ["a", "b"]) await clients.put("docs", name).then(round);
+    target.files.delete(paths("changes/").at(-2) as string);
+    await clients.put("docs", "c").then(round);
+    await assertEqualsFreshSnapshot(site, target);
+
+    const [snapshot = ""] = paths("snapshots/");
+    target.files.set(snapshot, gzipSync(String(gunzipSync(target.files.get(snapshot) as Buffer)).replace(/.*\n$/, "")));
+    await newProcess().rounds.run(false);
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
+  test("prunes a full target", async () => {
+    const { site, target, clients, runner, round } = await setUp();
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    runner.isTargetFull = true;
+    await expect(clients.put("docs", "a").then(round)).rejects.toThrow("full");
+    expect(await listSnapshots(target)).toHaveLength(2);
+  });
+
+  test("reports nothing as saved while the snapshot lacks an object, and soon repeats that", async () => {
+    const { site, clients, runner, round } = await setUp();
+    await clients.put("docs", "a");
+    runner.isDataUnreadable = true;
+    await runner.backUp();
+    runner.isDataUnreadable = false;
+    expect((await round()).savedUntilMs).toBeNull();
+    expect((await site.skip(5 * 60_000).then(round)).savedUntilMs).not.toBeNull();
   });
 
   test("goes on saving changes if the daily snapshot fails, and repeats that an hour later", async () => {
@@ -171,9 +212,8 @@ describe("a round", () => {
 
 describe("a restore", () => {
   test("takes changes by default and up to --at, but not with --snapshot alone", async () => {
-    const { site, target, clients, round, saved } = await setUp();
-    await clients.put("docs", "a", "first").then(round);
-    const atMs = site.nowMs;
+    const { target, clients, round, saved } = await setUp();
+    const { savedUntilMs: atMs } = await clients.put("docs", "a", "first").then(round);
     await clients.put("docs", "a", "second").then(round);
     const [wanted] = await listSnapshots(target);
     expect((await saved()).get("docs/a")).toBe(sha1("second"));
@@ -233,11 +273,13 @@ describe("a restore", () => {
     await expect(production.saved()).rejects.toThrow(/several clusters.*\n {2}--snapshot \S+ --at /);
   });
 
-  test("does not prefer a drill that has changed one object", async () => {
+  test("does not prefer a drill that has changed one object, unless the operator accepts that", async () => {
     const { production, copy } = await withRestoredCopy();
     await copy.clients.put("docs", "a", "test");
     await copy.runner.backUp();
     await expect(production.saved()).rejects.toThrow("several clusters");
+    await copy.runner.backUp({ acceptsLoss: true });
+    expect((await production.saved()).get("docs/a")).toBe(sha1("test"));
   });
 });
 

@@ -3,7 +3,7 @@ import { aboutBackup } from "../../src/console/dashboard/backup-notices.ts";
 import { Worker } from "../../src/core/async/worker.ts";
 import { BackupScheduler } from "../../src/node/backup/scheduler.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { Site } from "../support/sim/backup/site.ts";
+import { HOUR_MS, Site } from "../support/sim/backup/site.ts";
 import type { NodeRun } from "../support/sim/node-run.ts";
 
 /** Simulated nodes with `every=1s`, whose rounds succeed unless a test says otherwise. */
@@ -67,6 +67,14 @@ test("the next node takes over from a dead runner", async () => {
   site.cluster.kill(site.first, "a crash", Number.POSITIVE_INFINITY);
   await pass(14_000);
   expect(third.status()).toMatchObject({ runner: "n1", overdue: false });
+});
+
+test("a backup whose snapshots fail is overdue, although its changes are saved", async () => {
+  const { site, first } = await setUp(1);
+  await site.cluster.pass(2_000);
+  await site.skip(37 * HOUR_MS);
+  expect(first.status().lag_seconds).toBeLessThan(3);
+  expect(first.status().overdue).toBe(true);
 });
 
 test("a backup that has never succeeded is overdue after 15 intervals, despite a restart", async () => {

@@ -14,6 +14,7 @@ import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import {
   fileIn,
   markerIn,
+  positionIn,
   sealedKeyIn,
   sealedPolicyIn,
   settingsIn,
@@ -40,7 +41,9 @@ export function backupRoutes(context: OperatorContext): Router {
   };
   router.get(expressPath("backup"), forOperators, (req, res) => sendListing(context, req, res));
   router.post(expressPath("backup"), forOperators, (req, res) => restore(context, req, res));
-  router.get(expressPath("backup-state"), forOperators, (_req, res) => sendJson(res, 200, clusterState(context)));
+  router.get(expressPath("backup-state"), forOperators, async (req, res) => {
+    sendJson(res, 200, await clusterState(context, req.query));
+  });
   router.post(expressPath("backup-state"), async (req, res) => {
     const { secret: _checked, ...given } = await operation(context, req, res);
     sendJson(res, 200, await noteState(context, given, req.query));
@@ -56,9 +59,16 @@ export async function sendListing(context: OperatorContext, req: Request, res: R
   await sendLines(res, withFinalLine(context, lines), WRITE_MIN_CHARS);
 }
 
-export function clusterState({ cluster, backend, objects }: OperatorContext): ClusterState {
+export async function clusterState(
+  { cluster, backend, objects }: OperatorContext,
+  { position }: Record<string, unknown>,
+): Promise<ClusterState> {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
-  return { time_ms: objects.backups.wallMs(), volumes: [...new Set(volumes)].filter((volume) => volume !== "") };
+  return {
+    ...(position !== undefined && { has_position: await objects.hasPosition(positionIn(position)) }),
+    time_ms: objects.backups.wallMs(),
+    volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
+  };
 }
 
 async function* withFinalLine(
@@ -155,6 +165,7 @@ export async function noteState({ objects }: OperatorContext, body: unknown, que
   const { target } = query;
   const nodes = await objects.noteBackup(async (backups) => {
     if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
+    else if (everySeconds === null) await backups.expectNoMore();
     await (state === "running" ? backups.hold(id) : backups.release(id));
     if (typeof target === "string") await backups.schedules.note(target, { state, problems, everySeconds, shrunk });
   });

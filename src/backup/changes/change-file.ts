@@ -1,6 +1,7 @@
 /** Change files, which add to a snapshot what has happened since. docs/formats.md describes them. */
 
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import type { Vector } from "../../peer/replication-protocol.ts";
 import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
 import { FORMAT_MARKER, type Saved, type SavedBlob, snapshotMs, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
@@ -19,6 +20,8 @@ export interface ChangeFile {
 export interface ChangeHeader {
   /** The name of the change file that this one builds on, or null if it builds on the snapshot. */
   readonly parent: string | null;
+  /** The version vector of the listing. A cluster that lacks part of it has been rolled back. */
+  readonly position?: Vector | undefined;
   /** Changed objects could not be read, and are left as the parent has them. Such a file is never a parent. */
   readonly partial?: true | undefined;
 }
@@ -90,8 +93,8 @@ export async function verifyChanges(target: Target, file: ChangeFile): Promise<C
     header = first;
   };
   for await (const _line of readChanges(target, file, onHeader));
-  const { parent, partial } = header;
+  const { parent, position, partial } = header;
   // A parent is older than its child, so no chain is circular.
-  if (parent === null || (typeof parent === "string" && parent < file.name)) return { parent, partial };
+  if (parent === null || (typeof parent === "string" && parent < file.name)) return { parent, position, partial };
   throw new DamagedFile(changePath(file), "it has no valid parent");
 }

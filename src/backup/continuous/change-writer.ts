@@ -1,17 +1,26 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
 import { newestIntactChain } from "../changes/chain.ts";
-import { type ChangeFile, changeMs, changeName, listChanges, writeChanges } from "../changes/change-file.ts";
+import {
+  type ChangeFile,
+  changeMs,
+  changeName,
+  listChanges,
+  verifyChanges,
+  writeChanges,
+} from "../changes/change-file.ts";
+import { hasPosition } from "../cluster-info.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
+import { type Header, readSnapshot } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 
@@ -33,17 +42,27 @@ export interface SavedChanges {
   readonly unreadable: number;
   /** Whether any version was saved. */
   readonly hasVersions: boolean;
+  /** When the changes were listed, if a file was written. */
+  readonly listedMs?: number;
 }
 
-/** This writer's last complete file. */
-interface Head {
-  readonly name: string;
-  /** The number of files in its chain. */
-  readonly count: number;
-  /** The file has all changes up to here. */
-  readonly position: Vector;
-  /** The digest of its settings, or null if the next round must write a file even without a change. */
-  readonly digest: string | null;
+/** The cluster lacks changes that the backup has, as after its disks were put back from a copy. */
+export class RolledBack extends CaskError {
+  /** The last state from before that. */
+  readonly from: NonNullable<Header["rolledBackFrom"]>;
+
+  constructor(snapshot: string, timeMs: number) {
+    super("CURSOR_EXPIRED", "the backup has changes that the cluster lacks, so it needs a new snapshot");
+    this.from = { snapshot, time: new Date(timeMs).toISOString() };
+  }
+}
+
+/** What this writer's last complete file has. */
+interface Head extends ListingPosition {
+  /** That file and its ancestors, the oldest first. */
+  readonly chain: readonly ChangeFile[];
+  /** The target may have other settings than `digest` says, so the next round must write a file even without a change. */
+  readonly isInDoubt: boolean;
 }
 
 interface Probe extends ListingPosition {
@@ -52,12 +71,13 @@ interface Probe extends ListingPosition {
 
 /**
  * Writes the change files of one snapshot. Its first file builds on the snapshot alone, and is written even if nothing has
- * changed. So it supersedes all that other runners have left, including states that the cluster has since lost.
+ * changed. So it supersedes all that other runners have left, including broken chains.
  */
 export class ChangeWriter {
   private readonly snapshot: CatalogEntry;
   private readonly snapshotPosition: Vector;
   private head: Head | undefined;
+  private isSnapshotVerified = false;
 
   constructor(snapshot: CatalogEntry, position: Vector) {
     this.snapshot = snapshot;
@@ -67,14 +87,14 @@ export class ChangeWriter {
   /** Saves all changes so far, and sends the target no request if there are none. Rejects with CURSOR_EXPIRED if that needs a new snapshot. */
   async save(context: RoundContext): Promise<SavedChanges> {
     const { cask, target, clock, onNote } = context;
-    const probe = await this.probe(cask);
+    const probe = await this.probe(context);
     const { head } = this;
-    if (head && !probe.hasChangedKeys && probe.digest === head.digest) {
+    if (head && !head.isInDoubt && !probe.hasChangedKeys && probe.digest === head.digest) {
       this.head = { ...head, position: probe.position };
       return { unreadable: 0, hasVersions: false };
     }
     // Even a write that fails may store its file. If a setting then returns to its former value, that file must not stay the newest.
-    if (head) this.head = { ...head, digest: null };
+    if (head) this.head = { ...head, isInDoubt: true };
     return Lock.hold(target, "backup", clock, (lock) => {
       const write = () => ClusterLists.use(cask, (lists) => this.writeFile(context, { lock, lists, probe }));
       return whileHeld({ cask, clock, onNote }, write);
@@ -82,14 +102,37 @@ export class ChangeWriter {
   }
 
   /** Finds out whether anything has changed since the head, or since the snapshot if the node can't go on from the head. */
-  private async probe(cask: Cask): Promise<Probe> {
+  private async probe(context: RoundContext): Promise<Probe> {
     try {
-      return await probeSince(cask, this.head?.position ?? this.snapshotPosition);
+      if (this.head) return await probeSince(context.cask, this.head.position);
     } catch (error) {
-      if (!this.head || !hasCode(error, "CURSOR_EXPIRED")) throw error;
+      if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
       this.head = undefined;
-      return this.probe(cask);
     }
+    await this.assertNotRolledBack(context);
+    await this.verifySnapshot(context.target);
+    return probeSince(context.cask, this.snapshotPosition);
+  }
+
+  /** An older state of the cluster must not quietly supersede a newer one in the backup. */
+  private async assertNotRolledBack({ cask, target }: RoundContext): Promise<void> {
+    const { snapshot } = this;
+    const newest = (await listChanges(target, snapshot.name)).at(-1);
+    const header = newest && (await verifyChanges(target, newest).catch(ignoring("CORRUPT")));
+    if (await hasPosition(cask, header?.position ?? this.snapshotPosition)) return;
+    throw new RolledBack(snapshot.name, newest ? changeMs(newest) : stateMsOf(snapshot));
+  }
+
+  /** Reads the snapshot once, because no change file can be restored without it. */
+  private async verifySnapshot(target: Target): Promise<void> {
+    if (this.isSnapshotVerified) return;
+    try {
+      for await (const _line of readSnapshot(target, this.snapshot.name));
+    } catch (error) {
+      if (!hasCode(error, "CORRUPT")) throw error;
+      throw new CaskError("CURSOR_EXPIRED", `${error.message}. The backup needs a new snapshot`, error);
+    }
+    this.isSnapshotVerified = true;
   }
 
   private async writeFile(
@@ -98,39 +141,44 @@ export class ChangeWriter {
   ): Promise<SavedChanges> {
     const { target, clock, bytesPerSecond } = context;
     const { head, snapshot } = this;
-    const recent = await listChanges(target, snapshot.name, head?.name);
-    const isHeadUsable = head && recent[0]?.name === head.name && head.count < CHAIN_MAX_COUNT;
-    const parent = isHeadUsable ? head : undefined;
-    const file = this.fileAfter(recent.at(-1), clock);
-    const changes = await lists.metadata(parent?.position ?? this.snapshotPosition);
+    const recent = await listChanges(target, snapshot.name, head?.chain[0]?.name);
+    const isInTarget = (file: ChangeFile) => recent.some(({ name }) => name === file.name);
+    const base = head?.chain.every(isInTarget) && head.chain.length < CHAIN_MAX_COUNT ? head : undefined;
+    const parent = base?.chain.at(-1)?.name ?? null;
+    const listedMs = clock.wallMs();
+    const file = this.fileAfter(recent.at(-1) ?? head?.chain.at(-1), listedMs);
+    const changes = await lists.metadata(base?.position ?? this.snapshotPosition);
+    const { position, digest } = (await positionOf(changes)) ?? probe;
     // What the target has is asked anew under each lock, because contents may have been pruned in between.
     const saver = new Saver(context, new Contents(target, new RateLimit(bytesPerSecond, clock)));
     const lines = lock.guard(await lists.copy(saver.saveChanges(changes)));
-    const saved = { unreadable: saver.unreadableVersions, hasVersions: saver.totals.files + saver.totals.old > 0 };
+    const saved = {
+      unreadable: saver.unreadableVersions,
+      hasVersions: saver.totals.files + saver.totals.old > 0,
+      listedMs,
+    };
     if (saved.unreadable > 0) {
       // The unreadable objects must keep their last saved versions, which may be later than those in the snapshot.
-      const lastComplete = parent?.name ?? (await lastCompleteOf(target, recent));
-      await writeChanges(target, file, { parent: lastComplete, partial: true }, lines);
+      const lastComplete = parent ?? (await lastCompleteOf(target, recent));
+      await writeChanges(target, file, { parent: lastComplete, position, partial: true }, lines);
       return saved;
     }
-    await writeChanges(target, file, { parent: parent?.name ?? null }, lines);
+    await writeChanges(target, file, { parent, position }, lines);
     // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved
     // again by the next round, because a second runner may have written a file with a later name that lacks them.
-    const isSameDigest = (await positionOf(changes))?.digest === probe.digest;
     this.head = {
-      name: file.name,
-      count: (parent?.count ?? 0) + 1,
+      chain: [...(base?.chain ?? []), file],
       position: probe.position,
-      digest: isSameDigest ? probe.digest : null,
+      digest: probe.digest,
+      isInDoubt: digest !== probe.digest,
     };
     return saved;
   }
 
   /** Names the next file. A restore takes the greatest name, so times must increase even if the clock goes back. */
-  private fileAfter(newest: ChangeFile | undefined, clock: Clock): ChangeFile {
-    const { snapshot, head } = this;
-    const previous = newest ?? (head && { snapshot: snapshot.name, name: head.name });
-    const timeMs = Math.max(clock.wallMs(), 1 + (previous ? changeMs(previous) : stateMsOf(snapshot)));
+  private fileAfter(newest: ChangeFile | undefined, nowMs: number): ChangeFile {
+    const { snapshot } = this;
+    const timeMs = Math.max(nowMs, 1 + (newest ? changeMs(newest) : stateMsOf(snapshot)));
     return { snapshot: snapshot.name, name: changeName(timeMs, new SystemRandom().hex(SUFFIX_BYTES)) };
   }
 }

@@ -9,13 +9,21 @@ import { backUp } from "../back-up.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
 import { MIN_AGE_MS, removeOld } from "../keep.ts";
-import { FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog } from "../snapshots/catalog.ts";
+import { FORMAT_MARKER, type Header, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
+import {
+  type CatalogEntry,
+  clusterWith,
+  describeRollbacks,
+  hasGeneratedName,
+  readCatalog,
+} from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
-import { ChangeWriter, type RoundContext } from "./change-writer.ts";
+import { ChangeWriter, RolledBack, type RoundContext } from "./change-writer.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+/** The first snapshot that lacks objects is repeated this soon, before a brief fault makes the backup overdue. */
+const FIRST_RETRY_MS = 5 * 60_000;
 /** A round logs only this many unreadable objects, because each round meets them again. */
 const NOTED_PROBLEMS_COUNT = 3;
 
@@ -36,7 +44,8 @@ interface Round extends RoundContext {
 
 /** The snapshots in the target, as the last listing showed them. */
 interface Inventory {
-  readonly paths: Set<string>;
+  readonly paths: ReadonlySet<string>;
+  readonly hasFormatMarker: boolean;
   readonly catalog: readonly CatalogEntry[];
   /** Those of this cluster, the oldest first. */
   readonly own: readonly CatalogEntry[];
@@ -45,12 +54,13 @@ interface Inventory {
 }
 
 /** The outcome of saving the changes since a snapshot. */
-interface CatchUp {
-  /** Why not everything can be restored, or null. */
-  readonly gap: string | null;
-  /** `blocked`: no changes can be saved without a new snapshot. `outgrown`: it is empty, so no later loss would show against it. */
-  readonly snapshot: "usable" | "blocked" | "outgrown";
-}
+type CatchUp =
+  /** `listedMs`: the time of the new change file, if there is one. */
+  | { readonly state: "complete"; readonly hasVersions: boolean; readonly listedMs: number | undefined }
+  /** All but some unreadable objects are saved. */
+  | { readonly state: "incomplete"; readonly problem: string }
+  /** No changes can be saved without a new snapshot. */
+  | ({ readonly state: "blocked"; readonly problem: string } & Pick<Header, "rolledBackFrom">);
 
 /** The rounds of a continuous backup. Each saves the changes, and makes a snapshot or prunes if that is due. */
 export class Rounds {
@@ -92,27 +102,40 @@ export class Rounds {
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
-    // Changes come first, so that they are safe while a snapshot takes long, and if it fails.
-    let catchUp = await this.catchUp(round, inventory);
-    if (await this.makeSnapshotIfDue(round, inventory, catchUp)) {
-      startedMs = round.clock.wallMs();
-      inventory = await this.takeInventory(round);
+    let catchUp: CatchUp;
+    try {
+      // Changes come first, so that they are safe while a snapshot takes long, and if it fails.
       catchUp = await this.catchUp(round, inventory);
+      const hasNewSnapshot =
+        catchUp.state === "blocked"
+          ? await this.unblock(round, inventory, catchUp.rolledBackFrom)
+          : await this.renewSnapshotIfDue(round, inventory, catchUp);
+      if (hasNewSnapshot) {
+        startedMs = round.clock.wallMs();
+        inventory = await this.takeInventory(round);
+        catchUp = await this.catchUp(round, inventory);
+      }
+    } catch (error) {
+      if (hasCode(error, "STORAGE_FAILED")) await this.makeRoom(round, inventory);
+      throw error;
     }
+    const savedUntilMs =
+      catchUp.state === "complete" ? ((await confirmedTime(round, inventory, catchUp.listedMs)) ?? startedMs) : null;
     await this.pruneIfDue(round, inventory);
     const withAllBlobs = inventory.own.findLast(({ partial }) => !partial);
+    const otherProblem = this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.pruning.problem;
     return {
-      savedUntilMs: catchUp.gap === null ? startedMs : null,
+      savedUntilMs,
       blobsSavedUntilMs: withAllBlobs ? snapshotMs(withAllBlobs.name) : null,
-      problem: catchUp.gap ?? this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.pruning.problem,
+      problem: catchUp.state === "complete" ? otherProblem : catchUp.problem,
     };
   }
 
   /** Costs one request, unless somebody has added or removed a snapshot. */
   private async takeInventory({ target, volumes }: Round): Promise<Inventory> {
-    const paths = new Set<string>();
-    for await (const path of target.list(SNAPSHOTS)) paths.add(path);
-    if (this.inventory?.writer && isDeepStrictEqual(paths, this.inventory.paths)) return this.inventory;
+    const listed = await listSnapshotFolder(target);
+    if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
+      return { ...this.inventory, ...listed };
 
     this.inventory = undefined;
     const catalog = await readCatalog(target);
@@ -123,7 +146,7 @@ export class Rounds {
     const own = catalog.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
     const newest = own.at(-1);
     const writer = newest?.position && new ChangeWriter(newest, newest.position);
-    const inventory = { paths, catalog, own, writer };
+    const inventory = { ...listed, catalog, own, writer };
     if (!catalog.some(({ error }) => error?.code === "STORAGE_FAILED")) this.inventory = inventory;
     return inventory;
   }
@@ -132,8 +155,8 @@ export class Rounds {
    * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the backup.
    * And an empty target that had a backup before is probably a disk that is not mounted.
    */
-  private assertMayWrite({ paths, catalog, own }: Inventory, isNewTarget: boolean): void {
-    const isEmpty = catalog.length === 0 && !paths.has(FORMAT_MARKER);
+  private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
+    const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
     const reason =
       catalog.length === 0
@@ -145,60 +168,71 @@ export class Rounds {
     );
   }
 
-  private async catchUp(round: Round, { paths, own, writer }: Inventory): Promise<CatchUp> {
+  private async catchUp(round: Round, { hasFormatMarker, own, writer }: Inventory): Promise<CatchUp> {
     const newest = own.at(-1);
-    if (!newest || !writer) return { gap: "it needs a new snapshot", snapshot: "blocked" };
-    if (!paths.has(FORMAT_MARKER)) await writeFormatMarker(round.target);
-    paths.add(FORMAT_MARKER);
+    if (!newest || !writer) return { state: "blocked", problem: "it needs a new snapshot" };
+    if (!hasFormatMarker) await writeFormatMarker(round.target);
     try {
-      const { unreadable, hasVersions } = await writer.save(round);
+      const { unreadable, hasVersions, listedMs } = await writer.save(round);
       const lacking = unreadable || newest.unreadable;
-      if (lacking) {
-        return {
-          gap: `${formatCount(lacking, "object")} could not be read; "cask lost" lists what is still unreadable`,
-          snapshot: "usable",
-        };
-      }
-      return { gap: null, snapshot: newest.isEmpty && hasVersions ? "outgrown" : "usable" };
+      if (!lacking) return { state: "complete", hasVersions, listedMs };
+      const advice = `Restore or delete what "cask lost" lists. The next attempt is ${newest.unreadable ? "within an hour" : "in the next round"}`;
+      return { state: "incomplete", problem: `${formatCount(lacking, "object")} could not be read. ${advice}` };
     } catch (error) {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
-      return { gap: `${error.message}, which follows within an hour`, snapshot: "blocked" };
+      const rolledBackFrom = error instanceof RolledBack ? error.from : undefined;
+      return { state: "blocked", problem: `${error.message}, which follows within an hour`, rolledBackFrom };
     }
   }
 
-  /** Returns whether it made one. Rejects only if the backup can't go on without it. */
-  private async makeSnapshotIfDue(round: Round, { own, writer }: Inventory, { snapshot }: CatchUp): Promise<boolean> {
+  /** Makes the snapshot without which the backup can't go on. Returns false if that was needed within the last hour too. */
+  private async unblock(
+    round: Round,
+    { writer }: Inventory,
+    rolledBackFrom: Header["rolledBackFrom"],
+  ): Promise<boolean> {
+    if (writer && !this.forcedSnapshots.isDue(round.clock)) return false;
+    await this.makeSnapshot(round, rolledBackFrom);
+    if (writer) this.forcedSnapshots.postpone(round.clock, HOUR_MS);
+    return true;
+  }
+
+  /** Returns whether it made a snapshot. It never rejects, because the former one still works. */
+  private async renewSnapshotIfDue(round: Round, { own }: Inventory, catchUp: CatchUp): Promise<boolean> {
     const { clock } = round;
-    const newest = own.at(-1);
-    if (!newest || !writer) return this.makeSnapshot(round);
-    if (snapshot === "blocked") {
-      if (!this.forcedSnapshots.isDue(clock)) return false;
-      await this.makeSnapshot(round);
-      this.forcedSnapshots.postpone(clock, HOUR_MS);
-      return true;
-    }
-    // A snapshot from the future means that a clock was ahead. Its change files would all be dated after it.
-    const ageMs = clock.wallMs() - snapshotMs(newest.name);
-    const isOutdated = ageMs >= (newest.unreadable ? HOUR_MS : DAY_MS) || ageMs < -HOUR_MS;
-    if (!isOutdated && snapshot !== "outgrown") {
+    // No loss would show against an empty snapshot, so it is replaced as soon as there are objects.
+    const isOutgrown = own.at(-1)?.isEmpty && catchUp.state === "complete" && catchUp.hasVersions;
+    if (!isOutgrown && !isOutdated(own, clock.wallMs() + this.options.setting.everyMs / 2)) {
       this.dailySnapshots.problem = null;
       return false;
     }
     if (!this.dailySnapshots.isDue(clock)) return false;
-    return this.makeSnapshot(round).catch((error: unknown) => {
+    try {
+      await this.makeSnapshot(round);
+      return true;
+    } catch (error) {
       this.dailySnapshots.postpone(clock, HOUR_MS, `changes are saved, but a new snapshot failed: ${messageOf(error)}`);
       return false;
-    });
+    }
   }
 
-  private async makeSnapshot(round: Round): Promise<true> {
+  private async makeSnapshot(round: Round, rolledBackFrom?: Header["rolledBackFrom"]): Promise<void> {
     const { target, endpoint } = this.options.setting;
-    const { snapshot, files, sentBytes } = await backUp({ ...round, label: targetLabel(target, endpoint) });
+    const { snapshot, files, sentBytes } = await backUp({
+      ...round,
+      label: targetLabel(target, endpoint),
+      rolledBackFrom,
+    });
     round.onNote(
       `made the snapshot ${snapshot} with ${formatCount(files, "object")}, and sent ${formatBytes(sentBytes)}`,
     );
     this.dailySnapshots.problem = null;
-    return true;
+  }
+
+  /** A target that refuses writes may be full. If it is down instead, the round's own error says so. */
+  private async makeRoom(round: Round, inventory: Inventory): Promise<void> {
+    await this.pruneIfDue(round, inventory);
+    this.pruning.problem = null;
   }
 
   private async pruneIfDue({ target, clock, onNote }: Round, { own }: Inventory): Promise<void> {
@@ -222,9 +256,12 @@ export class Rounds {
 
   private lossIn({ own }: Inventory): string | null {
     const newest = own.at(-1);
-    if (!newest?.shrunk) return null;
-    const advice = `Restore them, or run "${this.command("backup")} --accept-loss"`;
-    return `the cluster lacks many objects of the snapshot ${newest.previous}, so nothing is pruned. ${advice}`;
+    if (!newest) return null;
+    const accept = `run "${this.command("backup")} --accept-loss"`;
+    const rollback = describeRollbacks(newest, own).at(-1);
+    if (rollback) return `${rollback}. Afterwards, ${accept}`;
+    if (!newest.shrunk) return null;
+    return `the cluster lacks many objects of the snapshot ${newest.previous}, so nothing is pruned. Restore them, or ${accept}`;
   }
 
   /** Returns a command line for this target, for advice to the operator. */
@@ -234,6 +271,37 @@ export class Rounds {
     const quoted = args.map((arg) => (/^[\w./:-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`));
     return `cask ${name} ${quoted.join(" ")}`;
   }
+}
+
+async function listSnapshotFolder(target: Target): Promise<Pick<Inventory, "paths" | "hasFormatMarker">> {
+  const paths = new Set<string>();
+  for await (const path of target.list(SNAPSHOTS)) paths.add(path);
+  const hasFormatMarker = paths.delete(FORMAT_MARKER);
+  return { paths, hasFormatMarker };
+}
+
+/**
+ * Returns the time of a new change file as `saved_until`, so that a restore finds that file with `--at`. If a snapshot has
+ * appeared meanwhile, another runner may have continued it at an earlier time. Then only the round's start is certain.
+ */
+async function confirmedTime(
+  { target }: Round,
+  { paths }: Inventory,
+  listedMs: number | undefined,
+): Promise<number | undefined> {
+  if (listedMs === undefined) return undefined;
+  return isDeepStrictEqual((await listSnapshotFolder(target)).paths, paths) ? listedMs : undefined;
+}
+
+/** Whether the newest of a cluster's snapshots is due to be replaced at that time. */
+function isOutdated(own: readonly CatalogEntry[], atMs: number): boolean {
+  const newest = own.at(-1);
+  if (!newest) return true;
+  const ageMs = atMs - snapshotMs(newest.name);
+  // A snapshot from the future means that a clock was ahead. Its change files would all be dated after it.
+  if (ageMs < -HOUR_MS) return true;
+  if (!newest.unreadable) return ageMs >= DAY_MS;
+  return ageMs >= (own.at(-2)?.unreadable ? HOUR_MS : FIRST_RETRY_MS);
 }
 
 /** Expensive work that must not be repeated in every round. */

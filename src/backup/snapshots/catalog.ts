@@ -69,3 +69,13 @@ async function entryOf(target: Target, name: string): Promise<CatalogEntry | nul
     return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
   }
 }
+
+/** Describes the states that the cluster of `last` has lost by a rollback of its disks, unless a person accepted that. */
+export function describeRollbacks(last: CatalogEntry, entries: readonly CatalogEntry[]): string[] {
+  const lost = [...sinceAccepted(last, entries), last].flatMap(({ rolledBackFrom }) => rolledBackFrom ?? []);
+  return lost.map(
+    ({ snapshot, time }) =>
+      "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
+      `To get them back, restore with --snapshot ${snapshot} --at ${time}`,
+  );
+}

@@ -66,15 +66,15 @@ function newestByCluster(entries: readonly Candidate[], preferredCluster: string
 }
 
 /** If the former cluster has saved changes since, it was still running, and the other one is only a copy. */
-function continues({ origin, originChanges = "" }: Candidate, former: Candidate): boolean {
-  return origin === former.name && former.changes.every(({ name }) => name <= originChanges);
+function continues({ origin, originChanges = "", diverged }: Candidate, former: Candidate): boolean {
+  return !diverged && origin === former.name && former.changes.every(({ name }) => name <= originChanges);
 }
 
 function describeChoice(entry: Candidate, own: string | undefined): string {
   const last = entry.changes.at(-1);
   if (!last) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
   const time = new Date(changeMs(last)).toISOString();
-  return `  --snapshot ${entry.name} --at ${time}  ${describeSnapshot(entry, own)}, and the changes until then`;
+  return `  --snapshot ${entry.name} --at ${time}  a snapshot of ${describeSnapshot(entry, own)}, plus later changes`;
 }
 
 function describeSnapshot({ files, bytes = 0, cluster }: Candidate, own: string | undefined): string {

@@ -6,7 +6,15 @@ import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { readSnapshot, type Saved, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, sinceAccepted, stateMsOf } from "./catalog.ts";
+import {
+  type CatalogEntry,
+  clusterWith,
+  describeRollbacks,
+  hasGeneratedName,
+  readCatalog,
+  sinceAccepted,
+  stateMsOf,
+} from "./catalog.ts";
 import { type Candidate, laterThan, nextToTry } from "./choice.ts";
 import { compare, type NewSnapshot, Totals } from "./comparison.ts";
 
@@ -166,6 +174,7 @@ function noteCaveats(
     );
   }
   if (chosen.name === wanted) return;
+  for (const text of describeRollbacks(chosen, catalog)) onNote(text);
   const fullest = sinceAccepted(chosen, catalog).reduce(fuller, chosen);
   if (fullest !== chosen) {
     onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${fullest.name}`);

@@ -36,7 +36,7 @@ export async function nextHeader(
     cluster,
     volumes,
     previous: found?.previous.name,
-    ...(found && originOf(found, cluster, isAccepted && !hasShrunk)),
+    ...(found && originOf(found, cluster, { isAccepted, hasShrunk })),
     shrunk: (hasShrunk && !isAccepted) || undefined,
     partial: next.isPartial || undefined,
     accepted: isAccepted || undefined,
@@ -59,13 +59,16 @@ interface PredecessorComparison extends Comparison {
  * cluster must not pass for one: its first snapshot needs all objects of that state unchanged, or the operator's word.
  */
 function originOf(
-  found: PredecessorComparison,
+  { previous, lastChanges, hasAll }: PredecessorComparison,
   cluster: string,
-  isAccepted: boolean,
-): Pick<Header, "origin" | "originChanges"> {
-  const { previous, lastChanges, hasAll } = found;
-  if (previous.cluster === cluster) return { origin: previous.origin, originChanges: previous.originChanges };
-  return hasAll || isAccepted ? { origin: previous.name, originChanges: lastChanges } : {};
+  { isAccepted, hasShrunk }: { readonly isAccepted: boolean; readonly hasShrunk: boolean },
+): Pick<Header, "origin" | "originChanges" | "diverged"> {
+  if (previous.cluster === cluster) {
+    const { origin, originChanges, diverged } = previous;
+    return { origin, originChanges, diverged: isAccepted ? undefined : diverged };
+  }
+  if (hasShrunk) return {};
+  return { origin: previous.name, originChanges: lastChanges, diverged: hasAll || isAccepted ? undefined : true };
 }
 
 function compareWithPredecessor(

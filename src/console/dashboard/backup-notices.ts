@@ -17,10 +17,12 @@ export function aboutBackup(status: Status): Notice[] {
   return texts.map((text) => ({ level: "warn", text }));
 }
 
-function aboutContinuous({ target, saved_until, lag_seconds, overdue, error }: ContinuousBackupStatus): string[] {
+function aboutContinuous(backup: ContinuousBackupStatus): string[] {
+  const { target, saved_until, lag_seconds, blobs_lag_seconds, overdue, error } = backup;
   const subject = `The continuous backup to ${target}`;
   if (!overdue) return error === null ? [] : [`${subject} has a problem: ${error}.`];
-  const state = saved_until === null ? "is not complete yet" : `is ${formatSeconds(lag_seconds)} behind`;
+  const lag = `is ${formatSeconds(lag_seconds)} behind, and ${formatSeconds(blobs_lag_seconds)} for blobs stored by hash`;
+  const state = saved_until === null ? "is not complete yet" : lag;
   return [`${subject} ${state}: ${error ?? "it is still sending data, or too few nodes respond"}.`];
 }
 

@@ -1,9 +1,10 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
 import { Worker } from "../../core/async/worker.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts";
 import type { MainPortContexts } from "../../serving/context.ts";
 import type { NodeParts } from "../parts.ts";
-import { overdueAfterMs, PROGRESS, statusOf } from "./progress.ts";
+import { overdueAfterMs, PROGRESS, type Progress, statusOf } from "./progress.ts";
 import { RunnerProcess } from "./runner-process.ts";
 import { BackupScheduler } from "./scheduler.ts";
 
@@ -21,7 +22,8 @@ export interface ContinuousBackup {
 export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPortContexts): ContinuousBackup {
   const { config, metastore, objectLayer, members, clock, random, log } = parts;
   const setting = config.CASK_BACKUP;
-  if (!setting) return { status: () => statusOfPeers(metastore), workers: [], stop: async () => undefined };
+  if (!setting)
+    return { status: () => statusOfPeers(metastore, members.cluster.view()), workers: [], stop: async () => undefined };
 
   const handlerFor = async (token: string) => {
     const { backupSourceHandler } = await import("../../api/backup-source.ts");
@@ -55,15 +57,15 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   };
 }
 
-/** A node without the setting shows the backup that another node runs. Once no node renews it, it was switched off. */
-function statusOfPeers({ records, clock }: MetadataStore): ContinuousBackupStatus | null {
+/** A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was switched off. */
+function statusOfPeers({ records, clock }: MetadataStore, view: ClusterView): ContinuousBackupStatus | null {
   const nowMs = clock.wallMs();
-  const self = clock.view?.().self;
-  const active = records
-    .list(PROGRESS)
-    .flatMap(([, record]) => (record.state === "present" ? record.value.progress : []))
-    .find(
-      (progress) => progress.runner?.uuid !== self && Math.abs(nowMs - progress.renewedMs) < overdueAfterMs(progress),
-    );
-  return active ? statusOf(active, nowMs) : null;
+  const isActive = (progress: Progress) => {
+    const runner = progress.runner && view.node(progress.runner.uuid);
+    if (!runner || runner.uuid === view.self) return false;
+    return !runner.live || Math.abs(nowMs - progress.renewedMs) < overdueAfterMs(progress);
+  };
+  const all = records.list(PROGRESS).flatMap(([, record]) => (record.state === "present" ? record.value.progress : []));
+  const [latest] = all.sort((a, b) => b.renewedMs - a.renewedMs);
+  return latest && isActive(latest) ? statusOf(latest, nowMs) : null;
 }

@@ -7,7 +7,7 @@ import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts
 
 /** A backup is overdue after this many intervals without a complete round. */
 const OVERDUE_INTERVALS_COUNT = 15;
-/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. */
+/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. So are its daily blobs. */
 const OVERDUE_MAX_MS = 36 * 3_600_000;
 
 const SHAPE = v.object({ target: v.string(), everyMs: v.number(), sinceMs: v.number(), renewedMs: v.number() });
@@ -52,7 +52,9 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
     lag_seconds: Math.round(lagMsOf(savedUntilMs) / 1_000),
     blobs_saved_until: isoOf(blobsSavedUntilMs),
     blobs_lag_seconds: Math.round(lagMsOf(blobsSavedUntilMs) / 1_000),
-    overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress),
+    overdue:
+      lagMsOf(savedUntilMs) > overdueAfterMs(progress) ||
+      lagMsOf(blobsSavedUntilMs) > OVERDUE_MAX_MS + progress.everyMs,
     error,
   };
 }

@@ -1,3 +1,4 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
 import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { MetadataServices } from "../../metadata/replication/replicator.ts";
@@ -44,7 +45,7 @@ export class BackupScheduler {
   private nextRoundMs = 0;
   private nextRenewalMs = 0;
   /** The runner's last sign of life in the record, and when this node noticed it. */
-  private lastSign: { readonly text: string; readonly seenMs: number } | undefined;
+  private lastSign: { readonly progress: Progress; readonly seenMs: number } | undefined;
 
   constructor(options: SchedulerOptions) {
     const { setting, clock } = options;
@@ -98,18 +99,23 @@ export class BackupScheduler {
   }
 
   private isOwnTurn(): boolean {
-    const { view, clock } = this.options;
-    const { self, nodes } = view();
-    const { runner, isFailing, renewedMs } = this.stored();
-    const current = runner?.uuid ?? "";
-    const text = isFailing ? current : `${current} ${renewedMs}`;
-    if (this.lastSign?.text !== text) this.lastSign = { text, seenMs: clock.nowMs() };
-    if (current === self) return true;
+    const view = this.options.view();
+    const progress = this.stored();
+    const { runner } = progress;
+    const stalledMs = this.trackStall(progress);
+    if (runner?.uuid === view.self) return true;
+    const rank = successionFrom(runner?.uuid ?? "", view).indexOf(view.self);
+    return stalledMs >= rank * STALLED_RENEWALS_COUNT * this.renewMs + (runner ? DEAD_RUNNER_MS : 0);
+  }
 
-    const running = nodes.flatMap(({ uuid, live }) => (live || uuid === self ? uuid : [])).sort();
-    const successors = [...running.filter((uuid) => uuid >= current), ...running, self];
-    const waitMs = successors.indexOf(self) * STALLED_RENEWALS_COUNT * this.renewMs + (runner ? DEAD_RUNNER_MS : 0);
-    return clock.nowMs() - this.lastSign.seenMs >= waitMs;
+  /** Notes any sign of life in the record, and returns the time since the last one. A failing runner gives none. */
+  private trackStall(progress: Progress): number {
+    const nowMs = this.options.clock.nowMs();
+    const last = this.lastSign?.progress;
+    const isNewRunner = progress.runner?.uuid !== last?.runner?.uuid;
+    const isRenewed = !progress.isFailing && progress.renewedMs !== last?.renewedMs;
+    if (!this.lastSign || isNewRunner || isRenewed) this.lastSign = { progress, seenMs: nowMs };
+    return nowMs - this.lastSign.seenMs;
   }
 
   /** Returns false if this node may lack the newest record. It could then mistake an unmounted target for a new one. */
@@ -168,4 +174,11 @@ export class BackupScheduler {
       log.warn({ err: error }, `could not record the progress of the backup, which goes on: ${messageOf(error)}`);
     });
   }
+}
+
+/** Returns the running nodes in the order of their UUIDs, beginning with the runner, or with the next one if it is dead. */
+function successionFrom(runner: string, { self, nodes }: ClusterView): string[] {
+  const peers = nodes.flatMap(({ uuid, live }) => (live && uuid !== self ? uuid : []));
+  const running = [self, ...peers].sort();
+  return [...running.filter((uuid) => uuid >= runner), ...running.filter((uuid) => uuid < runner)];
 }

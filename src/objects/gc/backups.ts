@@ -19,6 +19,8 @@ export interface BackupReport {
   readonly shrunk?: boolean | undefined;
   /** The time between two backups. Null: no further one is expected. Default: as reported before. */
   readonly everySeconds?: number | null | undefined;
+  /** When the backup ended, if that is not when its record was written. */
+  readonly endedMs?: number;
 }
 
 /** The last backup, as `/status/` shows it. */
@@ -51,7 +53,7 @@ export class Backups {
     const record = this.metastore.records.get(LAST);
     if (record.state !== "present") return null;
     const { problems, shrunk, everySeconds = null } = record.value.report;
-    const endedMs = record.timesMs.at(-1) ?? 0;
+    const endedMs = record.value.report.endedMs ?? record.timesMs.at(-1) ?? 0;
     const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - endedMs) / 1_000));
     return {
       ended: new Date(endedMs).toISOString(),
@@ -66,6 +68,19 @@ export class Backups {
   /** Notes that a snapshot is complete. */
   noteSaved({ problems, shrunk, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
     return this.metastore.records.put(LAST, "", { report: { problems, shrunk, everySeconds } });
+  }
+
+  /** Keeps the last backup from becoming overdue. */
+  async expectNoMore(): Promise<void> {
+    const last = this.last();
+    if (!last?.every_seconds) return;
+    const report = {
+      problems: last.problems,
+      shrunk: last.shrunk,
+      everySeconds: null,
+      endedMs: Date.parse(last.ended),
+    };
+    await this.metastore.records.put(LAST, "", { report });
   }
 
   /** Suspends garbage collection of objects deleted after the first call. Must be repeated within HOLD_MS. */

@@ -24,6 +24,8 @@ describe("a backup", () => {
     expect(backups.last()).toMatchObject({ age_seconds: 150, overdue: false });
     await clock.advance(1_000);
     expect(backups.last()?.overdue).toBe(true);
+    await backups.expectNoMore();
+    expect(backups.last()).toMatchObject({ age_seconds: 151, overdue: false });
   });
 
   test("that has only failed is overdue, whatever succeeds for other targets", async () => {

@@ -65,7 +65,7 @@ export class BackupProcess {
     return this.site.ask(this.host, async (node) => {
       const context = { ...node, backend: { store: node.store } } as unknown as OperatorContext;
       if (body) return Response.json(await noteState(context, JSON.parse(body), query));
-      if (pathname === "/backup-state/") return Response.json(clusterState(context));
+      if (pathname === "/backup-state/") return Response.json(await clusterState(context, query));
       if ("size" in query) return this.content(node, pathname.split("/")[2] as Key, Number(query["size"]));
       const lines = "versions" in query ? [...(await metadataLines(context, query))].filter(Boolean) : [];
       return new Response([...lines, { done: true }].map((line) => `${JSON.stringify(line)}\n`).join(""));
