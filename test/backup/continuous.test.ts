@@ -125,6 +125,15 @@ describe("a round", () => {
     expect((await saved()).get("docs/a")).toBe(sha1("second"));
   });
 
+  test("keeps the version of an unreadable object that another runner has saved", async () => {
+    const { clients, runner, newProcess, round, saved } = await setUp();
+    await clients.put("docs", "a", "first");
+    await newProcess().rounds.run(false);
+    runner.isDataUnreadable = true;
+    await clients.put("docs", "a", "second").then(round);
+    expect((await saved()).get("docs/a")).toBe(sha1("first"));
+  });
+
   test("makes a snapshot if the row of an unsaved deletion is purged", async () => {
     const { site, target, clients, round } = await setUp();
     await clients.remove("docs", "lasting/1");

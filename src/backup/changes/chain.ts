@@ -1,9 +1,9 @@
 import { hasCode } from "../../core/errors.ts";
 import type { Target } from "../target.ts";
-import { type ChangeFile, type ChangeHeader, verifyChanges } from "./change-file.ts";
+import { type ChangeFile, isComplete, verifyChanges } from "./change-file.ts";
 
 /** A change file and its ancestors, the oldest first. The empty chain stands for the snapshot alone. */
-export type Chain = readonly (ChangeFile & ChangeHeader)[];
+export type Chain = readonly ChangeFile[];
 
 /**
  * Returns the chain of the newest of `files` that is intact, together with all its ancestors. Calls `onDamaged` once for
@@ -23,13 +23,21 @@ export async function newestIntactChain(
       return null;
     });
     const ancestors = header?.parent ? await chainOf({ snapshot: file.snapshot, name: header.parent }) : [];
-    if (header && ancestors) return [...ancestors, { ...file, ...header }];
+    if (header && ancestors) return [...ancestors, file];
     broken.add(file.name);
     return null;
   };
-  for (const file of files.toReversed()) {
-    const chain = await chainOf(file);
-    if (chain) return chain;
-  }
-  return [];
+  const newestOf = async (candidates: readonly ChangeFile[]): Promise<Chain> => {
+    for (const file of candidates.toReversed()) {
+      const chain = await chainOf(file);
+      if (chain) return chain;
+    }
+    return [];
+  };
+  const chain = await newestOf(files);
+  const last = chain.at(-1);
+  if (!last || isComplete(last)) return chain;
+  // The objects that a partial file leaves out must keep their last saved versions. Another runner may have saved these
+  // after the file's parent, so it is applied to the newest complete state. It has all other changes since then too.
+  return [...(await newestOf(files.filter(isComplete))), last];
 }

@@ -9,7 +9,8 @@ import type { Target } from "../target.ts";
 export const CHANGES = "changes/";
 
 const FORMAT = 5;
-const PATH = /^changes\/([^/]+)\/([^/]+-[0-9a-f]+)\.jsonl\.gz$/;
+const PARTIAL = ".partial";
+const PATH = /^changes\/([^/]+)\/([^/]+-[0-9a-f]+(?:\.partial)?)\.jsonl\.gz$/;
 
 export interface ChangeFile {
   readonly snapshot: string;
@@ -22,8 +23,6 @@ export interface ChangeHeader {
   readonly parent: string | null;
   /** The version vector of the listing. A cluster that lacks part of it has been rolled back. */
   readonly position?: Vector | undefined;
-  /** Changed objects could not be read, and are left as the parent has them. Such a file is never a parent. */
-  readonly partial?: true | undefined;
 }
 
 /** A file has all policies, access keys and bucket settings, then each changed `key` followed by all its versions. */
@@ -31,6 +30,15 @@ export type ChangeLine = Exclude<Saved, SavedBlob> | { readonly key: ObjectLocat
 
 export function changeName(timeMs: number, suffix: string): string {
   return `${snapshotName(timeMs)}-${suffix}`;
+}
+
+/** Marks a file that leaves out changed objects because they could not be read. Such a file is never a parent. */
+export function asPartial({ snapshot, name }: ChangeFile): ChangeFile {
+  return { snapshot, name: name + PARTIAL };
+}
+
+export function isComplete({ name }: ChangeFile): boolean {
+  return !name.endsWith(PARTIAL);
 }
 
 /** Returns the time as of which a change file has the objects. */
@@ -93,8 +101,8 @@ export async function verifyChanges(target: Target, file: ChangeFile): Promise<C
     header = first;
   };
   for await (const _line of readChanges(target, file, onHeader));
-  const { parent, position, partial } = header;
+  const { parent, position } = header;
   // A parent is older than its child, so no chain is circular.
-  if (parent === null || (typeof parent === "string" && parent < file.name)) return { parent, position, partial };
+  if (parent === null || (typeof parent === "string" && parent < file.name)) return { parent, position };
   throw new DamagedFile(changePath(file), "it has no valid parent");
 }

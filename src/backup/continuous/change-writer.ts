@@ -6,8 +6,8 @@ import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
-import { newestIntactChain } from "../changes/chain.ts";
 import {
+  asPartial,
   type ChangeFile,
   changeMs,
   changeName,
@@ -157,13 +157,9 @@ export class ChangeWriter {
       hasVersions: saver.totals.files + saver.totals.old > 0,
       listedMs,
     };
-    if (saved.unreadable > 0) {
-      // The unreadable objects must keep their last saved versions, which may be later than those in the snapshot.
-      const lastComplete = parent ?? (await lastCompleteOf(target, recent));
-      await writeChanges(target, file, { parent: lastComplete, position, partial: true }, lines);
-      return saved;
-    }
-    await writeChanges(target, file, { parent, position }, lines);
+    const isPartial = saved.unreadable > 0;
+    await writeChanges(target, isPartial ? asPartial(file) : file, { parent, position }, lines);
+    if (isPartial) return saved;
     // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved
     // again by the next round, because a second runner may have written a file with a later name that lacks them.
     this.head = {
@@ -192,9 +188,4 @@ async function probeSince(cask: Cask, since: Vector): Promise<Probe> {
   }
   if (!first) throw new CaskError("NOT_BUILT", "this node can't list changes: upgrade it");
   return { ...first, hasChangedKeys: false };
-}
-
-async function lastCompleteOf(target: Target, files: readonly ChangeFile[]): Promise<string | null> {
-  const chain = await newestIntactChain(target, files);
-  return chain.findLast(({ partial }) => !partial)?.name ?? null;
 }

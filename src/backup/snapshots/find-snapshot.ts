@@ -1,7 +1,7 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import { newestIntactChain } from "../changes/chain.ts";
-import { type ChangeFile, changeMs, listAllChanges } from "../changes/change-file.ts";
+import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { readSnapshot, type Saved, snapshotPath } from "../snapshot.ts";
@@ -107,12 +107,13 @@ async function addsVersions(target: Target, files: readonly ChangeFile[]): Promi
  * change files to the previous one. Until it has noticed the new snapshot, those files are ahead of it.
  */
 function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readonly ChangeFile[] {
-  if (chosen.changes.length > 0) return chosen.changes;
+  if (chosen.changes.some(isComplete)) return chosen.changes;
   const earlier = candidates.slice(0, candidates.indexOf(chosen));
-  const followed = earlier.findLast(({ cluster, changes }) => cluster === chosen.cluster && changes.length > 0);
+  const followed = earlier.findLast(({ cluster, changes }) => cluster === chosen.cluster && changes.some(isComplete));
   // If the earlier snapshot has the later time, a clock was wrong, and the times of its files mean nothing here.
-  if (!followed || followed.error || stateMsOf(followed) > stateMsOf(chosen)) return [];
-  return followed.changes.filter((file) => changeMs(file) > stateMsOf(chosen));
+  if (!followed || followed.error || stateMsOf(followed) > stateMsOf(chosen)) return chosen.changes;
+  const ahead = followed.changes.filter((file) => changeMs(file) > stateMsOf(chosen));
+  return ahead.some(isComplete) ? ahead : chosen.changes;
 }
 
 async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
@@ -130,7 +131,8 @@ async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQ
   const lines = await query.read(counted());
   const changesUntil = new Date(changeMs(last)).toISOString();
   if (query.atMs === undefined) await assertNotShrunk(target, state, { totals, timeMs: changeMs(last) });
-  if (last.partial) query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
+  if (!isComplete(last))
+    query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
   return { name: state.snapshot, changesUntil, lines };
 }
 
