@@ -1,6 +1,8 @@
 import "./core/check-node.ts";
 import { mapUncaughtErrors } from "./core/stack-traces.ts";
+import { restartIfMemoryIsSmall } from "./launch/small-container.ts";
 
+restartIfMemoryIsSmall();
 mapUncaughtErrors();
 
 // Imported only now: an old Node.js can't load the modules.

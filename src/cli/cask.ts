@@ -2,6 +2,7 @@
 import "../core/check-node.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { mapUncaughtErrors } from "../core/stack-traces.ts";
+import { restartIfMemoryIsSmall } from "../launch/small-container.ts";
 
 mapUncaughtErrors();
 
@@ -11,6 +12,7 @@ const commandAt = args.findIndex((arg) => !/^(-q|--quiet|--json|--anonymous|--(n
 
 // Imported only now: an old Node.js can't load the modules.
 if (args[commandAt] === "server") {
+  restartIfMemoryIsSmall();
   keepYoungGenerationSmall(); // until the node serves: loading modules or a takeover would leave it large
   const { server } = await import("./server.ts");
   await server(args.toSpliced(commandAt, 1));

@@ -15,6 +15,7 @@ import { logBanner } from "./banner.ts";
 import { Gateway, SERVING_MAX_COUNT } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
+import { FEW_ARENAS } from "./small-container.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
 
 /** The variable in which a node's process gets its `DriveAssignment`. Arguments would show the secrets to all users. */
@@ -33,9 +34,6 @@ function smallHeapFlags(index: number, budgetBytes: number): string[] {
   const semiSpaceMib = isServing || isAmple ? 4 : 1;
   return [`--max-semi-space-size=${semiSpaceMib}`, `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
 }
-
-/** Limits the arenas of malloc, because glibc would otherwise keep freed memory for each thread. */
-const FEW_ARENAS = { MALLOC_ARENA_MAX: "2" };
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
 

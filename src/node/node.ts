@@ -12,7 +12,7 @@ import { Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
 import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import { loadLateModules } from "../core/late.ts";
-import { machineBudget, memorySizes, setBudget } from "../core/memory/budget.ts";
+import { memorySizes, setBudget } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
@@ -34,6 +34,7 @@ import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLostFiles } from "./lost-files.ts";
 import { thisMachine } from "./machine.ts";
+import { budgetOf } from "./memory.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
@@ -91,7 +92,7 @@ export async function withParts<T>(
 ): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const all = { ...dependencies, clock, random, machine };
-  setBudget(machineBudget(config.CASK_MEMORY));
+  setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") {

@@ -46,6 +46,7 @@ async function main({
 }: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
+  fitProcess(config);
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);
@@ -66,7 +67,6 @@ async function main({
       void stopAndExit(EXIT.refused);
     },
   });
-  fitProcess();
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     process.on(signal, () => {
       log.info({}, `${signal}: waiting for active requests`);

@@ -137,7 +137,7 @@ async function burst(sizes: typeof SIZES): Promise<void> {
 }
 
 mkdirSync(folder, { recursive: true });
-const quiet = { CASK_LOG_LEVEL: "warn", RUST_LOG: "error", MINIO_UPDATE: "off", MINIO_CI_CD: "1" };
+const quiet = { CASK_LOG_LEVEL: "warn", RUST_LOG: "error", ...(peer && { MINIO_UPDATE: "off", MINIO_CI_CD: "1" }) };
 const env = { ...quiet, CASK_FILES_KEEP: "0", ...process.env, ...CREDENTIALS, HOME: home };
 const child = spawn("sh", group.shellArgs(commandLine()), { env, stdio: "inherit" });
 const server = serverOf(options.server, `http://${address}`, child);

@@ -11,7 +11,7 @@ export const PROGRAM_BYTES = 40 * MIB;
 const SUPERVISOR_BYTES = 32 * MIB;
 
 /** A node has the smallest sizes with the first of these budgets, and the largest from the second on. */
-const SMALLEST_BYTES = 144 * MIB;
+const SMALLEST_BYTES = 128 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 
 /** A node that takes the connections of clients gets this multiple of the memory of one that only stores replicas. */
@@ -33,7 +33,7 @@ export function sizesFor(budgetBytes: number) {
   return {
     budgetBytes,
     /** Large uploads and downloads at a time. Further ones wait. */
-    transferCount: 4 + Math.floor(spareBytes / BYTES_PER_TRANSFER),
+    transferCount: 2 + Math.floor(spareBytes / BYTES_PER_TRANSFER),
 
     /** The default of CASK_CACHE_BYTES. */
     blobCacheBytes: between(0, 64 * MIB),

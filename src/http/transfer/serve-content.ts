@@ -61,7 +61,7 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
   const cached = isPlain(req) ? content.getCached?.() : null;
   if (cached) return sendWhole(res, cached, options);
   const signal = closeSignal(res);
-  const isUnchanged = !needsContent(req.headers, validatorsIn(options.headers), options.nowMs);
+  const isUnchanged = !isPlain(req) && !needsContent(req.headers, validatorsIn(options.headers), options.nowMs);
   const hasBody = !isUnchanged && req.method !== "HEAD";
   if (hasBody && !options.isForPeer && isLargeTransfer(content.sizeBytes)) {
     const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
