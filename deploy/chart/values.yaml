@@ -60,6 +60,8 @@ podSecurityContext: {}
 securityContext: {}
 serviceAccountName: ""
 
+# By default, a pod requests 128Mi, 128Mi for each disk, and 128Mi for a continuous backup, and has no limit.
+# cask fits itself to a limit, such as { limits: { memory: 256Mi } }. Take it from the table in docs/performance.md.
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -3,6 +3,7 @@ import { inOrder } from "../core/async/concurrently.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import type { ObjectPart } from "../metadata/object-version.ts";
 import { kindOfSize } from "../metadata/store/codec.ts";
 import type { BackupLine } from "../protocol/backup.ts";
@@ -23,8 +24,6 @@ const OBJECTS_CONCURRENCY = 32;
 const BLOBS_CONCURRENCY = 8;
 /** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
-/** Limits the large transfers of all objects together, because each can buffer three multipart parts. */
-const LARGE_CONCURRENCY = 8;
 
 export interface SaverOptions {
   readonly cask: Cask;
@@ -45,7 +44,7 @@ export class Saver {
   private readonly previousParts: PreviousPartHashes | undefined;
   private readonly largeTransfers = new Semaphore(
     "large parts",
-    LARGE_CONCURRENCY,
+    memorySizes().backupTransferCount,
     OBJECTS_CONCURRENCY * PARTS_CONCURRENCY,
   );
   private problems = 0;

@@ -4,10 +4,11 @@ import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
-import { machineBudget, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
+import { type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { MachineAddress } from "../node/machine-address.ts";
+import { budgetOf, memorySettingFor } from "../node/memory.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
 import { SUPERVISED, send } from "../node/supervised.ts";
@@ -15,7 +16,7 @@ import { logBanner } from "./banner.ts";
 import { Gateway, SERVING_MAX_COUNT } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
-import { FEW_ARENAS } from "./small-container.ts";
+import { FEW_ARENAS, FRUGAL_MALLOC } from "./small-container.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
 
 /** The variable in which a node's process gets its `DriveAssignment`. Arguments would show the secrets to all users. */
@@ -27,12 +28,12 @@ interface DriveAssignment {
 }
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
-function smallHeapFlags(index: number, budgetBytes: number): string[] {
-  const { heapGrowthPercent, isAmple } = sizesFor(budgetBytes);
+function smallHeapFlags(index: number, { heapGrowthPercent, isScarce }: MemorySizes): string[] {
   const isServing = index < SERVING_MAX_COUNT;
   const growth = Math.min(heapGrowthPercent, isServing ? 100 : 30);
-  const semiSpaceMib = isServing || isAmple ? 4 : 1;
-  return [`--max-semi-space-size=${semiSpaceMib}`, `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
+  const size =
+    isScarce && !isServing ? ["--optimize-for-size", "--max-semi-space-size=1"] : ["--max-semi-space-size=4"];
+  return [...size, `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];
 }
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT"] as const;
@@ -90,7 +91,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
-  const budgets = nodeBudgets(machineBudget(machine.config.CASK_MEMORY), {
+  const budgets = nodeBudgets(budgetOf(machine.config), {
     nodeCount: machine.folders.length,
     servingCount: SERVING_MAX_COUNT,
   });
@@ -100,16 +101,21 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
       async command() {
         const { args, env, drive } = await machine.prepare(index);
         const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
+        const sizes = sizesFor(budgets[index] as number);
         const nodeArgs = [
-          ...smallHeapFlags(index, budgets[index] as number),
+          ...smallHeapFlags(index, sizes),
           ...process.execArgv,
           process.argv[1] as string,
           "server",
           SUPERVISED,
           ...args,
         ];
-        const own = { CASK_MEMORY: String(budgets[index]), [ASSIGNMENT]: JSON.stringify(assignment) };
-        return { args: nodeArgs, env: { ...FEW_ARENAS, ...env, ...own } };
+        const own = {
+          CASK_MEMORY: memorySettingFor(sizes.budgetBytes, machine.config),
+          [ASSIGNMENT]: JSON.stringify(assignment),
+        };
+        const malloc = sizes.isAmple ? FEW_ARENAS : FRUGAL_MALLOC;
+        return { args: nodeArgs, env: { ...malloc, ...env, ...own } };
       },
     }),
   );

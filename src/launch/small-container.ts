@@ -4,6 +4,9 @@ import { machineBudget, sizesFor } from "../core/memory/budget.ts";
 /** Limits the arenas of malloc, because glibc would otherwise keep freed memory for each thread. */
 export const FEW_ARENAS = { MALLOC_ARENA_MAX: "2" };
 
+/** After glibc has freed one large block, as scrypt has, it would otherwise keep up to 64 MiB of free memory. */
+export const FRUGAL_MALLOC = { ...FEW_ARENAS, MALLOC_MMAP_THRESHOLD_: "524288", MALLOC_TRIM_THRESHOLD_: "1048576" };
+
 /** In a small container, V8 itself chooses a semi-space of 1 MiB, which is too small for the requests in flight. */
 const NODE_FLAGS = "--max-semi-space-size=4 --v8-pool-size=1";
 
@@ -26,7 +29,7 @@ export function variablesForRestart(
   const isTuned = execArgv.length > 0 || /semi.space.size/.test(options);
   if (sizesFor(limitBytes).isAmple || isTuned || hasChannel) return null;
   if ([...argv, ...Object.values(env)].some((text = "") => INHERITED_FILE.test(text))) return null;
-  return { ...FEW_ARENAS, ...env, NODE_OPTIONS: `${NODE_FLAGS} ${options}`.trim() };
+  return { ...FRUGAL_MALLOC, ...env, NODE_OPTIONS: `${NODE_FLAGS} ${options}`.trim() };
 }
 
 /**

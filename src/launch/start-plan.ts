@@ -5,7 +5,8 @@ import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
-import { machineBudget, nodeBudgets } from "../core/memory/budget.ts";
+import { nodeBudgets } from "../core/memory/budget.ts";
+import { budgetOf, memorySettingFor } from "../node/memory.ts";
 import { localHost, planNodes, withDefaults } from "./planner.ts";
 
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];
@@ -30,14 +31,14 @@ export async function planLocalNodes(places: readonly string[], env: Environment
     ...(isCluster && START_DEFAULTS.localCluster),
     ...(isCluster && !base && { CASK_CLUSTER_SECRET: localClusterSecret(folders) }),
   };
-  const [budgetBytes] = nodeBudgets(machineBudget(config.CASK_MEMORY), {
+  const [budgetBytes] = nodeBudgets(budgetOf(config), {
     nodeCount: files.length,
     servingCount: files.length,
   });
   const nodes = files.map(({ CASK_UUID: name, CASK_DISK_BACKEND_ROOT: folder, ...own }) => ({
     ...(base ? forOtherMachines(own) : own),
     ...caskVariables(env),
-    CASK_MEMORY: (own as Environment)["CASK_MEMORY"] ?? String(budgetBytes),
+    CASK_MEMORY: (own as Environment)["CASK_MEMORY"] ?? memorySettingFor(budgetBytes as number, config),
     ...nodeNameOf({ name, folder }, folders.length, env),
     CASK_DISK_BACKEND_ROOT: folder,
   }));

@@ -1,46 +1,48 @@
-import { setDefaultHighWaterMark } from "node:stream";
 import { setFlagsFromString } from "node:v8";
 import type { Config } from "../config/config.ts";
 import { processVariables } from "../config/process-variables.ts";
-import { SystemClock } from "../core/async/clock.ts";
 import { formatBytes } from "../core/format.ts";
-import { KIB } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
-import { machineBudget, memorySizes, neededBytes, setBudget } from "../core/memory/budget.ts";
-import { limitBufferGarbage, processHeap } from "../core/memory/buffer-garbage.ts";
-import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
+import { BACKUP_BYTES, machineBudget, memorySizes, neededBytes, setBudget } from "../core/memory/budget.ts";
+import { runFrugally } from "../core/memory/frugal-runtime.ts";
+import { letYoungGenerationGrow, letYoungGenerationGrowTo } from "../core/memory/young-generation.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
-
-/** With this mark, an upload that waits for memory holds one chunk of its body instead of two. */
-const SMALL_HIGH_WATER_MARK_BYTES = 16 * KIB;
 
 /** The warning is repeated when the need has grown by this factor. */
 const WARN_AGAIN_FACTOR = 1.1;
 
 /** The memory for the nodes that run with these settings. */
 export function budgetOf(config: Config): number {
-  return machineBudget(config.CASK_MEMORY);
+  return Math.max(0, machineBudget(config.CASK_MEMORY) - backupBytesOf(config));
+}
+
+/**
+ * Returns CASK_MEMORY for one of several nodes, whose share of `budgetOf` is `bytes`. Any of them may run the machine's
+ * one backup process, so each sets the same memory aside for it.
+ */
+export function memorySettingFor(bytes: number, config: Config): string {
+  return String(bytes + backupBytesOf(config));
+}
+
+function backupBytesOf(config: Config): number {
+  return config.CASK_BACKUP ? BACKUP_BYTES : 0;
 }
 
 /** Fits Node.js to the budget, in a process that runs nothing but a node. */
 export function fitProcess(config: Config): void {
   setBudget(budgetOf(config));
-  const { hasReadThread, heapGrowthPercent, garbageBytes, isAmple } = memorySizes();
+  const { hasReadThread, heapGrowthPercent, threadSemiSpaceMib, isAmple } = memorySizes();
   if (hasReadThread) readInThread();
   // V8 counts buffers as growth, and by default would collect after about each 8 MiB of them.
   if (!hasFlag("--heap-growing-percent")) setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
-  if (isAmple) return;
-  keepYoungGenerationSmall();
-  setFlagsFromString("--max-semi-space-size=1"); // applies only to the threads that start from now on
-  setFlagsFromString("--no-maglev"); // this compiler only shortens the warm-up, and leaves up to 60 MiB behind
-  setFlagsFromString("--no-parallel-scavenge"); // waking threads takes longer than collecting a small generation
-  setDefaultHighWaterMark(false, SMALL_HIGH_WATER_MARK_BYTES);
-  limitBufferGarbage(processHeap(), garbageBytes, new SystemClock());
+  setFlagsFromString(`--max-semi-space-size=${threadSemiSpaceMib}`); // applies only to the threads that start from now on
+  if (!isAmple) runFrugally();
 }
 
-/** A running process can only stop the growth of its young generation. A limit for it needs a flag at the start. */
-export function mayYoungGenerationGrow(): boolean {
-  return memorySizes().isAmple || hasFlag("--max-semi-space-size");
+/** Must be called once the node serves. */
+export function fitYoungGeneration(): void {
+  if (hasFlag("--max-semi-space-size")) letYoungGenerationGrow();
+  else letYoungGenerationGrowTo(memorySizes().semiSpaceBytes);
 }
 
 function hasFlag(name: string): boolean {

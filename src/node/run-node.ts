@@ -3,11 +3,10 @@ import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
-import { letYoungGenerationGrow } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { EXIT } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
-import { fitProcess, mayYoungGenerationGrow } from "./memory.ts";
+import { fitProcess, fitYoungGeneration } from "./memory.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
 
@@ -76,7 +75,7 @@ async function main({
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   const { port, s3ApiPort } = await node.start(onListening);
-  if (mayYoungGenerationGrow()) letYoungGenerationGrow();
+  fitYoungGeneration();
   onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(

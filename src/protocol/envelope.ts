@@ -6,6 +6,7 @@
 import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError } from "../core/errors.ts";
+import { assertRoomFor } from "../core/memory/usage.ts";
 import { programModule } from "../core/program-files.ts";
 import type { Random } from "../core/random.ts";
 import { Thread } from "../core/threads/thread.ts";
@@ -21,6 +22,8 @@ const PBKDF_AES = 2;
 
 /** Each Argon2 key derivation takes 64 MiB, which is freed only when its thread exits. */
 const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
+/** With that thread. */
+const DERIVATION_BYTES = 76 * 2 ** 20;
 
 export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {
   const head = Buffer.from(random.hex(HEAD_BYTES), "hex");
@@ -91,6 +94,7 @@ async function keyOf(head: Buffer, password: string): Promise<Uint8Array> {
   const salt = Uint8Array.from(head.subarray(0, SALT_BYTES));
   if (head[SALT_BYTES] === PBKDF_AES) return pbkdf2Sync(password, salt, 8_192, 32, "sha256");
   return DERIVATIONS.run(() => {
+    assertRoomFor("an encrypted request of mc admin", DERIVATION_BYTES);
     const thread = new Thread<object, Uint8Array>(programModule("protocol/argon-thread-entry"));
     return thread.ask({ password, salt }).finally(() => thread.close());
   });

@@ -12,7 +12,6 @@ import { join, resolve } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
-import { sendSigned } from "../support/s3/signed-request.ts";
 import { MemoryGroup } from "./memory-group.ts";
 import { PROGRAMS } from "./s3-servers.ts";
 import { buildClient, MIXED_STEPS } from "./sdk-client.ts";
@@ -57,7 +56,7 @@ const client = buildClient(home);
 // The nodes of further drives take the ports after that of the console.
 const [port = 0, ...otherPorts] = await freePorts(1 + Number(options.drives));
 const address = `127.0.0.1:${port}`;
-const setup = { folder, port, other: () => otherPorts.shift() as number, key: KEY };
+const setup = { folder, port, other: () => otherPorts.shift() as number, key: KEY, syncs: false };
 const peer = PROGRAMS.find(({ command }) => command === options.server);
 const group = new MemoryGroup(options.limit === undefined ? undefined : Number(options.limit) * MIB);
 let requestCount = 0;
@@ -145,7 +144,6 @@ try {
   const isFilled = existsSync(filledMarker);
   if (!isFilled) await peer?.prepare?.(setup);
   await until("the server accepts objects", async () => {
-    await sendSigned(server.url, { method: "PUT", path: "/bench" }, KEY);
     await load([{ prefix: "first/", sizeBytes: 1, count: 1 }], ["fill"], 1, 0);
     return true;
   });

@@ -16,6 +16,8 @@ interface Setup {
   /** Returns another free port. */
   readonly other: () => number;
   readonly key: Key;
+  /** False leaves Garage at its default, with which it syncs nothing. */
+  readonly syncs?: boolean;
 }
 
 interface Program {
@@ -42,11 +44,11 @@ export const PROGRAMS: readonly Program[] = [
     name: "Garage",
     command: "garage",
     version: ["--version"],
-    start: ({ folder, port, other, key }) => {
+    start: ({ folder, port, other, key, syncs = true }) => {
       const rpc = at(other());
       writeFileSync(
         join(folder, "garage.toml"),
-        `metadata_dir = "${folder}/meta"\ndata_dir = "${folder}/data"\nmetadata_fsync = true\ndata_fsync = true
+        `metadata_dir = "${folder}/meta"\ndata_dir = "${folder}/data"\nmetadata_fsync = ${syncs}\ndata_fsync = ${syncs}
          replication_factor = 1\nrpc_bind_addr = "${rpc}"\nrpc_public_addr = "${rpc}"\nrpc_secret = "${key.secret}"
          [s3_api]\ns3_region = "us-east-1"\napi_bind_addr = "${at(port)}"`,
       );

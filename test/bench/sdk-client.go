@@ -81,6 +81,9 @@ func main() {
 		options := minio.Options{Creds: credentials.NewEnvMinio(), Region: "us-east-1", MaxRetries: 1}
 		core, err := minio.NewCore(job.Addresses[id%len(job.Addresses)], &options)
 		check(err)
+		if id == 0 && job.Steps[0] == "fill" {
+			_ = core.MakeBucket(context.Background(), bucket, minio.MakeBucketOptions{}) // it may exist
+		}
 		c := client{*core, body, make([]byte, 1<<18), "absent"}
 		running.Go(func() {
 			for turn := 0; ; turn++ {

@@ -1,8 +1,9 @@
 import { totalmem } from "node:os";
+import { loadConfig } from "../../src/config/config.ts";
 import { MIB } from "../../src/core/limits.ts";
 import { machineBudget, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
-import { budgetCheck } from "../../src/node/memory.ts";
+import { budgetCheck, budgetOf, memorySettingFor } from "../../src/node/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 
@@ -21,7 +22,8 @@ test("the budget is the setting, or else the container's limit, or else the mach
 test("no size shrinks when the budget grows, and the cache reaches 64 MiB at 1 GiB", () => {
   for (let bytes = MIB; bytes < 2_048 * MIB; bytes += 64 * MIB) {
     const larger = new Map(Object.entries(sizesFor(bytes + 64 * MIB)));
-    const shrunk = Object.entries(sizesFor(bytes)).filter(([name, size]) => Number(larger.get(name)) < Number(size));
+    const { isScarce: _noSize, ...sizes } = sizesFor(bytes);
+    const shrunk = Object.entries(sizes).filter(([name, size]) => Number(larger.get(name)) < Number(size));
     expect(shrunk).toEqual([]);
   }
   expect(sizesFor(1_024 * MIB).blobCacheBytes).toBe(64 * MIB);
@@ -33,6 +35,13 @@ test("the nodes of a machine fit its budget together, and those that serve clien
   const totalBytes = budgets.reduce((sum, bytes) => sum + bytes - PROGRAM_BYTES, PROGRAM_BYTES);
   expect(totalBytes).toBeLessThan(512 * MIB);
   expect(budgets[0]).toBeGreaterThan(budgets[1]!);
+});
+
+test("a machine sets memory aside for the backup once, however many nodes it has", () => {
+  const withBackup = (memory: string) => loadConfig({ CASK_MEMORY: memory, CASK_BACKUP: "/backup" }).config;
+  const machine = withBackup("640MiB");
+  expect(budgetOf(machine)).toBe(512 * MIB);
+  expect(budgetOf(withBackup(memorySettingFor(150 * MIB, machine)))).toBe(150 * MIB);
 });
 
 test("a node warns once when its replicas outgrow the budget, and again after further growth", () => {

@@ -6,6 +6,8 @@ import { regionIn } from "../../config/backup-setting.ts";
 import { processVariables } from "../../config/process-variables.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { memorySizes, setBudget } from "../../core/memory/budget.ts";
+import { runFrugally } from "../../core/memory/frugal-runtime.ts";
 import type { RoundRequest, RunnerMessage } from "../../protocol/continuous-backup.ts";
 import { CONTENTS } from "../contents.ts";
 import { openTarget } from "../open-target.ts";
@@ -63,6 +65,9 @@ function stop(): void {
   void running.then(() => process.exit());
 }
 
+// The argument is the budget of the node.
+setBudget(Number(process.argv[2] ?? Number.POSITIVE_INFINITY));
+if (!memorySizes().isAmple) runFrugally();
 setMaxListeners(0, stopper.signal); // one for each transfer
 process.on("message", (request: RoundRequest) => {
   running = runRound(request);

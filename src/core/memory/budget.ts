@@ -1,6 +1,6 @@
 /**
  * The memory budget: how a machine's memory is divided among its processes, and a node's share among its caches, pools
- * and threads. docs/performance.md has the measurements behind the numbers.
+ * and threads. Decision 126 has the measurements behind the numbers.
  */
 import { totalmem } from "node:os";
 import { KIB, MIB } from "../limits.ts";
@@ -9,6 +9,9 @@ import { KIB, MIB } from "../limits.ts";
 export const PROGRAM_BYTES = 40 * MIB;
 
 const SUPERVISOR_BYTES = 32 * MIB;
+
+/** The process of CASK_BACKUP with one large transfer. The budgets that allow more transfers have room for them. */
+export const BACKUP_BYTES = 128 * MIB;
 
 /** A node has the smallest sizes with the first of these budgets, and the largest from the second on. */
 const SMALLEST_BYTES = 128 * MIB;
@@ -41,15 +44,15 @@ export function sizesFor(budgetBytes: number) {
     /** Replicas whose last verification the node remembers. */
     verifiedTimesCount: between(1_000, 20_000),
     /** For each connection to the metadata database. */
-    sqliteCacheBytes: between(MIB, 32 * MIB),
+    sqliteCacheBytes: between(MIB, 16 * MIB),
     /** The vacuum of a larger database makes its temporary copy in a file. */
     vacuumInMemoryBytes: between(MIB, 8 * MIB),
 
     /** The pooled buffers of about 1 MiB for reads and uploads, and those of half that size for streams. */
-    largeBufferCount: between(8, 72),
-    streamBufferCount: between(12, 64),
+    largeBufferCount: between(5, 72),
+    streamBufferCount: between(8, 64),
     /** The pooled buffers for direct I/O. Further stages allocate their own memory, and go through the page cache. */
-    stageBufferCount: between(4, 24),
+    stageBufferCount: between(3, 24),
     /** All staged uploads together. Above it, a new stage is a temporary file. */
     stagedBytes: between(4 * MIB, 32 * MIB),
     /** All large reads together. Above it, reads are small. */
@@ -60,18 +63,25 @@ export function sizesFor(budgetBytes: number) {
     receivedBytes: between(20 * MIB, 128 * MIB),
     /** Each upload to the S3 backend holds one or two parts. */
     s3UploadCount: between(1, 6),
+    /** Each large transfer of a backup can buffer three multipart parts. */
+    backupTransferCount: between(1, 8),
     /** The size of a snowball archive, and how many are held at a time. */
-    archiveBytes: between(8 * MIB, 64 * MIB),
+    archiveBytes: Math.min(64 * MIB, MIB + Math.floor(spareBytes / 6)),
     archiveCount: between(1, 4),
 
     /** The main thread can't keep more than four busy. With none, it hashes everything itself. */
     hashThreadCount: between(0, 4),
     hasReadThread: budgetBytes >= 192 * MIB,
     /** How far the heap may grow beyond its live size before a full collection. */
-    heapGrowthPercent: between(30, 300),
+    heapGrowthPercent: between(20, 200),
+    /** Half of V8's young generation, on the main thread and on each other. */
+    semiSpaceBytes: between(4 * MIB, 16 * MIB),
+    threadSemiSpaceMib: between(1, 4),
     /** Buffers that are no longer used may add up to this before they are collected. */
-    garbageBytes: between(12 * MIB, 128 * MIB),
-    /** Whether there is room for the defaults of V8, such as a young generation of 128 MiB. */
+    garbageBytes: between(6 * MIB, 128 * MIB),
+    /** Whether a node that only stores replicas spends CPU time to keep its heap compact. */
+    isScarce: budgetBytes < 160 * MIB,
+    /** Whether there is room for the defaults of V8 and malloc. */
     isAmple: budgetBytes >= AMPLE_BYTES,
   };
 }

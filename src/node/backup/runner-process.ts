@@ -6,6 +6,7 @@ import type { BackupSetting } from "../../config/backup-setting.ts";
 import { IdleTimeout } from "../../core/async/clock.ts";
 import { abortable, untilAny } from "../../core/async/deadlines.ts";
 import { MIB } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { programModule } from "../../core/program-files.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
@@ -100,7 +101,7 @@ export class RunnerProcess implements Runner {
     const server = await listenOnLoopback(await this.options.handlerFor(token));
     const close = () => server.close().closeAllConnections();
     try {
-      const child = fork(programModule("backup/continuous/main"), {
+      const child = fork(programModule("backup/continuous/main"), [String(memorySizes().budgetBytes)], {
         execArgv: SMALL_HEAP_FLAGS,
         stdio: ["ignore", "ignore", "inherit", "ipc"],
       });
