@@ -19,6 +19,7 @@ import { AccessGuard } from "./restoring/access-guard.ts";
 import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { type ListedObject, ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
+import type { RestoredState } from "./restoring/restored-state.ts";
 import {
   groupedByObject,
   type ListedHistory,
@@ -67,10 +68,7 @@ export interface RestoreOptions {
   readonly onProblem: (problem: string) => void;
 }
 
-export interface RestoreResult {
-  readonly snapshot: string;
-  /** The time of the last change file that was applied to the snapshot, if any was. */
-  readonly changes_until?: string | undefined;
+export interface RestoreResult extends RestoredState {
   /** The number of restored objects, noncurrent versions, delete markers, blobs and access keys. */
   readonly restored: number;
   /** The number of items that the cluster already had. */

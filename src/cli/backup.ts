@@ -5,7 +5,8 @@ import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
 import { openTarget } from "../backup/open-target.ts";
-import { type RestoreResult, restore } from "../backup/restore.ts";
+import { restore } from "../backup/restore.ts";
+import { describeState, notInState } from "../backup/restoring/restored-state.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { parseKeep, targetLabel } from "../config/backup-setting.ts";
@@ -240,10 +241,7 @@ export async function runRestore(
   );
   const { restored, unchanged, newer, expired, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
-    throw new CaskError(
-      "NOT_FOUND",
-      `${result.snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
-    );
+    throw notInState(result, place, options.exact);
   const lines = [
     `${describeState(result)}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
   ];
@@ -301,10 +299,6 @@ function atMsIn({ at }: RestoreCommandOptions): number | undefined {
   if (at === undefined) return undefined;
   // `now` means the newest state, even if this machine's clock is behind the cluster's.
   return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
-}
-
-function describeState({ snapshot, changes_until }: Pick<RestoreResult, "snapshot" | "changes_until">): string {
-  return changes_until ? `${snapshot} with the changes until ${changes_until}` : snapshot;
 }
 
 function notesTo(terminal: Terminal) {

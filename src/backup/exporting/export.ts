@@ -1,10 +1,11 @@
 import { SystemClock } from "../../core/async/clock.ts";
 import { inOrder } from "../../core/async/concurrently.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { hasCode, messageOf } from "../../core/errors.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
-import type { RestoreOptions, RestoreResult } from "../restore.ts";
+import type { RestoreOptions } from "../restore.ts";
+import { notInState, type RestoredState } from "../restoring/restored-state.ts";
 import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
 import { findSnapshot } from "../snapshots/find-snapshot.ts";
 import { weightOfSize } from "../transfer-weight.ts";
@@ -23,7 +24,7 @@ export interface ExportOptions extends Omit<RestoreOptions, "cask" | "replace" |
   readonly onEscaped: (object: string, path: string) => Promise<void>;
 }
 
-export type ExportResult = Pick<RestoreResult, "snapshot" | "changes_until"> & Record<Outcome | "escaped", number>;
+export type ExportResult = RestoredState & Record<Outcome | "escaped", number>;
 
 type Outcome = "restored" | "unchanged" | "problems";
 
@@ -63,10 +64,7 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
       onNote,
     });
     if (place !== undefined && !hasChosen(scratch.lines(), options))
-      throw new CaskError(
-        "NOT_FOUND",
-        `${snapshot} has no ${options.exact ? "object" : "objects that begin with"} ${place}`,
-      );
+      throw notInState({ snapshot, changes_until: changesUntil }, place, options.exact);
     if (!options.onPlanned) await folder.prepare();
     const items = itemsIn(scratch, new ExportPaths(scratch.claim, folder.limits), options);
     const work = async (item: ExportItem) => ({ ...item, outcome: await exportItem(item, folder, source, options) });

@@ -70,6 +70,10 @@ function recoveryOfAll({ nodes, survey }: DashboardSnapshot): string[] {
 function aboutOutage({ survey }: DashboardSnapshot): Notice[] {
   const now = impactOf(survey);
   if (now.uploads && now.lists && now.downloads) return [];
+  const isOnlyReadOnly =
+    now.lists && now.downloads && survey.nodes.every(({ isUp, acceptsBlobs }) => isUp && !acceptsBlobs);
+  if (isOnlyReadOnly)
+    return [{ level: "bad", text: "Right now, uploads fail, because every node is full or read-only." }];
   const text = `Right now, ${describe(now)}. Start the nodes that are down, and check those that are read-only.`;
   return [{ level: "bad", text }];
 }

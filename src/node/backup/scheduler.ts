@@ -42,6 +42,8 @@ export class BackupScheduler {
   /** What this node knows while it is the runner. On a full disk, it is ahead of the record. */
   private own: Progress | undefined;
   private round: Promise<void> | undefined;
+  /** Whether the last attempt to fetch the record from the peers has failed. */
+  private isOutOfTouch = false;
   private nextRoundMs = 0;
   private nextRenewalMs = 0;
   /** The runner's last sign of life in the record, and when this node noticed it. */
@@ -62,6 +64,8 @@ export class BackupScheduler {
   /** Must be called several times in each interval. It never waits for the target. */
   async step(): Promise<void> {
     const { clock } = this.options;
+    // A failed attempt makes the node report itself as cut off, so it is repeated even if it is now another node's turn.
+    if (this.isOutOfTouch) await this.fetchRecord();
     if (!this.isOwnTurn()) return this.stop();
     if (!this.own && !(await this.takeOver())) return;
     if (!this.round && clock.nowMs() >= this.nextRoundMs) {
@@ -121,13 +125,18 @@ export class BackupScheduler {
   /** Returns false if this node may lack the newest record. It could then mistake an unmounted target for a new one. */
   private async takeOver(): Promise<boolean> {
     const { replicator, view, setting, url, log } = this.options;
-    const silent = await replicator.pull("quorum");
-    if (silent.length > 0 || !replicator.isComplete || !this.isOwnTurn()) return false;
+    await this.fetchRecord();
+    if (this.isOutOfTouch || !replicator.isComplete || !this.isOwnTurn()) return false;
     log.info({}, `this node runs the backup to ${this.target}`);
     this.own = this.stored();
     this.nextRoundMs = 0;
     await this.record({ runner: { uuid: view().self, url }, everyMs: setting.everyMs, isFailing: false });
     return true;
+  }
+
+  private async fetchRecord(): Promise<void> {
+    const silent = await this.options.replicator.pull("quorum");
+    this.isOutOfTouch = silent.length > 0;
   }
 
   private async runRound(): Promise<void> {
