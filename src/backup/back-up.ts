@@ -3,12 +3,13 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
+import { findRollback } from "./changes/rollback.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
-import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import { snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
@@ -16,10 +17,7 @@ import type { Target } from "./target.ts";
 
 const LOCK_RETRY_MS = 2_000;
 
-export interface BackupOptions
-  extends SaverOptions,
-    Pick<Header, "rolledBackFrom">,
-    Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
+export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
@@ -83,10 +81,10 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     }
     if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
     const own = clusterWith(volumes, catalog) ?? "";
-    const previousParts = new PreviousPartHashes(
-      target,
-      catalog.findLast(({ cluster, error }) => cluster === own && !error)?.name,
-    );
+    const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
+    const previousParts = new PreviousPartHashes(target, ownSnapshots.at(-1)?.name);
+    const followed = ownSnapshots.findLast(({ position }) => position);
+    const rollback = followed && (await findRollback(cask, target, followed.name));
     const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), previousParts);
     await saver.contents.load();
     let timeMs = clock.wallMs();
@@ -111,7 +109,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       ...(await nextHeader(target, catalog, next)),
       position: (await positionOf(metadata))?.position,
       listedMs,
-      rolledBackFrom: options.rolledBackFrom,
+      rolledBackFrom: isAccepted ? undefined : rollback,
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);

@@ -1,7 +1,6 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
-import type { Vector } from "../peer/replication-protocol.ts";
 import type { ClusterState } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
@@ -27,10 +26,4 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   return { clock, volumes };
-}
-
-/** Whether the cluster still has all changes of an earlier listing. Rejects with DONT_KNOW if too few nodes respond. */
-export async function hasPosition(cask: Cask, position: Vector): Promise<boolean> {
-  const path = `${pathTo("backup-state")}?position=${encodeURIComponent(JSON.stringify(position))}`;
-  return (await cask.requests.json<ClusterState>(path)).has_position === true;
 }

@@ -143,24 +143,30 @@ describe("a round", () => {
     await assertEqualsFreshSnapshot(site, target);
   });
 
-  test("follows disks that were put back from a copy, but keeps and names the lost state until that is accepted", async () => {
-    const { site, target, clients, runner, round, saved } = await setUp();
-    const copy = site.first.run?.copyOfDirectory();
-    await clients.put("docs", "undone").then(round);
-    site.cluster.kill(site.first, "for the copy", 0);
-    site.first.disk.metastore = copy;
-    await site.heal().then(round);
-    await assertEqualsFreshSnapshot(site, target);
+  test.each(["a round", "a manual backup"])(
+    "keeps and names the state that a rollback of the disks has lost, if %s comes first",
+    async (first) => {
+      const { site, target, clients, runner, round, saved } = await setUp();
+      const copy = site.first.run?.copyOfDirectory();
+      await clients.put("docs", "undone").then(round);
+      site.cluster.kill(site.first, "for the copy", 0);
+      site.first.disk.metastore = copy;
+      await site.heal();
+      if (first === "a manual backup") await runner.backUp();
+      await round();
+      await assertEqualsFreshSnapshot(site, target);
 
-    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(round);
-    const [advice = "?", wanted, time = ""] = /--snapshot (\S+) --at (\S+Z)/.exec((await round()).problem ?? "") ?? [];
-    expect((await saved({ wanted, atMs: Date.parse(time) })).has("docs/undone")).toBe(true);
-    const onNote = jest.fn();
-    await saved({ onNote });
-    expect(onNote).toHaveBeenCalledWith(expect.stringContaining(advice));
-    await runner.backUp({ acceptsLoss: true });
-    expect((await round()).problem).toBeNull();
-  });
+      for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(round);
+      const [advice = "?", wanted, time = ""] =
+        /--snapshot (\S+) --at (\S+Z)/.exec((await round()).problem ?? "") ?? [];
+      expect((await saved({ wanted, atMs: Date.parse(time) })).has("docs/undone")).toBe(true);
+      const onNote = jest.fn();
+      await saved({ onNote });
+      expect(onNote).toHaveBeenCalledWith(expect.stringContaining(advice));
+      await runner.backUp({ acceptsLoss: true });
+      expect((await round()).problem).toBeNull();
+    },
+  );
 
   test("builds neither on a chain that has lost a file, nor after a restart on a damaged snapshot", async () => {
     const { site, target, clients, newProcess, round, paths } = await setUp();
@@ -233,11 +239,17 @@ describe("a restore", () => {
   });
 
   test("has what was saved while a manual snapshot was still being written", async () => {
-    const { clients, newProcess, round, saved } = await setUp();
+    const { clients, runner, newProcess, round, saved } = await setUp();
     const manual = newProcess();
     interrupt(manual, "before put snapshots", () => clients.put("docs", "a").then(round));
     await manual.backUp();
     expect((await saved()).has("docs/a")).toBe(true);
+
+    runner.isDataUnreadable = true;
+    await clients.put("docs", "a");
+    await clients.setBucketTag("red").then(round);
+    expect((await saved()).has("docs/a")).toBe(true);
+    expect((await saved()).get("tags of docs")).toBe("red");
   });
 
   test("asks for --at after many small deletions", async () => {

@@ -1,26 +1,18 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
-import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
-import {
-  asPartial,
-  type ChangeFile,
-  changeMs,
-  changeName,
-  listChanges,
-  verifyChanges,
-  writeChanges,
-} from "../changes/change-file.ts";
-import { hasPosition } from "../cluster-info.ts";
+import { asPartial, type ChangeFile, changeMs, changeName, listChanges, writeChanges } from "../changes/change-file.ts";
+import { findRollback } from "../changes/rollback.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
-import { type Header, readSnapshot } from "../snapshot.ts";
+import { readSnapshot } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 
@@ -44,17 +36,6 @@ export interface SavedChanges {
   readonly hasVersions: boolean;
   /** When the changes were listed, if a file was written. */
   readonly listedMs?: number;
-}
-
-/** The cluster lacks changes that the backup has, as after its disks were put back from a copy. */
-export class RolledBack extends CaskError {
-  /** The last state from before that. */
-  readonly from: NonNullable<Header["rolledBackFrom"]>;
-
-  constructor(snapshot: string, timeMs: number) {
-    super("CURSOR_EXPIRED", "the backup has changes that the cluster lacks, so it needs a new snapshot");
-    this.from = { snapshot, time: new Date(timeMs).toISOString() };
-  }
 }
 
 /** What this writer's last complete file has. */
@@ -109,18 +90,14 @@ export class ChangeWriter {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
       this.head = undefined;
     }
-    await this.assertNotRolledBack(context);
+    if (await findRollback(context.cask, context.target, this.snapshot.name)) {
+      throw new CaskError(
+        "CURSOR_EXPIRED",
+        "the backup has changes that the cluster lacks, so it needs a new snapshot",
+      );
+    }
     await this.verifySnapshot(context.target);
     return probeSince(context.cask, this.snapshotPosition);
-  }
-
-  /** An older state of the cluster must not quietly supersede a newer one in the backup. */
-  private async assertNotRolledBack({ cask, target }: RoundContext): Promise<void> {
-    const { snapshot } = this;
-    const newest = (await listChanges(target, snapshot.name)).at(-1);
-    const header = newest && (await verifyChanges(target, newest).catch(ignoring("CORRUPT")));
-    if (await hasPosition(cask, header?.position ?? this.snapshotPosition)) return;
-    throw new RolledBack(snapshot.name, newest ? changeMs(newest) : stateMsOf(snapshot));
   }
 
   /** Reads the snapshot once, because no change file can be restored without it. */

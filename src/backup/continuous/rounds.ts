@@ -9,7 +9,7 @@ import { backUp } from "../back-up.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
 import { MIN_AGE_MS, removeOld } from "../keep.ts";
-import { FORMAT_MARKER, type Header, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
+import { FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
 import {
   type CatalogEntry,
   clusterWith,
@@ -18,7 +18,7 @@ import {
   readCatalog,
 } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
-import { ChangeWriter, RolledBack, type RoundContext } from "./change-writer.ts";
+import { ChangeWriter, type RoundContext } from "./change-writer.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -60,7 +60,7 @@ type CatchUp =
   /** All but some unreadable objects are saved. */
   | { readonly state: "incomplete"; readonly problem: string }
   /** No changes can be saved without a new snapshot. */
-  | ({ readonly state: "blocked"; readonly problem: string } & Pick<Header, "rolledBackFrom">);
+  | { readonly state: "blocked"; readonly problem: string };
 
 /** The rounds of a continuous backup. Each saves the changes, and makes a snapshot or prunes if that is due. */
 export class Rounds {
@@ -108,7 +108,7 @@ export class Rounds {
       catchUp = await this.catchUp(round, inventory);
       const hasNewSnapshot =
         catchUp.state === "blocked"
-          ? await this.unblock(round, inventory, catchUp.rolledBackFrom)
+          ? await this.unblock(round, inventory)
           : await this.renewSnapshotIfDue(round, inventory, catchUp);
       if (hasNewSnapshot) {
         startedMs = round.clock.wallMs();
@@ -180,19 +180,14 @@ export class Rounds {
       return { state: "incomplete", problem: `${formatCount(lacking, "object")} could not be read. ${advice}` };
     } catch (error) {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
-      const rolledBackFrom = error instanceof RolledBack ? error.from : undefined;
-      return { state: "blocked", problem: `${error.message}, which follows within an hour`, rolledBackFrom };
+      return { state: "blocked", problem: `${error.message}, which follows within an hour` };
     }
   }
 
   /** Makes the snapshot without which the backup can't go on. Returns false if that was needed within the last hour too. */
-  private async unblock(
-    round: Round,
-    { writer }: Inventory,
-    rolledBackFrom: Header["rolledBackFrom"],
-  ): Promise<boolean> {
+  private async unblock(round: Round, { writer }: Inventory): Promise<boolean> {
     if (writer && !this.forcedSnapshots.isDue(round.clock)) return false;
-    await this.makeSnapshot(round, rolledBackFrom);
+    await this.makeSnapshot(round);
     if (writer) this.forcedSnapshots.postpone(round.clock, HOUR_MS);
     return true;
   }
@@ -216,12 +211,11 @@ export class Rounds {
     }
   }
 
-  private async makeSnapshot(round: Round, rolledBackFrom?: Header["rolledBackFrom"]): Promise<void> {
+  private async makeSnapshot(round: Round): Promise<void> {
     const { target, endpoint } = this.options.setting;
     const { snapshot, files, sentBytes } = await backUp({
       ...round,
       label: targetLabel(target, endpoint),
-      rolledBackFrom,
     });
     round.onNote(
       `made the snapshot ${snapshot} with ${formatCount(files, "object")}, and sent ${formatBytes(sentBytes)}`,

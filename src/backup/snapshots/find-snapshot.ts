@@ -113,7 +113,8 @@ function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readon
   // If the earlier snapshot has the later time, a clock was wrong, and the times of its files mean nothing here.
   if (!followed || followed.error || stateMsOf(followed) > stateMsOf(chosen)) return chosen.changes;
   const ahead = followed.changes.filter((file) => changeMs(file) > stateMsOf(chosen));
-  return ahead.some(isComplete) ? ahead : chosen.changes;
+  if (!ahead.some(isComplete)) return chosen.changes;
+  return [...ahead, ...chosen.changes].sort((a, b) => changeMs(a) - changeMs(b));
 }
 
 async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
