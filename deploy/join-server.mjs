@@ -1,6 +1,6 @@
 // The last step of the build: joins the modules of `cask server` into one file, which starts faster than hundreds do.
 // Without this step, the server does the same. Packages, threads and assets stay where they are.
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { build } from "esbuild";
 
 await build({
@@ -19,12 +19,6 @@ await build({
   lineLimit: 200,
   logOverride: { "empty-import-meta": "error" },
 });
-// esbuild escapes nothing in tagged templates and regular expressions. One such character doubles the source in memory.
-const escaped = (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`;
-writeFileSync(
-  "dist/cli/server.cjs",
-  readFileSync("dist/cli/server.cjs", "utf8").replaceAll(/[\u0080-\uffff]/g, escaped),
-);
 rmSync("dist/cli/server.js.map");
 writeFileSync(
   "dist/cli/server.js",

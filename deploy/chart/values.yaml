@@ -60,8 +60,8 @@ podSecurityContext: {}
 securityContext: {}
 serviceAccountName: ""
 
-# By default, a pod requests 128Mi, 128Mi for each disk, and 128Mi for a continuous backup, and has no limit.
-# cask fits itself to a limit, such as { limits: { memory: 256Mi } }. Take it from the table in docs/performance.md.
+# cask fits itself to a memory limit. Take it from the sizing table in docs/performance.md: for one disk, for example,
+# { requests: { memory: 256Mi }, limits: { memory: 256Mi } }. Add 128Mi for each further disk, and for a continuous backup.
 resources: {}
 nodeSelector: {}
 tolerations: []

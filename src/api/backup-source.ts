@@ -12,6 +12,9 @@ import { clusterState, noteState, sendContent, sendListing } from "./operators/b
 import { lostLines } from "./operators/lost-objects.ts";
 import { fields } from "./operators/operation.ts";
 
+/** The backup limits its own transfers. With a slow target, it would otherwise keep clients waiting for memory. */
+const INTERNAL = { isInternal: true };
+
 /**
  * Answers the node's own backup process, which presents `token`. The main port would not do: it may have no credentials
  * for operators, or a certificate for another name. No route here changes an object.
@@ -25,7 +28,7 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
     next();
   });
   app.get(expressPath("backup"), (req, res) => sendListing(operators, req, res));
-  app.get(expressPath("backup-content"), (req, res) => sendContent(operators, req, res));
+  app.get(expressPath("backup-content"), (req, res) => sendContent(operators, req, res, INTERNAL));
   app.get(expressPath("backup-state"), async (req, res) => {
     sendJson(res, 200, await clusterState(operators, req.query));
   });
@@ -33,7 +36,7 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
     sendJson(res, 200, await noteState(operators, await fields(operators, req), req.query));
   });
   app.get(expressPath("files-lost"), (_req, res) => sendLines(res, lostLines(operators, closeSignal(res))));
-  app.get(expressPath("file"), (req, res) => getBlob(blobs, req, res, parseKey(req.params["key"] as string)));
+  app.get(expressPath("file"), (req, res) => getBlob(blobs, req, res, parseKey(req.params["key"] as string), INTERNAL));
   app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {
     sendError(req, res, error, operators);
   });

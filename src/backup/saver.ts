@@ -20,8 +20,6 @@ import { resumed } from "./streams/resumed.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
 const OBJECTS_CONCURRENCY = 32;
-/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
-const BLOBS_CONCURRENCY = 8;
 /** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
 
@@ -74,7 +72,8 @@ export class Saver {
       this.totals.add(saved);
       yield saved;
     }
-    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
+    // The sizes of standalone blobs are not known in advance, so each counts as a large transfer.
+    for await (const key of inOrder(blobs.keys(), memorySizes().backupTransferCount, (each) => this.saveBlob(each))) {
       this.options.signal?.throwIfAborted();
       if (key === null) continue;
       this.totals.add({ blob: hexOf(key) });

@@ -8,6 +8,9 @@ import { runFrugally } from "../core/memory/frugal-runtime.ts";
 import { letYoungGenerationGrow, letYoungGenerationGrowTo } from "../core/memory/young-generation.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
 
+/** The need is an estimate, so a smaller shortage causes no warning. */
+const TOLERANCE_BYTES = 2 ** 20;
+
 /** The warning is repeated when the need has grown by this factor. */
 const WARN_AGAIN_FACTOR = 1.1;
 
@@ -52,7 +55,7 @@ function hasFlag(name: string): boolean {
 /** Returns a function that warns if the budget is too small for so many replicas. */
 export function budgetCheck(log: Logger, sizes = memorySizes()): (replicaCount: number) => void {
   const { budgetBytes } = sizes;
-  let warnAboveBytes = budgetBytes;
+  let warnAboveBytes = budgetBytes + TOLERANCE_BYTES;
   return (replicaCount) => {
     const needed = neededBytes(replicaCount);
     if (needed <= warnAboveBytes) return;

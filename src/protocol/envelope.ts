@@ -6,7 +6,7 @@
 import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError } from "../core/errors.ts";
-import { assertRoomFor } from "../core/memory/usage.ts";
+import { assertRoomFor } from "../core/memory/container.ts";
 import { programModule } from "../core/program-files.ts";
 import type { Random } from "../core/random.ts";
 import { Thread } from "../core/threads/thread.ts";

@@ -152,7 +152,8 @@ export class AntiEntropy {
       rate: this.scrubRate,
       foreground,
       intervalMs: settings.CASK_AAE_INTERVAL,
-      mayRest: !settings.isScrubConfigured,
+      // Nodes of Go Cask compare no digests, so only the scrub finds the replicas that they lack.
+      mayRest: () => !settings.isScrubConfigured && !this.options.cluster.view().nodes.some(({ peer }) => peer.isGo),
       audit: (signal) => backend.load(signal),
       onVerified: (key) => this.askGoNodes(key),
     });

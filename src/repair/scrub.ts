@@ -58,8 +58,8 @@ export interface ScrubOptions extends Services {
   readonly foreground: Pick<ForegroundLoad, "yieldToAll">;
   /** Time between two replicas (CASK_AAE_INTERVAL). */
   readonly intervalMs: number;
-  /** False if the operator has chosen the pace of the scrub. */
-  readonly mayRest: boolean;
+  /** False if the operator has chosen the pace of the scrub, or while other work relies on `onVerified`. */
+  readonly mayRest: () => boolean;
   readonly load: () => Promise<ScrubCheckpoint | null>;
   readonly save: (place: ScrubCheckpoint) => Promise<void>;
   /** Compares the inventory with the disk: reading known files does not reveal missing ones. */
@@ -138,7 +138,7 @@ export class Scrub {
 
   private restLeftMs(): number {
     const { clock, mayRest } = this.options;
-    if (!mayRest || !this.place?.rest) return 0;
+    if (!this.place?.rest || !mayRest()) return 0;
     const leftMs = this.place.rest.untilMs - clock.wallMs();
     return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }
@@ -215,7 +215,8 @@ export class Scrub {
     this.unreadableBefore = this.unreadable;
     this.unreadable = new Set();
     this.lastPassSeconds = Math.max(0, clock.wallMs() - place.passBegunMs) / 1_000;
-    const rest = this.restAfter(place);
+    // Replicas that could not be read must not wait a month for their next attempt.
+    const rest = this.unreadableBefore.size > 0 ? undefined : this.restAfter(place);
     this.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: place.passes + 1, rest };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();

@@ -63,7 +63,7 @@ function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
     count: () => COUNT,
     rate: { take: async () => undefined },
     foreground: { yieldToAll: async () => undefined },
-    mayRest: false,
+    mayRest: () => false,
     intervalMs: 0,
     load: async () => place.kept,
     save: async (kept) => {

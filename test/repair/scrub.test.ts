@@ -51,7 +51,7 @@ async function setUp(count = 10) {
       rate: { take: async () => undefined },
       foreground: new ForegroundLoad(clock),
       intervalMs: 0,
-      mayRest: true,
+      mayRest: () => true,
       load: async () => disk.place,
       save: async (place: ScrubCheckpoint) => {
         disk.place = place;
@@ -387,8 +387,16 @@ describe("the rest of a large store", () => {
   );
 
   test("is left out if the operator has configured the scrub", async () => {
-    const { hoursUntilNextRead } = await afterPass(1e12, HOUR_MS, { mayRest: false });
+    const { hoursUntilNextRead } = await afterPass(1e12, HOUR_MS, { mayRest: () => false });
     expect(await hoursUntilNextRead()).toBe(0);
+  });
+
+  test("is left out after a pass that could not read a replica", async () => {
+    const { scrub, clock, disk, backend, keys } = await setUp();
+    disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
+    backend.faults.set(keys[0]!, "unopenable");
+    await pass(scrub());
+    expect(disk.place).toMatchObject({ passes: 1, rest: undefined });
   });
 
   test("ends if it was planned by a clock that was far ahead", async () => {

@@ -168,9 +168,6 @@ spec:
           {{- end }}
           {{- with .Values.resources }}
           resources: {{ toJson . }}
-          {{- else }}
-          {{- /* The sizing table in docs/performance.md. */}}
-          resources: { requests: { memory: {{ add 128 (mul 128 (.Values.disks | default 1)) (ternary 128 0 (hasKey $env "CASK_BACKUP")) }}Mi } }
           {{- end }}
           # The service sends requests for a moment after the pod is told to stop.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }

@@ -38,9 +38,20 @@ async function deleteBlob(context: BlobContext, req: Request, res: Response): Pr
 }
 
 /** Answers GET and HEAD for a blob. */
-export function getBlob(context: BlobContext, req: IncomingMessage, res: ServerResponse, key: Key): Promise<void> {
+export function getBlob(
+  context: BlobContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  key: Key,
+  { isInternal = false } = {},
+): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
-  return serveBlob(req, res, { key, content: publicContent(context, key, isRange), stallMs: context.writeTimeoutMs });
+  return serveBlob(req, res, {
+    key,
+    content: publicContent(context, key, isRange),
+    isInternal,
+    stallMs: context.writeTimeoutMs,
+  });
 }
 
 /** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */

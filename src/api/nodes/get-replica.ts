@@ -24,7 +24,7 @@ export async function getLocal(
   const content = localContent(context, key, (name) => void res.setHeader(name, "true"));
   const stallMs = context.writeTimeoutMs;
   const acceptsFrames = req.method === "GET" && req.headers.accept?.includes(FRAMES_TYPE);
-  if (!acceptsFrames) return serveBlob(req, res, { key, content, stallMs, headers, isForPeer: true });
+  if (!acceptsFrames) return serveBlob(req, res, { key, content, stallMs, headers, isInternal: true });
 
   const { opened, range } = await openRequested(content, req.headers.range, closeSignal(res));
   const { sizeBytes } = opened;

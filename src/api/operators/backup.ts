@@ -94,7 +94,12 @@ async function* withFinalLine(
  * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to an object. HEAD returns
  * their hash. Both sizes are in the metadata listing.
  */
-export async function sendContent(context: OperatorContext, req: Request, res: Response): Promise<void> {
+export async function sendContent(
+  context: OperatorContext,
+  req: Request,
+  res: Response,
+  { isInternal = false } = {},
+): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   const sizeBytes = sizeIn(req, "size");
   const blobBytes = sizeIn(req, "blob");
@@ -109,7 +114,7 @@ export async function sendContent(context: OperatorContext, req: Request, res: R
   }
   const content = new ObjectContent(context.get, { sizeBytes, parts: [{ key, sizeBytes, blobBytes }] });
   const headers = { "content-type": "application/octet-stream", etag: `"${key}"` };
-  await serveContent(req, res, { content, headers, stallMs: context.writeTimeoutMs });
+  await serveContent(req, res, { content, headers, isInternal, stallMs: context.writeTimeoutMs });
 }
 
 function sizeIn({ query }: Request, name: string): number {

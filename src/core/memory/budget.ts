@@ -61,12 +61,11 @@ export function sizesFor(budgetBytes: number) {
     collectedBlockBytes: between(2 * MIB, 16 * MIB),
     /** All request bodies that are read as a whole. Above it, the slowest requests are canceled. */
     receivedBytes: between(20 * MIB, 128 * MIB),
-    /** Each upload to the S3 backend holds one or two parts. */
+    /** Each large upload to the S3 backend holds one or two parts. */
     s3UploadCount: between(1, 6),
     /** Each large transfer of a backup can buffer three multipart parts. */
     backupTransferCount: between(1, 8),
-    /** The size of a snowball archive, and how many are held at a time. */
-    archiveBytes: Math.min(64 * MIB, MIB + Math.floor(spareBytes / 6)),
+    /** The snowball archives that are held at a time. */
     archiveCount: between(1, 4),
 
     /** The main thread can't keep more than four busy. With none, it hashes everything itself. */

@@ -2,7 +2,8 @@ import { type Clock, SystemClock } from "../async/clock.ts";
 import { WAIT_MAX_MS } from "../async/request-limit.ts";
 import { CaskError } from "../errors.ts";
 import { KIB, MIB } from "../limits.ts";
-import { type MemorySizes, memorySizes } from "./budget.ts";
+import { type MemorySizes, memorySizes, PROGRAM_BYTES } from "./budget.ts";
+import { containerRoomBytes } from "./container.ts";
 import { usedBytes } from "./usage.ts";
 
 /** A smaller transfer holds no more memory while it runs than while it waits, so it never waits. */
@@ -17,6 +18,12 @@ export const WAITING_PER_PLACE_COUNT = 32;
 /** By this time, the buffers of a transfer are part of the measured memory. */
 export const MEASURED_AFTER_MS = 500;
 
+/** A transfer that lasts this long has a slow client, and gives up its place unless the whole container is short of memory. */
+export const SLOW_AFTER_MS = 5_000;
+
+/** A waiting download holds only its request, so more of them may wait. */
+const WAITING_DOWNLOADS_MIN_COUNT = 1_024;
+
 export function isLargeTransfer(sizeBytes: number | undefined): boolean {
   return sizeBytes === undefined || sizeBytes >= LARGE_MIN_BYTES;
 }
@@ -27,6 +34,7 @@ export type EndTransfer = () => void;
 export interface TransfersOptions {
   readonly sizes: () => Pick<MemorySizes, "budgetBytes" | "transferCount">;
   readonly usedBytes: () => number;
+  readonly containerRoomBytes: () => number;
   readonly clock: Clock;
 }
 
@@ -64,8 +72,9 @@ export class Transfers {
   }
 
   /** Rejects with OVERLOADED if the transfer can't begin in time. */
-  wait(): Promise<EndTransfer> {
-    const maxCount = WAITING_PER_PLACE_COUNT * this.options.sizes().transferCount;
+  wait({ isDownload = false } = {}): Promise<EndTransfer> {
+    const forUploads = WAITING_PER_PLACE_COUNT * this.options.sizes().transferCount;
+    const maxCount = isDownload ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
     if (this.waiting.length >= maxCount) return Promise.reject(outOfMemory());
     const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs: this.options.clock.nowMs() + WAIT_MAX_MS };
     this.waiting.push(waiting);
@@ -95,10 +104,15 @@ export class Transfers {
 
   private freePlaces(): void {
     const { sizes, clock } = this.options;
-    let freeBytes = sizes().budgetBytes - this.options.usedBytes();
+    const freeInBudget = sizes().budgetBytes - this.options.usedBytes();
+    // A transfer may last, so the whole program must keep its room.
+    const freeInContainer = this.options.containerRoomBytes() - PROGRAM_BYTES / 2;
+    let neededBytes = 0;
     for (const transfer of this.running) {
-      freeBytes -= TRANSFER_BYTES;
-      if (freeBytes < 0 || clock.nowMs() - transfer.begunMs < MEASURED_AFTER_MS) return;
+      const ageMs = clock.nowMs() - transfer.begunMs;
+      const freeBytes = ageMs >= SLOW_AFTER_MS ? Math.max(freeInBudget, freeInContainer) : freeInBudget;
+      neededBytes += TRANSFER_BYTES;
+      if (neededBytes > freeBytes || ageMs < MEASURED_AFTER_MS) return;
       this.running.delete(transfer);
     }
   }
@@ -115,6 +129,7 @@ function outOfMemory(): CaskError {
 export const TRANSFERS = new Transfers({
   sizes: memorySizes,
   usedBytes,
+  containerRoomBytes,
   clock: new SystemClock(),
 });
 

@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
-import { CaskError } from "../errors.ts";
 import { KIB } from "../limits.ts";
-import { memorySizes, PROGRAM_BYTES } from "./budget.ts";
+import { PROGRAM_BYTES } from "./budget.ts";
 
 /**
  * How much of its budget this process uses. The resident size would hide a shortage, because Linux then drops the pages
@@ -14,13 +13,4 @@ export function usedBytes(): number {
   } catch (_notLinux) {
     return process.memoryUsage.rss();
   }
-}
-
-/** Throws OVERLOADED unless `what` can take so many bytes for a moment, in which half of the program may be paged out. */
-export function assertRoomFor(what: string, bytes: number): void {
-  if (usedBytes() + bytes <= memorySizes().budgetBytes + PROGRAM_BYTES / 2) return;
-  throw new CaskError(
-    "OVERLOADED",
-    `this node has too little free memory for ${what}: give it more (CASK_MEMORY), or restart it`,
-  );
 }

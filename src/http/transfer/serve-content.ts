@@ -28,8 +28,8 @@ export interface ServeOptions {
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
-  /** Other nodes don't wait for memory, as clients do. */
-  readonly isForPeer?: boolean;
+  /** Other nodes and the node's own backup neither wait for memory nor take the places of clients. */
+  readonly isInternal?: boolean;
 }
 
 export const BLOB_HEADERS = {
@@ -63,11 +63,7 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
   const signal = closeSignal(res);
   const isUnchanged = !isPlain(req) && !needsContent(req.headers, validatorsIn(options.headers), options.nowMs);
   const hasBody = !isUnchanged && req.method !== "HEAD";
-  if (hasBody && !options.isForPeer && isLargeTransfer(content.sizeBytes)) {
-    const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
-    if (res.closed) return end();
-    res.once("close", end);
-  }
+  const needsMemory = (sizeBytes: number | undefined) => !options.isInternal && isLargeTransfer(sizeBytes);
   const ranged = req.method === "GET" && req.headers.range !== undefined && rangeApplies(req, options.headers);
   if (!hasBody || ranged) {
     const size = await content.size(signal); // rejects if it is absent
@@ -76,13 +72,23 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
     const range = rangeOrExplain(req, res, size);
     if (range) {
       const length = range.end - range.start + 1;
+      if (needsMemory(length) && !(await beginTransfer(res))) return;
       // Unlike a range, the whole content can be verified by its hash while it is sent.
       const opened = await (length === size ? content.open(signal) : content.openRange(size, range, signal));
       const headers = { ...withLength(options, length), "content-range": `bytes ${range.start}-${range.end}/${size}` };
       return send(res, { opened, status: 206, headers, stallMs });
     }
   }
+  if (needsMemory(content.sizeBytes) && !(await beginTransfer(res))) return;
   return sendWhole(res, await content.open(signal), options);
+}
+
+/** Waits for the memory of a large download, which lasts until the response closes. Returns false if the client has left. */
+async function beginTransfer(res: ServerResponse): Promise<boolean> {
+  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait({ isDownload: true }));
+  if (res.closed) end();
+  else res.once("close", end);
+  return !res.closed;
 }
 
 /** True for an unconditional GET for the whole content. */

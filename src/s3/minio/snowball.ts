@@ -7,7 +7,9 @@ import { gunzip } from "node:zlib";
 import { putAs } from "../../access/add-only.ts";
 import { verdictOf } from "../../access/caller.ts";
 import { messageOf, systemCode } from "../../core/errors.ts";
+import { MIB } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
+import { assertRoomFor } from "../../core/memory/container.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import { copiesOf } from "../../replica/opened.ts";
 import { auditItem } from "../../serving/audit/audit.ts";
@@ -21,6 +23,7 @@ import { lockIn } from "../versions/object-lock.ts";
 import { isSnowball } from "./extensions.ts";
 import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
 
+const ARCHIVE_MAX_BYTES = 64 * MIB;
 const STEP_COUNT = 8;
 
 const OPTION = "x-amz-meta-minio-snowball-";
@@ -57,12 +60,13 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
 
 async function receive(exchange: S3Exchange) {
   const body = bodyOfExchange(exchange, null);
-  if ((body.sizeBytes ?? 0) > memorySizes().archiveBytes) throw tooLarge();
+  if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
+  assertRoomForArchive(body.sizeBytes ?? 0);
   const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
   for await (const chunk of copiesOf("whole" in body ? [await body.whole()] : body.chunks)) {
     sizeBytes += chunk.length;
-    if (sizeBytes > memorySizes().archiveBytes) throw tooLarge();
+    if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
     chunks.push(chunk);
   }
   return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
@@ -72,17 +76,22 @@ async function decompressed(bytes: Buffer): Promise<Buffer> {
   const start = bytes.toString("hex", 0, 6);
   if (OTHER_COMPRESSION.test(start)) throw notImplemented("this compression of a snowball archive: use gzip, or none");
   if (!start.startsWith("1f8b")) return bytes;
-  return promisify(gunzip)(bytes, { maxOutputLength: memorySizes().archiveBytes }).catch((error: unknown) => {
+  // The last four bytes of gzip give the uncompressed size.
+  assertRoomForArchive(bytes.length < 4 ? 0 : Math.min(ARCHIVE_MAX_BYTES, bytes.readUInt32LE(bytes.length - 4)));
+  return promisify(gunzip)(bytes, { maxOutputLength: ARCHIVE_MAX_BYTES }).catch((error: unknown) => {
     throw error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE"
       ? tooLarge()
       : invalidArchive(messageOf(error));
   });
 }
 
+/** An archive is in memory twice while its chunks are joined. */
+function assertRoomForArchive(sizeBytes: number): void {
+  assertRoomFor("a snowball archive of this size", 2 * sizeBytes);
+}
+
 function tooLarge(): S3Error {
-  return notImplemented(
-    `snowball archives of more than ${memorySizes().archiveBytes} bytes: send several smaller ones`,
-  );
+  return notImplemented(`snowball archives of more than ${ARCHIVE_MAX_BYTES} bytes: send several smaller ones`);
 }
 
 /** Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. */

@@ -8,11 +8,13 @@ import {
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { Semaphore } from "../../core/async/semaphore.ts";
-import { CONNECTIONS_MAX_COUNT, MIB, S3_COMPLETE_MS } from "../../core/limits.ts";
+import { CONNECTIONS_MAX_COUNT, MIB, S3_COMPLETE_MS, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import type { S3Connection } from "./client.ts";
 import { hasStatus } from "./errors.ts";
 import { PUT_TAG, type S3Objects } from "./objects.ts";
+
+const UPLOADS_MAX_COUNT = 6;
 
 /** Concurrent parts per blob. */
 const S3_PARTS_CONCURRENCY = 2;
@@ -32,8 +34,9 @@ export interface UploadSource {
 export class S3Uploads {
   private readonly connection: S3Connection;
   private readonly objects: S3Objects;
-  /** Limits concurrent uploads, because each holds one or two parts in memory. */
-  private readonly gate = new Semaphore("uploads to S3", memorySizes().s3UploadCount, CONNECTIONS_MAX_COUNT);
+  /** Large uploads hold one or two parts in memory each, so a small budget allows fewer of them. */
+  private readonly largeGate = new Semaphore("uploads to S3", memorySizes().s3UploadCount, CONNECTIONS_MAX_COUNT);
+  private readonly gate = new Semaphore("uploads to S3", UPLOADS_MAX_COUNT, CONNECTIONS_MAX_COUNT);
 
   constructor(connection: S3Connection, objects: S3Objects) {
     this.connection = connection;
@@ -45,6 +48,11 @@ export class S3Uploads {
    * request may still take effect. Requests for parts can't, once the upload has ended.
    */
   put(name: string, source: UploadSource, putTag: string, onDoubt?: () => void): Promise<void> {
+    const upload = () => this.upload(name, source, putTag, onDoubt);
+    return source.sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.largeGate.run(upload) : upload();
+  }
+
+  private upload(name: string, source: UploadSource, putTag: string, onDoubt?: () => void): Promise<void> {
     return this.gate.run(async () => {
       if (source.sizeBytes <= S3_PART_BYTES) {
         await this.objects.put(name, await whole(source), putTag, onDoubt ? { onDoubt } : {});

@@ -68,14 +68,6 @@ const ALL = {
     expect(config.CASK_NEIGHBORS).toHaveLength(nodes === 1 ? 0 : 1);
   });
 
-  test.each([
-    [{}, "{ requests: { memory: 256Mi } }"],
-    [{ disks: 4, backup: { target: "s3://backups/cask", continuous: true } }, "{ requests: { memory: 768Mi } }"],
-    [{ resources: { limits: { memory: "200Mi" } } }, '{"limits":{"memory":"200Mi"}}'],
-  ])("requests memory by the sizing table, unless resources are given (%#)", (values, resources) => {
-    expect(helm("template store", values)).toContain(`resources: ${resources}`);
-  });
-
   test("gives a pod with several disks a volume for each, and its zone", () => {
     const text = helm("template cask", { nodes: 3, disks: 2 });
     for (const part of ['[server, "/disk{1...2}"]', "mountPath: /disk2", "metadata: { name: data2 }", "CASK_ZONE"])
