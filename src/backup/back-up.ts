@@ -83,8 +83,6 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const own = clusterWith(volumes, catalog) ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
     const previousParts = new PreviousPartHashes(target, ownSnapshots.at(-1)?.name);
-    const followed = ownSnapshots.findLast(({ position }) => position);
-    const rollback = followed && (await findRollback(cask, target, followed.name));
     const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), previousParts);
     await saver.contents.load();
     let timeMs = clock.wallMs();
@@ -95,13 +93,16 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       unverified = reason;
     });
     const { count: lost } = await lists.lost();
-    const listedMs = clock.wallMs();
-    const metadata = await lists.metadata();
-    const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isAccepted = options.acceptsLoss === true && unverified === undefined;
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
     }
+    const lastWithPosition = ownSnapshots.findLast(({ position }) => position);
+    const rolledBackFrom =
+      lastWithPosition && !isAccepted ? await findRollback(cask, target, lastWithPosition) : undefined;
+    const listedMs = clock.wallMs();
+    const metadata = await lists.metadata();
+    const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
     const next = { lines, totals: saver.totals, timeMs, volumes, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
@@ -109,7 +110,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       ...(await nextHeader(target, catalog, next)),
       position: (await positionOf(metadata))?.position,
       listedMs,
-      rolledBackFrom: isAccepted ? undefined : rollback,
+      rolledBackFrom,
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);

@@ -3,6 +3,7 @@ import { inOrder } from "../core/async/concurrently.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import type { ObjectPart } from "../metadata/object-version.ts";
 import { kindOfSize } from "../metadata/store/codec.ts";
@@ -20,6 +21,8 @@ import { resumed } from "./streams/resumed.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
 const OBJECTS_CONCURRENCY = 32;
+/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
+const BLOBS_CONCURRENCY = 8;
 /** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
 
@@ -72,8 +75,7 @@ export class Saver {
       this.totals.add(saved);
       yield saved;
     }
-    // The sizes of standalone blobs are not known in advance, so each counts as a large transfer.
-    for await (const key of inOrder(blobs.keys(), memorySizes().backupTransferCount, (each) => this.saveBlob(each))) {
+    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
       this.options.signal?.throwIfAborted();
       if (key === null) continue;
       this.totals.add({ blob: hexOf(key) });
@@ -183,12 +185,17 @@ export class Saver {
   }
 
   /** Returns null for blobs that belong to objects which were replaced or deleted. */
-  private async saveBlob(key: Key): Promise<Key | null> {
+  private async saveBlob(key: Key, mayBeLarge = false): Promise<Key | null> {
     if (this.contents.has(hexOf(key))) return key;
     try {
       const response = await this.options.cask.fetch(key);
       if (!response) return null;
       const sizeBytes = Number(response.headers.get("content-length") ?? 0);
+      if (sizeBytes > WHOLE_BLOB_MAX_BYTES && !mayBeLarge) {
+        // The node would close a download that waits long for its turn, so it begins again then.
+        await response.body?.cancel();
+        return await this.largeTransfers.run(() => this.saveBlob(key, true));
+      }
       await this.contents.add(hexOf(key), sizeBytes, async () => bodyOf(response));
       return key;
     } catch (error) {

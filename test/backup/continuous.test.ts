@@ -168,6 +168,16 @@ describe("a round", () => {
     },
   );
 
+  test("notices a rollback to before a snapshot that has no change file yet", async () => {
+    const { site, clients, runner, round } = await setUp();
+    const copy = site.first.run?.copyOfDirectory();
+    await clients.put("docs", "undone");
+    const { snapshot } = await runner.backUp();
+    site.cluster.kill(site.first, "for the copy", 0);
+    site.first.disk.metastore = copy;
+    expect((await site.heal().then(round)).problem).toContain(`--snapshot ${snapshot}`);
+  });
+
   test("builds neither on a chain that has lost a file, nor after a restart on a damaged snapshot", async () => {
     const { site, target, clients, newProcess, round, paths } = await setUp();
     for (const name of ["a", "b"]) await clients.put("docs", name).then(round);

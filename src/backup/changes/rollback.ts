@@ -3,6 +3,7 @@ import { ignoring } from "../../core/errors.ts";
 import type { ClusterState } from "../../protocol/backup.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import type { Header } from "../snapshot.ts";
+import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 import { changeMs, listChanges, verifyChanges } from "./change-file.ts";
 
@@ -10,14 +11,23 @@ import { changeMs, listChanges, verifyChanges } from "./change-file.ts";
  * Returns a snapshot's last saved state if that has changes which the cluster lacks, as after its disks were put back from a
  * copy. The older state of the cluster must not quietly supersede it. Rejects with DONT_KNOW if too few nodes respond.
  */
-export async function findRollback(cask: Cask, target: Target, snapshot: string): Promise<Header["rolledBackFrom"]> {
-  for (const file of (await listChanges(target, snapshot)).toReversed()) {
-    const header = await verifyChanges(target, file).catch(ignoring("CORRUPT"));
-    if (!header?.position) continue;
-    const query = `?position=${encodeURIComponent(JSON.stringify(header.position))}`;
-    const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
-    // Nodes before 0.6 don't answer the question.
-    return state.has_position === false ? { snapshot, time: new Date(changeMs(file)).toISOString() } : undefined;
+export async function findRollback(
+  cask: Cask,
+  target: Target,
+  snapshot: CatalogEntry,
+): Promise<Header["rolledBackFrom"]> {
+  const { position, timeMs } = await lastStateOf(target, snapshot);
+  if (!position) return undefined;
+  const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;
+  const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
+  // Nodes before 0.6 don't answer the question.
+  return state.has_position === false ? { snapshot: snapshot.name, time: new Date(timeMs).toISOString() } : undefined;
+}
+
+async function lastStateOf(target: Target, snapshot: CatalogEntry) {
+  for (const file of (await listChanges(target, snapshot.name)).toReversed()) {
+    const header = await verifyChanges(target, file).catch(ignoring("CORRUPT", "NOT_FOUND"));
+    if (header) return { position: header.position, timeMs: changeMs(file) };
   }
-  return undefined;
+  return { position: snapshot.position, timeMs: stateMsOf(snapshot) };
 }

@@ -90,7 +90,7 @@ export class ChangeWriter {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
       this.head = undefined;
     }
-    if (await findRollback(context.cask, context.target, this.snapshot.name)) {
+    if (await findRollback(context.cask, context.target, this.snapshot)) {
       throw new CaskError(
         "CURSOR_EXPIRED",
         "the backup has changes that the cluster lacks, so it needs a new snapshot",
