@@ -143,8 +143,11 @@ export class Scrub {
     return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }
 
-  /** An audit reads no replicas, so missing files are still found within a day. */
+  /** An audit reads no replicas, so missing files are still found within a day. Unreadable ones are tried again as often. */
   private async rest(signal: AbortSignal): Promise<StepResult> {
+    for (const key of [...this.unreadableBefore]) await this.visit(key, signal);
+    this.unreadableBefore = this.unreadable;
+    this.unreadable = new Set();
     await this.audit(signal);
     return { afterMs: Math.min(DAY_MS, Math.max(SCRUB_PAUSE_MIN_MS, this.restLeftMs())) };
   }
@@ -215,8 +218,7 @@ export class Scrub {
     this.unreadableBefore = this.unreadable;
     this.unreadable = new Set();
     this.lastPassSeconds = Math.max(0, clock.wallMs() - place.passBegunMs) / 1_000;
-    // Replicas that could not be read must not wait a month for their next attempt.
-    const rest = this.unreadableBefore.size > 0 ? undefined : this.restAfter(place);
+    const rest = this.restAfter(place);
     this.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: place.passes + 1, rest };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();

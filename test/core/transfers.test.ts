@@ -86,3 +86,11 @@ test.each([
   const files: Record<string, string> = { "/proc/self/cgroup": groups, [`${folder}/memory.stat`]: stat };
   expect(containerRoomBytes(200 * MIB, (path) => files[path] ?? "")).toBe(roomMib * MIB);
 });
+
+test("waiting downloads leave the queue open for uploads", async () => {
+  const { transfers, endFirst } = setUp(0);
+  const downloads = Array.from({ length: 2 * WAITING_PER_PLACE_COUNT }, () => transfers.wait({ isDownload: true }));
+  const all = [...downloads, transfers.wait()].map((waiting) => waiting.then((end) => end()));
+  endFirst();
+  await expect(Promise.all(all)).resolves.toHaveLength(downloads.length + 1);
+});

@@ -391,12 +391,15 @@ describe("the rest of a large store", () => {
     expect(await hoursUntilNextRead()).toBe(0);
   });
 
-  test("is left out after a pass that could not read a replica", async () => {
-    const { scrub, clock, disk, backend, keys } = await setUp();
+  test("reads only the replicas again that the pass could not read", async () => {
+    const { scrub, clock, disk, backend, keys, verified } = await setUp();
     disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
     backend.faults.set(keys[0]!, "unopenable");
-    await pass(scrub());
-    expect(disk.place).toMatchObject({ passes: 1, rest: undefined });
+    const resting = scrub();
+    await pass(resting);
+    backend.faults.clear();
+    for (let day = 0; day < 2; day++) await resting.step(never);
+    expect(verified.slice(9)).toEqual([keys[0]]);
   });
 
   test("ends if it was planned by a clock that was far ahead", async () => {

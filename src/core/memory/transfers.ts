@@ -40,6 +40,7 @@ export interface TransfersOptions {
 
 interface Waiting extends PromiseWithResolvers<EndTransfer> {
   readonly untilMs: number;
+  readonly isDownload: boolean;
 }
 
 /**
@@ -75,8 +76,12 @@ export class Transfers {
   wait({ isDownload = false } = {}): Promise<EndTransfer> {
     const forUploads = WAITING_PER_PLACE_COUNT * this.options.sizes().transferCount;
     const maxCount = isDownload ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
-    if (this.waiting.length >= maxCount) return Promise.reject(outOfMemory());
-    const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs: this.options.clock.nowMs() + WAIT_MAX_MS };
+    const isFull =
+      this.waiting.length >= maxCount &&
+      this.waiting.filter((each) => each.isDownload === isDownload).length >= maxCount;
+    if (isFull) return Promise.reject(outOfMemory());
+    const untilMs = this.options.clock.nowMs() + WAIT_MAX_MS;
+    const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs, isDownload };
     this.waiting.push(waiting);
     if (!this.isWatching) this.watch();
     return waiting.promise;

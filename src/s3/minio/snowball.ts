@@ -9,7 +9,7 @@ import { verdictOf } from "../../access/caller.ts";
 import { messageOf, systemCode } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
-import { assertRoomFor } from "../../core/memory/container.ts";
+import { assertRoomFor, containerRoomBytes, noRoomFor } from "../../core/memory/container.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import { copiesOf } from "../../replica/opened.ts";
 import { auditItem } from "../../serving/audit/audit.ts";
@@ -24,6 +24,9 @@ import { isSnowball } from "./extensions.ts";
 import { invalidArchive, type TarEntry, tarEntries } from "./tar.ts";
 
 const ARCHIVE_MAX_BYTES = 64 * MIB;
+/** Other requests may take the free memory while an archive arrives, so it is checked again after this much. */
+const ROOM_CHECK_BYTES = MIB;
+const LARGE_ARCHIVE = "a snowball archive of this size";
 const STEP_COUNT = 8;
 
 const OPTION = "x-amz-meta-minio-snowball-";
@@ -61,13 +64,18 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
 async function receive(exchange: S3Exchange) {
   const body = bodyOfExchange(exchange, null);
   if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
-  assertRoomForArchive(body.sizeBytes ?? 0);
+  // An archive is in memory twice while its chunks are joined.
+  assertRoomFor(LARGE_ARCHIVE, 2 * (body.sizeBytes ?? 0));
   const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
+  let checkedBytes = 0;
   for await (const chunk of copiesOf("whole" in body ? [await body.whole()] : body.chunks)) {
     sizeBytes += chunk.length;
     if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
     chunks.push(chunk);
+    if (sizeBytes < checkedBytes + ROOM_CHECK_BYTES) continue;
+    assertRoomFor(LARGE_ARCHIVE, sizeBytes);
+    checkedBytes = sizeBytes;
   }
   return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
 }
@@ -76,18 +84,12 @@ async function decompressed(bytes: Buffer): Promise<Buffer> {
   const start = bytes.toString("hex", 0, 6);
   if (OTHER_COMPRESSION.test(start)) throw notImplemented("this compression of a snowball archive: use gzip, or none");
   if (!start.startsWith("1f8b")) return bytes;
-  // The last four bytes of gzip give the uncompressed size.
-  assertRoomForArchive(bytes.length < 4 ? 0 : Math.min(ARCHIVE_MAX_BYTES, bytes.readUInt32LE(bytes.length - 4)));
-  return promisify(gunzip)(bytes, { maxOutputLength: ARCHIVE_MAX_BYTES }).catch((error: unknown) => {
-    throw error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE"
-      ? tooLarge()
-      : invalidArchive(messageOf(error));
+  const maxOutputLength = Math.max(1, Math.min(ARCHIVE_MAX_BYTES, Math.floor(containerRoomBytes() / 2)));
+  return promisify(gunzip)(bytes, { maxOutputLength }).catch((error: unknown) => {
+    const isTooLong = error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE";
+    if (!isTooLong) throw invalidArchive(messageOf(error));
+    throw maxOutputLength < ARCHIVE_MAX_BYTES ? noRoomFor(LARGE_ARCHIVE) : tooLarge();
   });
-}
-
-/** An archive is in memory twice while its chunks are joined. */
-function assertRoomForArchive(sizeBytes: number): void {
-  assertRoomFor("a snowball archive of this size", 2 * sizeBytes);
 }
 
 function tooLarge(): S3Error {
