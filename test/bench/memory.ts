@@ -33,6 +33,7 @@ const MIB = 2 ** 20;
 const CLIENTS_COUNT = 20;
 const BURST_CLIENTS_COUNT = 200;
 const PHASE_SECONDS = 6;
+const START_MAX_MS = 180_000;
 const SAMPLE_EVERY_MS = 50;
 
 /** Garage accepts only keys of this form. */
@@ -123,7 +124,8 @@ async function fill(): Promise<void> {
 }
 
 async function sustain(): Promise<void> {
-  for (let seconds = 0; seconds < Number(options.seconds); seconds += PHASES.length * PHASE_SECONDS) {
+  const endMs = performance.now() + 1_000 * Number(options.seconds);
+  while (performance.now() < endMs) {
     for (const sizes of PHASES) await load(sizes, MIXED_STEPS, CLIENTS_COUNT, PHASE_SECONDS);
   }
 }
@@ -143,10 +145,14 @@ const server = serverOf(options.server, `http://${address}`, child);
 try {
   const isFilled = existsSync(filledMarker);
   if (!isFilled) await peer?.prepare?.(setup);
-  await until("the server accepts objects", async () => {
-    await load([{ prefix: "first/", sizeBytes: 1, count: 1 }], ["fill"], 1, 0);
-    return true;
-  });
+  await until(
+    "the server accepts objects",
+    async () => {
+      await load([{ prefix: "first/", sizeBytes: 1, count: 1 }], ["fill"], 1, 0);
+      return true;
+    },
+    START_MAX_MS,
+  );
   console.log(`anonymous memory at the start: ${Math.round(group.anonymousBytes() / MIB)} MiB`);
   if (!isFilled) await measure("filling", fill);
   if (Number(options.seconds) > 0) {
