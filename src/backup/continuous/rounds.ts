@@ -22,7 +22,7 @@ import { ChangeWriter, type RoundContext } from "./change-writer.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-/** The first snapshot that lacks objects is repeated this soon, before a brief fault makes the backup overdue. */
+/** The first partial snapshot is repeated this soon, before a brief fault makes the backup overdue. */
 const FIRST_RETRY_MS = 5 * 60_000;
 /** A round logs only this many unreadable objects, because each round meets them again. */
 const NOTED_PROBLEMS_COUNT = 3;
@@ -294,8 +294,8 @@ function isOutdated(own: readonly CatalogEntry[], atMs: number): boolean {
   const ageMs = atMs - snapshotMs(newest.name);
   // A snapshot from the future means that a clock was ahead. Its change files would all be dated after it.
   if (ageMs < -HOUR_MS) return true;
-  if (!newest.unreadable) return ageMs >= DAY_MS;
-  return ageMs >= (own.at(-2)?.unreadable ? HOUR_MS : FIRST_RETRY_MS);
+  if (newest.partial && !own.at(-2)?.partial) return ageMs >= FIRST_RETRY_MS;
+  return ageMs >= (newest.unreadable ? HOUR_MS : DAY_MS);
 }
 
 /** Expensive work that must not be repeated in every round. */
