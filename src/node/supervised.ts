@@ -78,9 +78,12 @@ export function serveSupervisor(node: Supervisable, port: number, isStopping: ()
     if (message.kind === "ask metrics")
       send(process, { kind: "metrics", text: await node.metrics().catch(() => null) });
   });
+  let condition: Condition | undefined;
   const report = () => {
     if (!process.connected) return stop();
-    send(process, { kind: "report", port, ...node.condition(), ...(isStopping() && { isHealthy: false }) });
+    // A stopping node may have closed its metadata database, so it is not asked again.
+    condition = condition && isStopping() ? condition : node.condition();
+    send(process, { kind: "report", port, ...condition, ...(isStopping() && { isHealthy: false }) });
     clock.timer(REPORT_EVERY_MS, report);
   };
   report();
