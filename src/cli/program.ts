@@ -1,6 +1,5 @@
 import { Command, InvalidArgumentError } from "commander";
 import { Cask } from "../client/cask-on-node.ts";
-import { regionIn } from "../config/backup-setting.ts";
 import { type Environment, environment } from "../config/config.ts";
 import { readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
@@ -50,6 +49,7 @@ export function program(env: Environment = environment()): Command {
   addKeyCommands(cask, admin, terminal);
   addEventCommands(cask, { terminal, client, admin });
   addBackup(cask, { terminal, client, admin }, env);
+  addMaintenance(cask, { terminal, client, admin });
   cask
     .command("start [folders...]")
     .description("start nodes on this machine, one for each folder, disk, or file with settings")
@@ -206,8 +206,27 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     .action((uuid) => removeNode(admin(), terminal(), uuid));
 }
 
+function addMaintenance(cask: Command, { terminal, admin }: CommandContext): void {
+  cask
+    .command("encrypt [place]")
+    .description("encrypt all objects, or <bucket>/<prefix>, with the newest key (CASK_CLUSTER_SECRET)")
+    .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
+  cask
+    .command("lost")
+    .description("list objects whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
+    .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
+  cask
+    .command("verify [place]")
+    .description("read all objects, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
+    .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
+    .addHelpText("after", "\nThe exit code is 2 if any version is damaged, and otherwise 1 if any is unknown.")
+    .action(async (place, { recover }) =>
+      (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
+    );
+}
+
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
-  const region = regionIn(env);
+  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
   const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
@@ -241,22 +260,6 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--delete-damaged", "delete damaged contents, so that the next backup sends them again")
     .action(async (target, options) =>
       (await commands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
-    );
-  cask
-    .command("encrypt [place]")
-    .description("encrypt all objects, or <bucket>/<prefix>, with the newest key (CASK_CLUSTER_SECRET)")
-    .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
-  cask
-    .command("lost")
-    .description("list objects whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
-    .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
-  cask
-    .command("verify [place]")
-    .description("read all objects, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
-    .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
-    .addHelpText("after", "\nThe exit code is 2 if any version is damaged, and otherwise 1 if any is unknown.")
-    .action(async (place, { recover }) =>
-      (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
     );
   cask
     .command("restore <target> [place]")

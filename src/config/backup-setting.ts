@@ -103,8 +103,3 @@ function readRate(text: string): number {
   if (megabytes > 0 && Number.isFinite(megabytes)) return megabytes * 1e6;
   throw new Error(`rate=${text}: expected a number of megabytes per second`);
 }
-
-/** Returns the region as `aws` reads it from the environment. The SDK knows only the first of these variables. */
-export function regionIn(env: Readonly<Record<string, string | undefined>>): string | undefined {
-  return env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
-}

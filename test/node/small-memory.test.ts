@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { memorySizes } from "../../src/core/memory/budget.ts";
-import { TRANSFERS, WAITING_PER_PLACE_COUNT } from "../../src/core/memory/transfers.ts";
+import { TRANSFERS, WAITING_DOWNLOADS_MIN_COUNT, WAITING_PER_PLACE_COUNT } from "../../src/core/memory/transfers.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { until } from "../support/processes/processes.ts";
 
@@ -55,10 +55,11 @@ test("a transfer that fails, or whose client leaves while it waits, frees its pl
 });
 
 test("with a full queue, large transfers get SlowDown, and small ones succeed", async () => {
+  jest.spyOn(TRANSFERS["options"], "containerRoomBytes").mockReturnValue(0);
   const ends = takeFreePlaces();
-  const waiting = Array.from({ length: WAITING_PER_PLACE_COUNT * ends.length }, () =>
-    TRANSFERS.wait().then((end) => end()),
-  );
+  const uploads = Array.from({ length: WAITING_PER_PLACE_COUNT * ends.length }, () => TRANSFERS.wait());
+  const downloads = Array.from({ length: WAITING_DOWNLOADS_MIN_COUNT }, () => TRANSFERS.wait({ isDownload: true }));
+  const waiting = [...uploads, ...downloads].map((transfer) => transfer.then((end) => end()));
   for (const init of [{ method: "GET" }, { method: "PUT", body: LARGE.subarray(0, 70_000) }, COPY]) {
     const response = await s3(init.method === "GET" ? "large" : "refused", init);
     expect(response.status).toBe(503);
@@ -66,6 +67,7 @@ test("with a full queue, large transfers get SlowDown, and small ones succeed", 
   }
   expect((await s3("small", { method: "PUT", body: "text" })).status).toBe(200);
   expect(await (await s3("small")).text()).toBe("text");
+  expect((await s3("large", { headers: { range: "bytes=0-9" } })).status).toBe(206);
   expect((await s3("large", { method: "HEAD" })).status).toBe(200);
   for (const end of ends) end();
   await Promise.all(waiting);

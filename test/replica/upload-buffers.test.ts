@@ -83,14 +83,14 @@ test("releases all buffers if the source or the reader stops early", async () =>
   expect(pool.take()).not.toBeNull();
 });
 
-test("24 uploads get a pooled buffer each, which returns if it is not used", async () => {
+test("72 uploads get a pooled buffer each, which returns if it is not used", async () => {
   const other = Buffer.of(1);
   const read = (readInto: (writer: BufferWriter) => Promise<Buffer>) =>
     listOf(inOneBuffer(readInto, () => each([other])));
   await expect(read(() => Promise.reject("broken"))).rejects.toBe("broken");
   expect(await read(async () => other)).toEqual([other]);
-  const all = (await Promise.all(Array.from({ length: 25 }, () => read(async (writer) => writer.seal())))).flat();
-  expect(all.map(isPooled)).toEqual([...Array(24).fill(true), false]);
+  const all = (await Promise.all(Array.from({ length: 73 }, () => read(async (writer) => writer.seal())))).flat();
+  expect(all.map(isPooled)).toEqual([...Array(72).fill(true), false]);
   for (const piece of all) releaseBuffer(piece);
 });
 

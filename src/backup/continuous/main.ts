@@ -2,7 +2,6 @@
 
 import { setMaxListeners } from "node:events";
 import { Cask } from "../../client/cask-on-node.ts";
-import { regionIn } from "../../config/backup-setting.ts";
 import { processVariables } from "../../config/process-variables.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
@@ -38,7 +37,8 @@ function reportingProgress(target: Target): Target {
 
 function createRounds({ setting, source }: RoundRequest): Rounds {
   const { signal } = stopper;
-  const server = { endpoint: setting.endpoint, region: regionIn(processVariables()), signal };
+  const { AWS_REGION, AWS_DEFAULT_REGION } = processVariables();
+  const server = { endpoint: setting.endpoint, region: AWS_REGION || AWS_DEFAULT_REGION || undefined, signal };
   return new Rounds({
     cask: new Cask({ nodes: source.url, token: source.token }),
     setting,
@@ -61,8 +61,9 @@ async function runRound(request: RoundRequest): Promise<void> {
 function stop(): void {
   stopper.abort(new CaskError("STOPPING", "the backup was interrupted"));
   // An ordinary exit would wait for a thread that hangs in the target's file system.
-  clock.timer(CLEAN_UP_MS, () => process.kill(process.pid, "SIGKILL"));
-  void running.then(() => process.exit());
+  const end = () => process.kill(process.pid, "SIGKILL");
+  clock.timer(CLEAN_UP_MS, end);
+  void running.then(end);
 }
 
 // The argument is the budget of the node.

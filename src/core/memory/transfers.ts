@@ -22,7 +22,7 @@ export const MEASURED_AFTER_MS = 500;
 export const SLOW_AFTER_MS = 5_000;
 
 /** A waiting download holds only its request, so more of them may wait. */
-const WAITING_DOWNLOADS_MIN_COUNT = 1_024;
+export const WAITING_DOWNLOADS_MIN_COUNT = 1_024;
 
 export function isLargeTransfer(sizeBytes: number | undefined): boolean {
   return sizeBytes === undefined || sizeBytes >= LARGE_MIN_BYTES;

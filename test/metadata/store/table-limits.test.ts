@@ -179,7 +179,7 @@ test("keeps two tokens, and forgets unfinished answers at a start", () => {
 
 test("waits 10 s for another connection, and limits its cache and its log", () => {
   const read = (name: string) => Object.values(table["db"].prepare(`PRAGMA ${name}`).get()!)[0];
-  expect(["busy_timeout", "cache_size", "journal_size_limit"].map(read)).toEqual([10_000, -32_768, 2 ** 27]);
+  expect(["busy_timeout", "cache_size", "journal_size_limit"].map(read)).toEqual([10_000, -16_384, 2 ** 27]);
 });
 
 test("a version counts as damaged only if the other node's is intact", () => {

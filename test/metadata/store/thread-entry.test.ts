@@ -6,7 +6,7 @@ import type { TableQuestion, TableResult } from "../../../src/metadata/store/wri
 jest.mock("../../../src/core/threads/thread.ts", () => ({ answerEach: jest.fn() }));
 jest.mock("node:worker_threads", () => ({
   ...jest.requireActual("node:worker_threads"),
-  workerData: { path: ":memory:", series: "own" },
+  workerData: { budgetBytes: 2 ** 30, path: ":memory:", series: "own" },
 }));
 
 /** The program of the thread runs in this one. */
