@@ -29,7 +29,7 @@ export const SETTINGS = {
   CASK_ALLOWED_HOSTS: v.hostNames({
     default: "",
     example: "files.example.com",
-    desc: "Further host names for browsers, CORS and virtual-hosted style; `*` allows every `Host`, but no CORS",
+    desc: "Further host names for browsers, CORS and virtual-hosted style; `*`: every `Host`, but no CORS",
   }),
   CASK_CONSOLE_URL: v.urlOrOff({
     shown: "the same host, at CASK_PORT",
