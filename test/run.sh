@@ -20,9 +20,12 @@ if [ "${1-}" = slow ]; then
   npm run --silent types
   # The ways to install cask take minutes, and need no cores of their own.
   node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
+  # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
+  paced='test/e2e/(node/rolling-restart|placement/placement)[.]'
+  jest --runInBand -- "$paced"
   # Many of these wait for timers of real nodes, so three files share two cores.
   exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts \
-    --testPathIgnorePatterns=test/e2e/deploy/package -- "test/e2e/.*$slow"
+    --testPathIgnorePatterns="test/e2e/deploy/package|$paced" -- "test/e2e/.*$slow"
 fi
 
 # The build checks the types of the source. Tests with real processes start its output.
