@@ -1,6 +1,7 @@
 /**
- * `npm run campaign bench-continuous-backup [-- --objects 10000,100000]`: measures what CASK_BACKUP costs for stores of
+ * `npm run campaign bench-continuous-backup [-- --objects 10000,100000 --equal]`: measures what CASK_BACKUP costs for stores of
  * several sizes. The objects have 4 KiB, and the target is a second `cask server` behind a counting proxy. Needs Linux.
+ * With `--equal`, the first objects all have one content, which shortens only the first snapshot.
  */
 
 import assert from "node:assert/strict";
@@ -43,7 +44,9 @@ class CountingProxy extends EventEmitter {
   }
 }
 
-const { values } = parseArgs({ options: { objects: { type: "string", default: "10000,100000" } } });
+const { values } = parseArgs({
+  options: { objects: { type: "string", default: "10000,100000" }, equal: { type: "boolean" } },
+});
 const folders = new TemporaryFolders();
 let uploadsCount = 0;
 for (const count of values.objects.split(",").map(Number)) {
@@ -64,11 +67,16 @@ async function measure(count: number, folder: string): Promise<void> {
 
   const plain = await Server.start(CASK, join(folder, "data"));
   await plain.send("PUT /docs");
-  await times(count, () => upload(plain));
+  await times(count, () => upload(plain, values.equal ? "equal" : undefined));
   await showLatency("without a backup", plain);
   await plain.stop();
 
-  const settings = { ...CREDENTIALS, CASK_BACKUP: `s3://backups/cask endpoint=${endpoint} every=1s` };
+  // The scrub is slowed down, because its pass over all replicas would count toward the CPU time of the rounds.
+  const settings = {
+    ...CREDENTIALS,
+    CASK_AAE_INTERVAL: "1h",
+    CASK_BACKUP: `s3://backups/cask endpoint=${endpoint} every=1s`,
+  };
   const server = await Server.start(CASK, join(folder, "data"), settings);
   const saving = showDuration("first snapshot", untilSaved(server, 3_600_000));
   await once(proxy, "round");
@@ -97,10 +105,10 @@ async function measure(count: number, folder: string): Promise<void> {
   assert(JSON.parse((await restoring).stdout).restored > count);
 }
 
-function upload(server: Server): Promise<unknown> {
+function upload(server: Server, seed?: string): Promise<unknown> {
   const name = `${++uploadsCount % 100}/${uploadsCount}`;
   const headers = { authorization: `Bearer ${ROOT.secret}` };
-  return send("PUT", `${server.consoleUrl}/files/docs/${name}`, bytesOf(name, 4_096), headers);
+  return send("PUT", `${server.consoleUrl}/files/docs/${name}`, bytesOf(seed ?? name, 4_096), headers);
 }
 
 /** Prints the median cost of a round, for the node and its backup process together. */
