@@ -138,7 +138,8 @@ async function showLatency(situation: string, server: Server): Promise<void> {
     await upload(server);
     latenciesMs.push(performance.now() - begunMs);
   }
-  const [median, tail] = [0.5, 0.99].map((share) => quantile(latenciesMs, share).toFixed(1));
+  const median = quantile(latenciesMs, 0.5).toFixed(1);
+  const tail = quantile(latenciesMs, 0.99).toFixed(1);
   console.log(`  uploads ${situation}: median ${median} ms, 99th percentile ${tail} ms`);
 }
 

@@ -126,7 +126,7 @@ export class ChangeWriter {
     const file = this.fileAfter(recent.at(-1) ?? head?.chain.at(-1), listedMs);
     const changes = await lists.metadata(base?.position ?? this.snapshotPosition);
     const { position, digest } = (await positionOf(changes)) ?? probe;
-    // What the target has is asked anew under each lock, because contents may have been pruned in between.
+    // Contents are looked up again under each lock, because they may have been pruned in between.
     const saver = new Saver(context, new Contents(target, new RateLimit(bytesPerSecond, clock)));
     const lines = lock.guard(await lists.copy(saver.saveChanges(changes)));
     const saved = {

@@ -30,7 +30,7 @@ const NOTED_PROBLEMS_COUNT = 3;
 export interface RoundsOptions {
   readonly cask: Cask;
   readonly setting: BackupSetting;
-  /** Called again after a failed round, because a folder may have been mounted anew. */
+  /** Called again after a failed round, because a folder may have been remounted. */
   readonly openTarget: () => Target;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -160,7 +160,7 @@ export class Rounds {
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
     const reason =
       catalog.length === 0
-        ? "the snapshots are gone from the target. Mount its disk or bring them back. To begin anew"
+        ? "the snapshots are gone from the target. Mount its disk or bring them back. To start a new backup"
         : `the target has the backup of another cluster, or of lost disks. To recover it, run "${this.command("restore")} --keys". To continue it from this cluster afterwards`;
     throw new CaskError(
       "PRECONDITION_FAILED",
