@@ -14,6 +14,7 @@ export function notReadyBecause(context: StatusContext): string | null {
 /** Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody. */
 function isCutOff({ cluster, replicator }: StatusContext): boolean {
   if (!replicator.needsMajority) return false;
+  if (replicator.staleReads === "always") return false; // the operator wants downloads even from the last machine
   const { voters } = replicator.voting();
   const unreachable = voters.filter((uuid) => cluster.member(uuid)?.state === "dead");
   return 2 * unreachable.length > voters.length;

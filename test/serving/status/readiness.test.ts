@@ -9,14 +9,15 @@ test.each([
   { others: ["dead", "left"], needsMajority: true, isReady: true },
   { others: ["dead"], needsMajority: true, isReady: true },
   { others: ["dead", "dead"], needsMajority: false, isReady: true },
+  { others: ["dead", "dead"], needsMajority: true, staleReads: "always", isReady: true },
 ])(
   "a voter is unready only if the voters that it can't reach may serve without it: %j",
-  ({ others, needsMajority, isReady }) => {
+  ({ others, needsMajority, staleReads = "auto", isReady }) => {
     const members = new Map(others.map((state, i) => [`node${i}`, { state }]));
     const reason = notReadyBecause(
       stub({
         cluster: { joined: true, member: (uuid: string) => members.get(uuid) },
-        replicator: { needsMajority, voting: () => ({ voters: ["self", ...members.keys()] }) },
+        replicator: { needsMajority, staleReads, voting: () => ({ voters: ["self", ...members.keys()] }) },
         writes: {},
         put: { outcomes: {} },
         declaredBuckets: {},
