@@ -109,24 +109,27 @@ const ASSIGNMENT = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s;
 /** A line such as `MINIO_KMS_AUTO_ENCRYPTION: on`, which was meant to set a variable. */
 const MALFORMED_ASSIGNMENT = /^[^#;]*MINIO_/;
 
+/** A shell command that passes on variables which other lines have set. */
+const BARE_EXPORT = /^export(\s+MINIO_\w+)+$/;
+
 /** A quoted value may continue on further lines, unless one of them could be an assignment itself. */
 const MULTILINE_VALUE = /^(["'])[^"'\n]*\n[^"'=]*\1/;
 
 /**
  * As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. cask also reads
- * what is common in `.env` files: quoted values of several lines, and comments after values that are no credentials.
+ * what is common in `.env` files: quoted values of several lines, and comments after values.
  */
 function parseConfigFile(text: string): Environment {
   const variables: Record<string, string> = {};
   const lines = text.split(/\r?\n/);
   for (const [index, untrimmed] of lines.entries()) {
     const line = untrimmed.trim();
-    if (line.startsWith("#")) continue;
+    if (line.startsWith("#") || BARE_EXPORT.test(line)) continue;
     const [, name, restOfLine = ""] = ASSIGNMENT.exec(line) ?? [];
     if (name) {
       const restOfFile = [restOfLine, ...lines.slice(index + 1)].join("\n");
       const value = MULTILINE_VALUE.exec(restOfFile)?.[0] ?? restOfLine;
-      variables[name] = withoutQuotes(CREDENTIAL.test(name) ? value : withoutComment(value));
+      variables[name] = withoutQuotes(withoutComment(name, value));
     } else if (MALFORMED_ASSIGNMENT.test(line)) {
       // Skipping the line could leave the default password, or switch encryption off. It may have a secret, so the
       // message omits it.
@@ -136,8 +139,12 @@ function parseConfigFile(text: string): Environment {
   return variables;
 }
 
-/** With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. */
-function withoutComment(value: string): string {
+/**
+ * With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. A credential may contain any character,
+ * so only a closing quote and a space show that a comment follows.
+ */
+function withoutComment(name: string, value: string): string {
+  if (CREDENTIAL.test(name)) return /^("[^"]*"|'[^']*')\s+#/.exec(value)?.[1] ?? value;
   const quoted = /^("[^"]*"|'[^']*')\s*#/.exec(value);
   const unquoted = /^([^"']*?)(?:^|\s+)#/.exec(value);
   return (quoted ?? unquoted)?.[1] ?? value;
