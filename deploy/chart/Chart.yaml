@@ -1,5 +1,5 @@
 apiVersion: v2
 name: cask
-description: An object store that speaks S3, and can take any bucket back in time
+description: An S3-compatible, content-addressed object store for small clusters
 version: 0.6.0
 appVersion: 0.6.0
