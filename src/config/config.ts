@@ -1,7 +1,9 @@
 import path from "node:path";
 import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
+import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
+import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
 import { conflicts, mistypedKeys, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
@@ -94,6 +96,7 @@ function complete(values: Values, env: Environment) {
     ...values,
     CASK_ACCESS_KEYS: admin && !keys.some(({ name }) => name === admin.name) ? [admin, ...keys] : keys,
     CASK_BASE_URL: values.CASK_BASE_URL ?? `${scheme}://localhost:${values.CASK_PORT}`,
+    CASK_CACHE_BYTES: values.CASK_CACHE_BYTES ?? sizesFor(budgetOf(values)).blobCacheBytes,
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
     isScrubConfigured: Boolean(env["CASK_SCRUB_RATE"]?.trim() || env["CASK_AAE_INTERVAL"]?.trim()),

@@ -1,4 +1,5 @@
 import { type Environment, setDiskThreads } from "../config/config.ts";
+import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
@@ -8,7 +9,6 @@ import { type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.t
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { MachineAddress } from "../node/machine-address.ts";
-import { budgetOf, memorySettingFor } from "../node/memory.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
 import { SUPERVISED, send } from "../node/supervised.ts";

@@ -3,10 +3,10 @@ import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
+import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
 import { nodeBudgets } from "../core/memory/budget.ts";
-import { budgetOf, memorySettingFor } from "../node/memory.ts";
 import { localHost, planNodes, withDefaults } from "./planner.ts";
 
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];

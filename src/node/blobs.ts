@@ -3,7 +3,6 @@ import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../core/key.ts";
-import { memorySizes } from "../core/memory/budget.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
@@ -21,7 +20,7 @@ export function buildBlobs(options: BlobsOptions) {
   const { backend, localPeer, queue, writes, cluster, heartbeat, config, clock, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const view = () => cluster.view();
-  const cache = new BlobCache(config.CASK_CACHE_BYTES ?? memorySizes().blobCacheBytes);
+  const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const readRepair = new ReadRepair(queue, clock);
   const get = new Get({
     view,

@@ -1,9 +1,10 @@
 import { setFlagsFromString } from "node:v8";
 import type { Config } from "../config/config.ts";
+import { budgetOf } from "../config/memory-setting.ts";
 import { processVariables } from "../config/process-variables.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Logger } from "../core/log.ts";
-import { BACKUP_BYTES, machineBudget, memorySizes, neededBytes, setBudget } from "../core/memory/budget.ts";
+import { memorySizes, neededBytes, setBudget } from "../core/memory/budget.ts";
 import { runFrugally } from "../core/memory/frugal-runtime.ts";
 import { letYoungGenerationGrow, letYoungGenerationGrowTo } from "../core/memory/young-generation.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
@@ -13,23 +14,6 @@ const TOLERANCE_BYTES = 2 ** 20;
 
 /** The warning is repeated when the need has grown by this factor. */
 const WARN_AGAIN_FACTOR = 1.1;
-
-/** The memory for the nodes that run with these settings. */
-export function budgetOf(config: Config): number {
-  return Math.max(0, machineBudget(config.CASK_MEMORY) - backupBytesOf(config));
-}
-
-/**
- * Returns CASK_MEMORY for one of several nodes, whose share of `budgetOf` is `bytes`. Any of them may run the machine's
- * one backup process, so each sets the same memory aside for it.
- */
-export function memorySettingFor(bytes: number, config: Config): string {
-  return String(bytes + backupBytesOf(config));
-}
-
-function backupBytesOf(config: Config): number {
-  return config.CASK_BACKUP ? BACKUP_BYTES : 0;
-}
 
 /** Fits Node.js to the budget, in a process that runs nothing but a node. */
 export function fitProcess(config: Config): void {

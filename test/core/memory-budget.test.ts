@@ -1,9 +1,10 @@
 import { totalmem } from "node:os";
 import { loadConfig } from "../../src/config/config.ts";
+import { budgetOf, memorySettingFor } from "../../src/config/memory-setting.ts";
 import { MIB } from "../../src/core/limits.ts";
 import { machineBudget, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
-import { budgetCheck, budgetOf, memorySettingFor } from "../../src/node/memory.ts";
+import { budgetCheck } from "../../src/node/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 
@@ -76,3 +77,11 @@ test.each([
     expect(state).toEqual(expected);
   },
 );
+
+test.each([
+  [{ CASK_MEMORY: "1GiB" }, 64 * MIB],
+  [{ CASK_MEMORY: "576MiB" }, 32 * MIB],
+  [{ CASK_MEMORY: "576MiB", CASK_CACHE_BYTES: "0" }, 0],
+])("with %j, the cache has %i bytes", (env, bytes) => {
+  expect(loadConfig(env).config.CASK_CACHE_BYTES).toBe(bytes);
+});

@@ -335,7 +335,7 @@ export const SETTING_ROWS: readonly SettingRow[] = [
   },
   {
     name: "CASK_CACHE_BYTES",
-    unset: undefined,
+    unset: 64 * 2 ** 20,
     good: "0",
     value: 0,
     bad: ["-1"],

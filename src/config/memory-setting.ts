@@ -1,0 +1,21 @@
+import { BACKUP_BYTES, machineBudget } from "../core/memory/budget.ts";
+import type { Values } from "./settings.ts";
+
+type MemorySettings = Pick<Values, "CASK_MEMORY" | "CASK_BACKUP">;
+
+/** The memory for the nodes that run with these settings. */
+export function budgetOf(config: MemorySettings): number {
+  return Math.max(0, machineBudget(config.CASK_MEMORY) - backupBytesOf(config));
+}
+
+/**
+ * Returns CASK_MEMORY for one of several nodes, whose share of `budgetOf` is `bytes`. Any of them may run the machine's
+ * one backup process, so each sets the same memory aside for it.
+ */
+export function memorySettingFor(bytes: number, config: MemorySettings): string {
+  return String(bytes + backupBytesOf(config));
+}
+
+function backupBytesOf(config: MemorySettings): number {
+  return config.CASK_BACKUP ? BACKUP_BYTES : 0;
+}
