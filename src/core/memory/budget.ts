@@ -17,6 +17,10 @@ export const BACKUP_BYTES = 128 * MIB;
 const SMALLEST_BYTES = 128 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 
+/** A thread takes 10 to 20 MiB. The first one hashes, because large uploads gain more from that than small reads from theirs. */
+const HASH_THREAD_MIN_BYTES = 192 * MIB;
+const READ_THREAD_MIN_BYTES = 256 * MIB;
+
 /** A node that takes the connections of clients gets this multiple of the memory of one that only stores replicas. */
 const SERVING_WEIGHT = 1.5;
 
@@ -69,8 +73,8 @@ export function sizesFor(budgetBytes: number) {
     archiveCount: between(1, 4),
 
     /** The main thread can't keep more than four busy. With none, it hashes everything itself. */
-    hashThreadCount: between(0, 4),
-    hasReadThread: budgetBytes >= 192 * MIB,
+    hashThreadCount: budgetBytes >= HASH_THREAD_MIN_BYTES ? between(1, 4) : 0,
+    hasReadThread: budgetBytes >= READ_THREAD_MIN_BYTES,
     /** How far the heap may grow beyond its live size before a full collection. */
     heapGrowthPercent: between(20, 200),
     /** Half of V8's young generation, on the main thread and on each other. */

@@ -13,6 +13,7 @@ const SMALL_HIGH_WATER_MARK_BYTES = 16 * KIB;
 export function runFrugally(): void {
   keepYoungGenerationSmall();
   setFlagsFromString("--no-maglev"); // this compiler only shortens the warm-up, and leaves up to 60 MiB behind
+  setFlagsFromString("--invocation-count-for-turbofan=750"); // so the other compiler begins after a quarter of the calls
   setFlagsFromString("--liftoff-only"); // optimizing the WebAssembly of the HTTP client would take more memory, too
   setFlagsFromString("--no-parallel-scavenge"); // waking threads takes longer than collecting a small generation
   setDefaultHighWaterMark(false, SMALL_HIGH_WATER_MARK_BYTES);
