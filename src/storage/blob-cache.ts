@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/key.ts";
 import { KIB, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { Admission } from "../core/memory/admission.ts";
 import { assertNotReleased, inOwnMemory, isPooled } from "../core/memory/buffer-pool.ts";
 
 /** Memory of a cached blob besides its bytes: key, index entry, and objects. */
@@ -9,11 +10,7 @@ export const CACHE_ENTRY_BYTES = 400;
 /** A single blob may take at most this fraction of the cache. */
 const LARGEST_PART = 8;
 
-/**
- * A full cache admits only one in this many large blobs. If the working set does not fit, replacing them gains no hits,
- * but causes a full garbage collection for each 64 MiB. A frequently read blob soon gets its turn.
- */
-const ADMIT_ONE_IN = 8;
+/** A full cache admits few blobs above this size. Replacing them causes a full garbage collection for each 64 MiB. */
 const LARGE_BYTES = 256 * KIB;
 
 /** A least-recently-used cache of small blobs that were verified when they were added. */
@@ -21,10 +18,10 @@ export class BlobCache {
   private readonly entries: LRUCache<Key, Buffer>;
   /** Keys requested once. Their sizes are counted, but their bytes are not kept. */
   private readonly seen: LRUCache<Key, true>;
+  private readonly largeBlobs = new Admission();
   private readonly maxBytes: number;
   private hits = 0;
   private misses = 0;
-  private largeCandidates = 0;
 
   /** `maxBytes`: 0 disables the cache. */
   constructor(maxBytes: number) {
@@ -57,7 +54,7 @@ export class BlobCache {
     if (!this.takes(bytes.length) || this.entries.has(key)) return;
     const isFull = this.entries.calculatedSize + costOf(bytes.length) > this.maxBytes;
     if ((isFull || isPooled(bytes)) && !this.wasSeen(key, bytes.length)) return;
-    if (isFull && bytes.length > LARGE_BYTES && ++this.largeCandidates % ADMIT_ONE_IN !== 0) return;
+    if (isFull && bytes.length > LARGE_BYTES && !this.largeBlobs.admits()) return;
     assertNotReleased(bytes);
     this.entries.set(key, inOwnMemory(bytes), { size: costOf(bytes.length) });
   }

@@ -1,3 +1,5 @@
+import { InFlight } from "./in-flight.ts";
+
 export interface MemoryUse {
   add(bytes: number): void;
   /** Must be called once, also after `giveUp`. */
@@ -8,7 +10,7 @@ export interface MemoryUse {
 export class MemoryLimit {
   private readonly maxBytes: number;
   /** The current users of memory, in the order of their start. */
-  private readonly uses = new Set<{ readonly giveUp: () => void }>();
+  private readonly uses = new InFlight<{ readonly giveUp: () => void }>();
   private usedBytes = 0;
 
   constructor(maxBytes: number) {
@@ -17,9 +19,8 @@ export class MemoryLimit {
 
   /** `giveUp` must call `end`. */
   begin(giveUp: () => void): MemoryUse {
-    const use = { giveUp };
     let ownBytes = 0;
-    this.uses.add(use);
+    const remove = this.uses.add({ giveUp });
     return {
       add: (bytes) => {
         ownBytes += bytes;
@@ -27,7 +28,7 @@ export class MemoryLimit {
         if (this.usedBytes > this.maxBytes) this.free();
       },
       end: () => {
-        this.uses.delete(use);
+        remove();
         this.usedBytes -= ownBytes;
         ownBytes = 0;
       },
@@ -35,7 +36,7 @@ export class MemoryLimit {
   }
 
   private free(): void {
-    for (const { giveUp } of this.uses) {
+    for (const { giveUp } of this.uses.items()) {
       if (this.usedBytes <= this.maxBytes) return;
       giveUp();
     }

@@ -5,6 +5,7 @@ import { CaskError } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { InFlight } from "../../core/memory/in-flight.ts";
 import { copyRoomOf, segmentBytesOf, type VolumeSpace } from "../../core/space-policy.ts";
 import type { Backend, CommitOutcome, Generation, Space, Stage, Stat, StoredBlob, WholeReplica } from "../backend.ts";
 import { commitOver, compare } from "../fs/commit-rule.ts";
@@ -52,7 +53,7 @@ export class DiskBackend implements Backend {
   private readonly compaction: Compaction;
   private readonly mutex = new KeyedMutex();
   private allFilesListed = false;
-  private readonly active = new Set<Promise<unknown>>();
+  private readonly active = new InFlight<Promise<unknown>>();
   private closed = false;
 
   private constructor(options: DiskBackendOptions, disk: FileStore, segments: Segments) {
@@ -225,7 +226,7 @@ export class DiskBackend implements Backend {
   async close(): Promise<void> {
     this.closed = true;
     await this.disk.staging.abortAll(); // running commits finish first
-    await Promise.allSettled([...this.active]);
+    await Promise.allSettled(this.active.items());
     await this.segments.close();
     this.disk.release();
   }
@@ -400,11 +401,11 @@ export class DiskBackend implements Backend {
   private async track<T>(act: () => Promise<T>): Promise<T> {
     this.assertOpen();
     const work = act();
-    this.active.add(work);
+    const remove = this.active.add(work);
     try {
       return await work;
     } finally {
-      this.active.delete(work);
+      remove();
     }
   }
 

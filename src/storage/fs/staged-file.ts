@@ -53,7 +53,7 @@ export interface DiskStageOptions {
   readonly large: boolean;
   readonly diskSpace: () => Promise<{ freeBytes: number; totalBytes: number }>;
   readonly commit: (key: Key, staged: StagedBytes) => Promise<CommitOutcome>;
-  readonly onEnd: (stage: DiskStage) => void;
+  readonly onEnd: () => void;
   readonly onNotice: (message: string) => void;
 }
 
@@ -139,7 +139,7 @@ export class DiskStage implements Stage, StagedBytes {
     this.state = "aborted";
     await this.active.catch(() => undefined); // the rejection belongs to the caller of that method
     await this.release();
-    this.options.onEnd(this);
+    this.options.onEnd();
   }
 
   inMemory(): Uint8Array | undefined {

@@ -2,6 +2,7 @@ import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
 import { SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { BufferPool } from "../../core/memory/buffer-pool.ts";
+import { InFlight } from "../../core/memory/in-flight.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
@@ -15,7 +16,7 @@ export class Staging {
   private readonly options: Omit<DiskStageOptions, "pool" | "large" | "diskSpace" | "commit" | "onEnd">;
   private readonly ballast: { readonly sizeBytes: number };
   private readonly pool: BufferPool;
-  private readonly stages = new Set<DiskStage>();
+  private readonly stages = new InFlight<DiskStage>();
   /** Bytes that may be accepted before free space is checked again. */
   private uncheckedBytes = 0;
 
@@ -32,18 +33,18 @@ export class Staging {
     const large = sizeHint !== undefined && sizeHint > WHOLE_BLOB_MAX_BYTES;
     if (sizeHint !== undefined) await this.mustFit(sizeHint, large);
     const diskSpace = () => this.diskSpace();
-    const onEnd = (ended: DiskStage) => this.stages.delete(ended);
+    const onEnd = (): void => remove();
     const stage = new DiskStage({ ...this.options, pool: this.pool, large, diskSpace, commit, onEnd });
-    this.stages.add(stage);
+    const remove = this.stages.add(stage);
     return stage;
   }
 
   async abortAll(): Promise<void> {
-    await Promise.all([...this.stages].map((stage) => stage.abort()));
+    await Promise.all(this.stages.items().map((stage) => stage.abort()));
   }
 
   async space(): Promise<Space & { freeBytes: number; totalBytes: number }> {
-    const staged = [...this.stages].map((stage) => ({ stage, bytes: stage.uncommittedBytes }));
+    const staged = this.stages.items().map((stage) => ({ stage, bytes: stage.uncommittedBytes }));
     const space = await this.diskSpace();
     // The bytes of a stage that was aborted meanwhile may already count as free.
     const stagedBytes = staged.reduce((sum, { stage, bytes }) => sum + (stage.isAborted ? 0 : bytes), 0);

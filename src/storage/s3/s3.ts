@@ -6,6 +6,7 @@ import type { Key } from "../../core/key.ts";
 import { S3_PAGE_MAX_COUNT, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { ByteBudget } from "../../core/memory/byte-budget.ts";
+import { InFlight } from "../../core/memory/in-flight.ts";
 import type { Random } from "../../core/random.ts";
 import {
   type Backend,
@@ -62,7 +63,7 @@ export class S3Backend implements Backend {
   private readonly lock: HeldLock;
   private readonly committing: S3Commit;
   private readonly mutex = new KeyedMutex();
-  private readonly active = new Set<Promise<unknown>>();
+  private readonly active = new InFlight<Promise<unknown>>();
   private closed = false;
 
   private constructor(parts: Parts, lock: HeldLock) {
@@ -196,7 +197,7 @@ export class S3Backend implements Backend {
     this.closed = true;
     this.parts.closing.abort(new CaskError("STORAGE_FAILED", "the node is stopping: the outcome stays unknown"));
     await this.parts.staging.abortAll();
-    await Promise.allSettled([...this.active]);
+    await Promise.allSettled(this.active.items());
     await this.parts.owner.release();
     this.parts.connection.close();
     this.lock.release();
@@ -235,7 +236,7 @@ export class S3Backend implements Backend {
   private async track<T>(doing: string, act: () => Promise<T>): Promise<T> {
     this.assertOpen();
     const work = act();
-    this.active.add(work);
+    const remove = this.active.add(work);
     try {
       return await work;
     } catch (error) {
@@ -243,7 +244,7 @@ export class S3Backend implements Backend {
         ? new DamagedReplica(error.message, error.stat.generation)
         : s3Failure(error, doing);
     } finally {
-      this.active.delete(work);
+      remove();
     }
   }
 

@@ -1,3 +1,4 @@
+import { ADMIT_ONE_IN } from "../../../src/core/memory/admission.ts";
 import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
 import { LookupCache } from "../../../src/metadata/store/writer/lookup-cache.ts";
 import type { TableCall } from "../../../src/metadata/store/writer/thread.ts";
@@ -43,9 +44,16 @@ test.each([
   const recent = new LookupCache();
   const details = { parts: Array(parts) };
   const find = (name: number) => recent.find({ find: () => stub({ details, publication }) }, "docs", `${name}`);
-  const [first, second] = Array.from({ length: count + 1 }, (_, i) => find(i));
+  const [first, second] = Array.from({ length: count + ADMIT_ONE_IN }, (_, i) => find(i));
   expect(find(1) === second).toBe(true);
   expect(find(0) === first).toBe(false);
   recent.clear();
   expect(find(1)).not.toBe(second);
+});
+
+test("a full cache soon admits a key that is read often", () => {
+  const { find } = setUp();
+  for (let i = 0; i < 2_000; i++) find("docs", `${i}`);
+  const reads = Array.from({ length: 100 }, () => find("docs", "popular"));
+  expect(new Set(reads).size).toBe(ADMIT_ONE_IN);
 });

@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import { Admission } from "../../../core/memory/admission.ts";
 import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
@@ -11,6 +12,7 @@ export class LookupCache {
     maxSize: OBJECTS_MAX_COUNT,
     sizeCalculation: ({ version }) => 1 + Math.floor(version.details.parts.length / 100),
   });
+  private readonly admission = new Admission();
   private begunCount = 0;
   private endedCount = 0;
 
@@ -38,6 +40,8 @@ export class LookupCache {
     if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
+    const wouldEvict = !known && this.versions.calculatedSize >= OBJECTS_MAX_COUNT;
+    if (wouldEvict && !this.admission.admits()) return found;
     const version = copyOf(found);
     this.versions.set(id, { version, writes });
     return version;
