@@ -192,7 +192,7 @@ export class Saver {
       if (!response) return null;
       const sizeBytes = Number(response.headers.get("content-length") ?? 0);
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES && !mayBeLarge) {
-        // The node would close a download that waits long for its turn, so it begins again then.
+        // The node closes a download that stalls, so cancel this one, and request the blob again when it has its turn.
         await response.body?.cancel();
         return await this.largeTransfers.run(() => this.saveBlob(key, true));
       }

@@ -13,7 +13,7 @@ interface Zone {
   readonly nodes: readonly PlacedNode[];
 }
 
-/** Nodes without a zone are apart from each other. */
+/** A node without a zone counts as a zone of its own. */
 export function zoneOf({ uuid, zone }: PlacedNode): string {
   return zone ? `zone ${zone}` : `node ${uuid}`;
 }

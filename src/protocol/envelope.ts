@@ -22,7 +22,7 @@ const PBKDF_AES = 2;
 
 /** Each Argon2 key derivation takes 64 MiB, which is freed only when its thread exits. */
 const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
-/** With that thread. */
+/** The memory of one Argon2 key derivation, including the thread that runs it. */
 const DERIVATION_BYTES = 76 * 2 ** 20;
 
 export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {

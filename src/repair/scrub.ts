@@ -143,7 +143,10 @@ export class Scrub {
     return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }
 
-  /** An audit reads no replicas, so missing files are still found within a day. Unreadable ones are tried again as often. */
+  /**
+   * Runs at least daily between passes. It retries the replicas that could not be read, and runs the audit, which finds
+   * missing files without reading any replica.
+   */
   private async rest(signal: AbortSignal): Promise<StepResult> {
     for (const key of [...this.unreadableBefore]) await this.visit(key, signal);
     this.unreadableBefore = this.unreadable;

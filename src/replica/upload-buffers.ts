@@ -46,7 +46,10 @@ export interface InBuffersOptions {
   readonly pool?: BufferPool;
 }
 
-/** Collects small chunks in large buffers, which the receiver releases, while any are free. */
+/**
+ * Collects small chunks in large pooled buffers, which the receiver must release. While the pool has no free buffer,
+ * chunks are passed on without being copied.
+ */
 export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
   { chunksAreOwn = false, decode = (chunk) => [chunk], pool = LARGE_BUFFERS }: InBuffersOptions = {},

@@ -65,7 +65,7 @@ export class SqliteFile {
     this.opened = statSync(path, { throwIfNoEntry: false });
   }
 
-  /** Numbers the changes of this process. */
+  /** The name of the series in which this process numbers its changes. */
   get series(): string {
     return this.owner + this.incarnation;
   }
