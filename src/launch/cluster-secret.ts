@@ -66,7 +66,7 @@ export async function chooseSecrets(sources: SecretSources): Promise<ChosenSecre
     if (isSet(start.env, "CASK_NEIGHBORS")) await save(start.folders[0]);
   }
 
-  const known = new Set([...stored.variants, ...stored.derived, ...secretsOfCutPassword(start)]);
+  const known = new Set([...stored.variants, ...stored.derived, ...secretsOfFormerReadings(start)]);
   const former = [...known].filter((secret) => secret !== current);
   return { current, former, isGenerated: !given && !derived, keys, save };
 }
@@ -132,13 +132,17 @@ class DriveKeys {
 }
 
 /**
- * Up to version 0.5, a root password in MINIO_CONFIG_ENV_FILE ended at its first `#`. Backups from then are encrypted
- * with the secret that was derived from it, and may be restored to empty drives.
+ * Earlier builds read a `#` in MINIO_CONFIG_ENV_FILE differently: it ended the root password, or was always a part of it.
+ * Their backups are encrypted with the secret that was derived from that password, and may be restored to empty drives.
  */
-function secretsOfCutPassword(start: LocalCommand): string[] {
-  if (start.minio.ambiguous.length === 0) return [];
+function secretsOfFormerReadings(start: LocalCommand): string[] {
+  return start.minio.formerReadings().flatMap((minio) => secretIfOther(start, minio));
+}
+
+function secretIfOther(start: LocalCommand, minio: LocalCommand["minio"]): string[] {
   try {
-    const given = settingOf({ ...start, minio: start.minio.asDotenv() }, "CASK_ADMIN_KEY");
+    const given = settingOf({ ...start, minio }, "CASK_ADMIN_KEY");
+    if (given === settingOf(start, "CASK_ADMIN_KEY")) return [];
     const root = loadConfig({ CASK_ADMIN_KEY: given }).config.CASK_ADMIN_KEY;
     return root ? [deriveSecret(`${root.name}:${root.secret}`)] : [];
   } catch (error) {

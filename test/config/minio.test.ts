@@ -97,6 +97,7 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     ["MINIO_VOLUMES=/a#b", "/a#b"],
     ["MINIO_ROOT_PASSWORD=one # two", "one # two"],
     ['MINIO_ROOT_PASSWORD="one # two" # production', "one # two"],
+    ['MINIO_ROOT_PASSWORD="one"# production', "one"],
     ['MINIO_ROOT_PASSWORD="one"#two"', 'one"#two'],
   ])("allows a comment after any value but an unquoted credential: %s", (line, value) => {
     expect(new MinioVariables(withFile(line)).get(line.split("=")[0] as string)).toBe(value);
@@ -122,7 +123,7 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
   test.each([
     ["[minio]\nset -a\n; about MINIO_VOLUMES\nMINIO_VOLUMES=/a", "/a"],
     ['MINIO_VOLUMES="/a\n  /b" # two drives\nMINIO_REGION="here"', "/a\n  /b"],
-    ["MINIO_VOLUMES=/a\nexport MINIO_VOLUMES MINIO_OPTS", "/a"],
+    ["MINIO_VOLUMES=/a\nexport PATH MINIO_VOLUMES; # drives\nunset MINIO_OPTS", "/a"],
   ])("reads %j as version 0.5 did", (text, value) => {
     const variables = new MinioVariables(withFile(text));
     expect(variables.get("MINIO_VOLUMES")).toBe(value);

@@ -144,11 +144,14 @@ describe("after the loss of the only drive", () => {
 
   const OTHER = { MINIO_ROOT_PASSWORD: "another-password" };
   const UNCUT = "test/fixtures/uncut-password.txt";
+  const COMMENTED = { MINIO_CONFIG_ENV_FILE: "test/fixtures/commented-password.txt" };
+  const WHOLE_LINE = { MINIO_ROOT_PASSWORD: '"another-password" # production' };
   const DEFAULT = { MINIO_ROOT_USER: undefined, MINIO_ROOT_PASSWORD: undefined };
 
   test.each([
     ["the same root credentials restore", {}, {}, true],
     ["the whole of a password that 0.5.0 cut at # restores", OTHER, { MINIO_CONFIG_ENV_FILE: UNCUT }, true],
+    ["a password that was once read with its comment restores", WHOLE_LINE, COMMENTED, true],
     ["another password does not restore", {}, OTHER, false],
     ["the master key with another password restores", withKeys(OLD), { ...withKeys(NEW, OLD), ...OTHER }, true],
     ["the password without the master key does not restore", withKeys(OLD), withKeys(NEW), false],

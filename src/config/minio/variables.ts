@@ -24,13 +24,18 @@ export class MinioVariables {
   readonly ambiguous: readonly string[];
   /** The variables in MINIO_CONFIG_ENV_FILE that are not MinIO's. They have no effect. */
   readonly foreign: readonly string[];
+  private readonly hasCommentedCredential: boolean;
   private readonly env: Environment;
   private readonly values = new Map<string, string>();
   private readonly read: string[] = [];
   private readonly secretsFolder: string;
 
   /** `secretsFolder`: where Docker mounts secrets. Throws BAD_CONFIG. */
-  constructor(env: Environment, secretsFolder = "/run/secrets", parse = parseConfigFile) {
+  constructor(
+    env: Environment,
+    secretsFolder = "/run/secrets",
+    parse: (text: string) => Environment = parseConfigFile,
+  ) {
     this.env = env;
     this.secretsFolder = secretsFolder;
     this.add(env);
@@ -46,6 +51,8 @@ export class MinioVariables {
     const inDotenv = parseEnv(text.trim());
     const names = Object.keys(inFile);
     this.ambiguous = names.filter((name) => name.startsWith("MINIO_") && inFile[name] !== inDotenv[name]);
+    const withComments = parseWholeCredentials(text);
+    this.hasCommentedCredential = names.some((name) => inFile[name] !== withComments[name]);
     this.foreign = names.filter((name) => !name.startsWith("MINIO_"));
     this.add(inFile);
   }
@@ -53,6 +60,14 @@ export class MinioVariables {
   /** The same variables, with MINIO_CONFIG_ENV_FILE read by the rules of `.env` files. */
   asDotenv(): MinioVariables {
     return new MinioVariables(this.env, this.secretsFolder, (text) => parseEnv(text.trim()));
+  }
+
+  /** The same variables as earlier builds read them, as far as that differs. */
+  formerReadings(): MinioVariables[] {
+    const readings = this.ambiguous.length > 0 ? [this.asDotenv()] : [];
+    if (this.hasCommentedCredential)
+      readings.push(new MinioVariables(this.env, this.secretsFolder, parseWholeCredentials));
+    return readings;
   }
 
   /** Returns the value of the first variable that is set. */
@@ -109,8 +124,8 @@ const ASSIGNMENT = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s;
 /** A line such as `MINIO_KMS_AUTO_ENCRYPTION: on`, which was meant to set a variable. */
 const MALFORMED_ASSIGNMENT = /^[^#;]*MINIO_/;
 
-/** A shell command that passes on variables which other lines have set. */
-const BARE_EXPORT = /^export(\s+MINIO_\w+)+$/;
+/** A line for a shell that only names variables. Skipping it loses no value. */
+const SHELL_COMMAND = /^(export|unset)(\s+[A-Z_][A-Z0-9_]*)+\s*(;\s*)?(#.*)?$/;
 
 /** A quoted value may continue on further lines, unless one of them could be an assignment itself. */
 const MULTILINE_VALUE = /^(["'])[^"'\n]*\n[^"'=]*\1/;
@@ -119,17 +134,17 @@ const MULTILINE_VALUE = /^(["'])[^"'\n]*\n[^"'=]*\1/;
  * As in MinIO, a value runs to the end of its line and loses one pair of quotes. There are no escapes. cask also reads
  * what is common in `.env` files: quoted values of several lines, and comments after values.
  */
-function parseConfigFile(text: string): Environment {
+function parseConfigFile(text: string, valueIn = withoutComment): Environment {
   const variables: Record<string, string> = {};
   const lines = text.split(/\r?\n/);
   for (const [index, untrimmed] of lines.entries()) {
     const line = untrimmed.trim();
-    if (line.startsWith("#") || BARE_EXPORT.test(line)) continue;
+    if (line.startsWith("#") || SHELL_COMMAND.test(line)) continue;
     const [, name, restOfLine = ""] = ASSIGNMENT.exec(line) ?? [];
     if (name) {
       const restOfFile = [restOfLine, ...lines.slice(index + 1)].join("\n");
       const value = MULTILINE_VALUE.exec(restOfFile)?.[0] ?? restOfLine;
-      variables[name] = withoutQuotes(withoutComment(name, value));
+      variables[name] = withoutQuotes(valueIn(name, value));
     } else if (MALFORMED_ASSIGNMENT.test(line)) {
       // Skipping the line could leave the default password, or switch encryption off. It may have a secret, so the
       // message omits it.
@@ -139,12 +154,17 @@ function parseConfigFile(text: string): Environment {
   return variables;
 }
 
+/** Like `parseConfigFile`, but a credential includes even a comment after its closing quote, as it does in MinIO. */
+function parseWholeCredentials(text: string): Environment {
+  return parseConfigFile(text, (name, value) => (CREDENTIAL.test(name) ? value : withoutComment(name, value)));
+}
+
 /**
  * With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. A credential may contain any character,
- * so only a closing quote and a space show that a comment follows.
+ * so only its closing quote shows that a comment follows.
  */
 function withoutComment(name: string, value: string): string {
-  if (CREDENTIAL.test(name)) return /^("[^"]*"|'[^']*')\s+#/.exec(value)?.[1] ?? value;
+  if (CREDENTIAL.test(name)) return /^("[^"]*"|'[^']*')(\s+#|#[^"']*$)/.exec(value)?.[1] ?? value;
   const quoted = /^("[^"]*"|'[^']*')\s*#/.exec(value);
   const unquoted = /^([^"']*?)(?:^|\s+)#/.exec(value);
   return (quoted ?? unquoted)?.[1] ?? value;
