@@ -40,6 +40,7 @@ test.each(["resolve", "reject"] as const)("remembers nothing from before or duri
 test.each([
   [99, 2_000],
   [100, 1_000],
+  [200, 666],
 ])("remembers objects with %i parts up to a number of %i", (parts, count) => {
   const recent = new LookupCache();
   const details = { parts: Array(parts) };

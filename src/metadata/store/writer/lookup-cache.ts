@@ -3,14 +3,13 @@ import { Admission } from "../../../core/memory/admission.ts";
 import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
-/** An object counts once, and once more for each hundred parts. */
 const OBJECTS_MAX_COUNT = 2_000;
 
 /** Caches current versions until the next metadata write. A lookup in SQLite takes a lock, and parses all parts. */
 export class LookupCache {
   private readonly versions = new LRUCache<string, { readonly version: ObjectVersion; readonly writes: number }>({
     maxSize: OBJECTS_MAX_COUNT,
-    sizeCalculation: ({ version }) => 1 + Math.floor(version.details.parts.length / 100),
+    sizeCalculation: ({ version }) => weightOf(version),
   });
   private readonly admission = new Admission();
   private begunCount = 0;
@@ -40,7 +39,7 @@ export class LookupCache {
     if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
-    const wouldEvict = !known && this.versions.calculatedSize >= OBJECTS_MAX_COUNT;
+    const wouldEvict = !known && this.versions.calculatedSize + weightOf(found) > OBJECTS_MAX_COUNT;
     if (wouldEvict && !this.admission.admits()) return found;
     const version = copyOf(found);
     this.versions.set(id, { version, writes });
@@ -50,6 +49,11 @@ export class LookupCache {
   clear(): void {
     this.versions.clear();
   }
+}
+
+/** An object counts once, and once more for each hundred parts. */
+function weightOf({ details }: ObjectVersion): number {
+  return 1 + Math.floor(details.parts.length / 100);
 }
 
 /**
