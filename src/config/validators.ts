@@ -278,7 +278,7 @@ export const hostNames = validator((text): readonly string[] => {
   throw new Error(`"${wrong}" is not a host name; expected names without port, such as files.example.com`);
 });
 
-/** Returns keys in Base64, and entries `lost:ID`. A name before a key, as MinIO has it, is ignored. */
+/** Returns keys in Base64, and entries `lost:ID`. A name before a key, as MinIO has it, stays in its entry. */
 export const encryptionKeys = validator((given): readonly string[] => {
   const entries = given.replaceAll(/^\s*#.*/gm, "").match(/[^\s,]+/g) ?? [];
   return entries.map((entry, i) => {

@@ -10,7 +10,17 @@ const SECRET_MAX_CHARS = 128;
 
 export type NewKey = Omit<AccessKey, "secret">;
 
-export function keyIn({ name, right, buckets, grants, endsMs, isUser, policies, isDisabled, account }: NewKey): NewKey {
+export function withoutSecret({
+  name,
+  right,
+  buckets,
+  grants,
+  endsMs,
+  isUser,
+  policies,
+  isDisabled,
+  account,
+}: NewKey): NewKey {
   const limits = { ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
   const state = { ...(policies && { policies }), ...(isDisabled && { isDisabled }) };
   return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state, ...(account && { account }) };

@@ -6,7 +6,15 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf, withParents } from "./account-parents.ts";
 import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
-import { checkKey, checkSecret, contextInBackup, contextOf, hasState, keyIn, type NewKey } from "./key-validation.ts";
+import {
+  checkKey,
+  checkSecret,
+  contextInBackup,
+  contextOf,
+  hasState,
+  type NewKey,
+  withoutSecret,
+} from "./key-validation.ts";
 import { Seals } from "./seal.ts";
 
 const SECRET_BYTES = 20;
@@ -211,7 +219,7 @@ export class StoredKeys {
     const rows = await this.current();
     this.refresh();
     const stored = rows.map((row) => {
-      return { ...keyIn(row), createdMs: row.createdMs, problem: this.problemOf(row) };
+      return { ...withoutSecret(row), createdMs: row.createdMs, problem: this.problemOf(row) };
     });
     return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
   }
@@ -258,7 +266,11 @@ export class StoredKeys {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret !== null)
       return this.store(
-        { ...keyIn(await this.withPresentParent(row)), secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) },
+        {
+          ...withoutSecret(await this.withPresentParent(row)),
+          secret,
+          ...(row.revokedMs && { revokedMs: row.revokedMs }),
+        },
         row.createdMs,
         false,
       );
@@ -308,7 +320,7 @@ export class StoredKeys {
         return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
       }
       const base: NewKey = former ?? { name, right: "read", buckets: [] };
-      const key = keyIn({ ...base, isUser: true, isDisabled: isDisabled || undefined });
+      const key = withoutSecret({ ...base, isUser: true, isDisabled: isDisabled || undefined });
       checkKey(key, false);
       checkSecret(secret, key);
       const nowMs = this.options.metastore.clock.wallMs();
@@ -323,7 +335,7 @@ export class StoredKeys {
   async update(former: StoredKey, { account, ...changes }: KeyChanges, newSecret?: string): Promise<void> {
     const exists = await this.rows.update(former, (current) => {
       const fields = { ...changes, ...(current.account && { account: { ...current.account, ...account } }) };
-      const key = keyIn({ ...intact(current), ...fields });
+      const key = withoutSecret({ ...intact(current), ...fields });
       const secret = newSecret ?? this.open(current)?.secret;
       if (secret === undefined) throw new CaskError("BAD_REQUEST", OTHER_SECRET);
       checkSecret(secret, key);
@@ -492,7 +504,7 @@ export class StoredKeys {
     if (row.isCorrupt) return null;
     const decrypt = (isRestricted: boolean) => this.seals.decrypt(row.sealed, contextOf(row, isRestricted));
     const secret = decrypt(hasState(row)) ?? decrypt(!hasState(row));
-    return secret === null ? null : { ...keyIn(row), secret };
+    return secret === null ? null : { ...withoutSecret(row), secret };
   }
 
   private problemOf(row: StoredKey): string | null {

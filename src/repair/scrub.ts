@@ -61,7 +61,7 @@ export interface ScrubOptions extends Services {
   /** False if the operator has chosen the pace of the scrub, or while other work relies on `onVerified`. */
   readonly mayRest: () => boolean;
   readonly load: () => Promise<ScrubCheckpoint | null>;
-  readonly save: (place: ScrubCheckpoint) => Promise<void>;
+  readonly save: (checkpoint: ScrubCheckpoint) => Promise<void>;
   /** Compares the inventory with the disk: reading known files does not reveal missing ones. */
   readonly audit: (signal: AbortSignal) => Promise<void>;
   readonly onVerified: (key: Key) => void;
@@ -70,7 +70,7 @@ export interface ScrubOptions extends Services {
 /** Reads and hashes every local replica in the order of the keys, endlessly. */
 export class Scrub {
   private readonly options: ScrubOptions;
-  private place: ScrubCheckpoint | null = null;
+  private checkpoint: ScrubCheckpoint | null = null;
   private keys: AsyncGenerator<Key> | null = null;
   private savedMs = 0;
   private bytes = 0;
@@ -88,11 +88,11 @@ export class Scrub {
   }
 
   status() {
-    const { place, bytes, corrupt, lastUnreadable, lastPassSeconds } = this;
+    const { checkpoint, bytes, corrupt, lastUnreadable, lastPassSeconds } = this;
     const of = this.options.count();
     return {
-      passes: place?.passes ?? 0,
-      visited: place?.visited ?? 0,
+      passes: checkpoint?.passes ?? 0,
+      visited: checkpoint?.visited ?? 0,
       of,
       corrupt,
       /** Replicas that could not be read in this pass and the last. */
@@ -109,37 +109,42 @@ export class Scrub {
     const { clock, intervalMs, foreground } = this.options;
     const saved = await this.load();
     if (this.restLeftMs() > 0) return this.rest(signal);
-    const place = this.begin(saved);
+    const checkpoint = this.begin(saved);
     const batch = await this.next(intervalMs > 0 ? 1 : SCRUB_CONCURRENCY);
-    if (batch.length === 0) return this.endPass(place, signal);
+    if (batch.length === 0) return this.endPass(checkpoint, signal);
     await foreground.yieldToAll(signal, SCRUB_YIELD_MS);
     const bytesBefore = this.bytes;
     await Promise.all(batch.map((key) => this.visit(key, signal)));
     const last = batch.at(-1) as Key;
-    const passBytes = (place.passBytes ?? 0) + this.bytes - bytesBefore;
-    this.place = { ...place, next: keyAfter(last) ?? last, visited: place.visited + batch.length, passBytes };
+    const passBytes = (checkpoint.passBytes ?? 0) + this.bytes - bytesBefore;
+    this.checkpoint = {
+      ...checkpoint,
+      next: keyAfter(last) ?? last,
+      visited: checkpoint.visited + batch.length,
+      passBytes,
+    };
     if (clock.nowMs() - this.savedMs > SCRUB_SAVE_EVERY_MS) await this.save();
     return intervalMs > 0 ? { afterMs: intervalMs } : "busy";
   }
 
   async save(): Promise<void> {
     this.savedMs = this.options.clock.nowMs();
-    if (this.place) await this.options.save(this.place);
+    if (this.checkpoint) await this.options.save(this.checkpoint);
   }
 
   private async load(): Promise<ScrubCheckpoint> {
     const { clock, load } = this.options;
-    if (!this.place) {
-      this.place = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
-      this.begunHere = { atMs: clock.nowMs(), visited: this.place.visited };
+    if (!this.checkpoint) {
+      this.checkpoint = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
+      this.begunHere = { atMs: clock.nowMs(), visited: this.checkpoint.visited };
     }
-    return this.place;
+    return this.checkpoint;
   }
 
   private restLeftMs(): number {
     const { clock, mayRest } = this.options;
-    if (!this.place?.rest || !mayRest()) return 0;
-    const leftMs = this.place.rest.untilMs - clock.wallMs();
+    if (!this.checkpoint?.rest || !mayRest()) return 0;
+    const leftMs = this.checkpoint.rest.untilMs - clock.wallMs();
     return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }
 
@@ -157,15 +162,16 @@ export class Scrub {
 
   private begin(saved: ScrubCheckpoint): ScrubCheckpoint {
     const { clock } = this.options;
-    const { rest, ...place } = saved;
+    const { rest, ...checkpoint } = saved;
     if (rest) this.begunHere = { atMs: clock.nowMs(), visited: 0 };
-    this.place = place;
+    this.checkpoint = checkpoint;
     // A pass begins with its first read, so that the preceding pause does not count toward its duration.
-    if (!this.keys && this.place.visited === 0) this.place = { ...this.place, passBegunMs: clock.wallMs() };
+    if (!this.keys && this.checkpoint.visited === 0)
+      this.checkpoint = { ...this.checkpoint, passBegunMs: clock.wallMs() };
     this.keys ??= this.options.backend
-      .keys(this.place.next ?? undefined)
+      .keys(this.checkpoint.next ?? undefined)
       [Symbol.asyncIterator]() as AsyncGenerator<Key>;
-    return this.place;
+    return this.checkpoint;
   }
 
   private async next(count: number): Promise<Key[]> {
@@ -214,15 +220,15 @@ export class Scrub {
     }
   }
 
-  private async endPass(place: ScrubCheckpoint, signal: AbortSignal): Promise<StepResult> {
+  private async endPass(checkpoint: ScrubCheckpoint, signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
     await this.audit(signal);
     this.keys = null;
     this.unreadableBefore = this.unreadable;
     this.unreadable = new Set();
-    this.lastPassSeconds = Math.max(0, clock.wallMs() - place.passBegunMs) / 1_000;
-    const rest = this.restAfter(place);
-    this.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: place.passes + 1, rest };
+    this.lastPassSeconds = Math.max(0, clock.wallMs() - checkpoint.passBegunMs) / 1_000;
+    const rest = this.restAfter(checkpoint);
+    this.checkpoint = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: checkpoint.passes + 1, rest };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();
     return { afterMs: this.pauseMs() };
@@ -255,16 +261,16 @@ export class Scrub {
   /** Size of all replicas, estimated: keys are hashes, so those that were read are a random sample. */
   private storedBytes(of: number | null): number | null {
     if (of === 0) return 0;
-    const replicaBytes = this.read > 0 ? this.bytes / this.read : this.place?.rest?.replicaBytes;
+    const replicaBytes = this.read > 0 ? this.bytes / this.read : this.checkpoint?.rest?.replicaBytes;
     return of === null || replicaBytes === undefined ? null : Math.round(replicaBytes * of);
   }
 
   private secondsLeft(of: number | null): number | null {
-    if (of === null || !this.place) return null;
-    const visitedHere = this.place.visited - this.begunHere.visited;
+    if (of === null || !this.checkpoint) return null;
+    const visitedHere = this.checkpoint.visited - this.begunHere.visited;
     const seconds = (this.options.clock.nowMs() - this.begunHere.atMs) / 1_000;
     if (visitedHere <= 0 || seconds <= 0) return null;
-    return Math.max(0, of - this.place.visited) / (visitedHere / seconds);
+    return Math.max(0, of - this.checkpoint.visited) / (visitedHere / seconds);
   }
 }
 

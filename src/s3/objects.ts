@@ -54,7 +54,7 @@ export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> 
     { ...upload, complete, requested: uploader.requested },
   );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
-  setDetails(exchange, version);
+  setUploadHeaders(exchange, version);
   return version;
 }
 
@@ -98,7 +98,7 @@ export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): vo
 }
 
 /** Adds the ETag and checksums to an upload's response. */
-export function setDetails(exchange: S3Exchange, version: ObjectVersion): void {
+export function setUploadHeaders(exchange: S3Exchange, version: ObjectVersion): void {
   const { response } = exchange;
   confirmStored(exchange, version);
   const { checksums = {} } = unlocked(exchange, version).details;

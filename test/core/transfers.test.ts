@@ -5,11 +5,11 @@ import {
   MEASURED_AFTER_MS,
   SLOW_AFTER_MS,
   Transfers,
-  WAITING_PER_PLACE_COUNT,
+  WAITING_PER_SLOT_COUNT,
 } from "../../src/core/memory/transfers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
-/** Takes the only place, and lets further transfers wait. */
+/** Takes the only slot, and lets further transfers wait. */
 function setUp(waitingCount: number) {
   const clock = new ManualClock();
   const memory = { usedBytes: 100 * MIB, roomBytes: 0 };
@@ -31,7 +31,7 @@ function setUp(waitingCount: number) {
   return { clock, memory, transfers, endFirst, outcomes };
 }
 
-test("the oldest waiting transfer gets the place of one that ends, even if that ends twice", async () => {
+test("the oldest waiting transfer gets the slot of one that ends, even if that ends twice", async () => {
   const { clock, transfers, endFirst, outcomes } = setUp(2);
   endFirst();
   endFirst();
@@ -40,7 +40,7 @@ test("the oldest waiting transfer gets the place of one that ends, even if that 
   expect(transfers.tryBegin()).toBeNull();
 });
 
-test("slow transfers keep their places only while no memory is free", async () => {
+test("slow transfers keep their slots only while no memory is free", async () => {
   const { clock, memory, outcomes } = setUp(2);
   await clock.advance(2 * MEASURED_AFTER_MS);
   expect(outcomes).toEqual([]);
@@ -51,7 +51,7 @@ test("slow transfers keep their places only while no memory is free", async () =
   expect(outcomes).toEqual([0, 1]);
 });
 
-test("a transfer that has waited too long is refused, and takes no place later", async () => {
+test("a transfer that has waited too long is refused, and takes no slot later", async () => {
   const { clock, transfers, endFirst, outcomes } = setUp(1);
   await clock.advance(WAIT_MAX_MS + 1);
   expect(outcomes).toEqual(["OVERLOADED"]);
@@ -60,7 +60,7 @@ test("a transfer that has waited too long is refused, and takes no place later",
 });
 
 test("a full queue refuses a transfer at once", async () => {
-  const { transfers } = setUp(WAITING_PER_PLACE_COUNT);
+  const { transfers } = setUp(WAITING_PER_SLOT_COUNT);
   await expect(transfers.wait()).rejects.toMatchObject({ code: "OVERLOADED" });
 });
 
@@ -89,7 +89,7 @@ test.each([
 
 test("waiting downloads leave the queue open for uploads", async () => {
   const { transfers, endFirst } = setUp(0);
-  const downloads = Array.from({ length: 2 * WAITING_PER_PLACE_COUNT }, () => transfers.wait({ isDownload: true }));
+  const downloads = Array.from({ length: 2 * WAITING_PER_SLOT_COUNT }, () => transfers.wait({ isDownload: true }));
   const all = [...downloads, transfers.wait()].map((waiting) => waiting.then((end) => end()));
   endFirst();
   await expect(Promise.all(all)).resolves.toHaveLength(downloads.length + 1);

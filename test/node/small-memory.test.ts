@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { memorySizes } from "../../src/core/memory/budget.ts";
-import { TRANSFERS, WAITING_DOWNLOADS_MIN_COUNT, WAITING_PER_PLACE_COUNT } from "../../src/core/memory/transfers.ts";
+import { TRANSFERS, WAITING_DOWNLOADS_MIN_COUNT, WAITING_PER_SLOT_COUNT } from "../../src/core/memory/transfers.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { until } from "../support/processes/processes.ts";
 
@@ -10,20 +10,20 @@ let node: StartedNode;
 
 const s3 = (key: string, init?: RequestInit) => fetch(`${node.s3Url}/bucket/${key}`, init);
 
-function takeFreePlaces() {
+function takeFreeSlots() {
   const ends = Array.from({ length: memorySizes().transferCount }, () => TRANSFERS.tryBegin());
   return ends.filter((end) => end !== null);
 }
 
 beforeAll(async () => {
-  // The process uses more than this, so no transfer gives up its place early.
+  // The process uses more than this, so no transfer gives up its slot early.
   node = await startNode({ CASK_MEMORY: "1MiB", CASK_CACHE_BYTES: "100000", buckets: ["bucket"] });
   await s3("large", { method: "PUT", body: LARGE });
 });
 
 afterEach(() =>
-  until("all places are free again", async () => {
-    const ends = takeFreePlaces();
+  until("all slots are free again", async () => {
+    const ends = takeFreeSlots();
     for (const end of ends) end();
     return ends.length === memorySizes().transferCount;
   }),
@@ -31,7 +31,7 @@ afterEach(() =>
 
 afterAll(() => node.stop());
 
-test("more uploads, copies and downloads than there are places all succeed", async () => {
+test("more uploads, copies and downloads than there are slots all succeed", async () => {
   const client = async (_: unknown, i: number) => {
     expect((await s3(`new${i}`, { method: "PUT", body: LARGE })).status).toBe(200);
     expect(await (await s3(`copy${i}`, COPY)).text()).toContain("<ETag>");
@@ -40,10 +40,10 @@ test("more uploads, copies and downloads than there are places all succeed", asy
   await Promise.all(Array.from({ length: 3 * memorySizes().transferCount }, client));
 });
 
-test("a transfer that fails, or whose client leaves while it waits, frees its place", async () => {
+test("a transfer that fails, or whose client leaves while it waits, frees its slot", async () => {
   const headers = { "content-md5": Buffer.alloc(16).toString("base64") };
   expect((await s3("bad", { method: "PUT", body: LARGE, headers })).status).toBe(400);
-  const ends = takeFreePlaces();
+  const ends = takeFreeSlots();
   const wait = jest.spyOn(TRANSFERS, "wait");
   const leaving = new AbortController();
   const { signal } = leaving;
@@ -56,8 +56,8 @@ test("a transfer that fails, or whose client leaves while it waits, frees its pl
 
 test("with a full queue, large transfers get SlowDown, and small ones succeed", async () => {
   jest.spyOn(TRANSFERS["options"], "containerRoomBytes").mockReturnValue(0);
-  const ends = takeFreePlaces();
-  const uploads = Array.from({ length: WAITING_PER_PLACE_COUNT * ends.length }, () => TRANSFERS.wait());
+  const ends = takeFreeSlots();
+  const uploads = Array.from({ length: WAITING_PER_SLOT_COUNT * ends.length }, () => TRANSFERS.wait());
   const downloads = Array.from({ length: WAITING_DOWNLOADS_MIN_COUNT }, () => TRANSFERS.wait({ isDownload: true }));
   const waiting = [...uploads, ...downloads].map((transfer) => transfer.then((end) => end()));
   for (const init of [{ method: "GET" }, { method: "PUT", body: LARGE.subarray(0, 70_000) }, COPY]) {

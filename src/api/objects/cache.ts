@@ -12,7 +12,7 @@ import { noSuchObject } from "../../objects/lookup.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { countUpload } from "../../serving/measure.ts";
-import { checkedBlob, hashOfBlob } from "./cas-hash.ts";
+import { casHashIn, checkedCasUpload } from "./cas-hash.ts";
 import { sendObjectWith } from "./objects.ts";
 import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
@@ -73,7 +73,7 @@ function entryAt(path: string): CacheEntry {
   if (turbo !== undefined) return { name: turboName(turbo) };
   const [, nx] = /^v1\/cache\/([^/]+)$/.exec(path) ?? [];
   if (nx !== undefined) return { name: `nx/${nx}`, isImmutable: true };
-  const hash = hashOfBlob(path);
+  const hash = casHashIn(path);
   return hash === undefined ? { name: path } : { name: `cas/${hash}`, hash };
 }
 
@@ -123,7 +123,7 @@ async function putEntry(exchange: ObjectExchange, bucket: string, entry: CacheEn
   const store = async () => {
     const expected = isImmutable ? undefined : await expectedBy(context.objects, object, req.headers);
     const received = rawUpload(req, context);
-    const body = hash === undefined ? received : checkedBlob(received, hash);
+    const body = hash === undefined ? received : checkedCasUpload(received, hash);
     if (expected === undefined) await context.cacheObjects.put(object, isImmutable, body, closeSignal(res));
     else await context.objects.put({ ...object, expected }, body, closeSignal(res));
   };

@@ -13,7 +13,7 @@ const FUNCTIONS: Readonly<Record<number, string>> = { 40: "sha1", 64: "sha256", 
 const BLAKE3_STEP_BYTES = 65_536;
 
 /** The hash of a blob in Bazel's cache, or undefined for other paths. */
-export function hashOfBlob(path: string): string | undefined {
+export function casHashIn(path: string): string | undefined {
   const [, hash] = /(?:^|\/)cas\/([0-9a-f]+)$/.exec(path) ?? [];
   return hash !== undefined && FUNCTIONS[hash.length] !== undefined ? hash : undefined;
 }
@@ -22,7 +22,7 @@ export function hashOfBlob(path: string): string | undefined {
  * Rejects a body with another hash. BLAKE3 has as many digits as SHA-256, and is slow without native
  * code: only a body whose SHA-256 differs is read again for it.
  */
-export function checkedBlob(body: Upload, expected: string): Upload {
+export function checkedCasUpload(body: Upload, expected: string): Upload {
   const hash = createHash(FUNCTIONS[expected.length] as string);
   let sizeBytes = 0;
   let isEqual = false;

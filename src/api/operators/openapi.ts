@@ -208,7 +208,7 @@ const newKey = {
     ...text,
     description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each perhaps with `:RIGHT`, and commas between them",
   },
-  for: { ...text, description: "When the key ends, such as `90d`" },
+  for: { ...text, description: "When the key expires, such as `90d`" },
   policies: text,
   key_secret: { ...text, description: "The secret of the key. By default a random one" },
 };

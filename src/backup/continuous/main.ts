@@ -13,7 +13,7 @@ import { openTarget } from "../open-target.ts";
 import type { Target } from "../target.ts";
 import { Rounds } from "./rounds.ts";
 
-/** The time to remove the lock and unfinished uploads, if the node has died. */
+/** The time to remove the lock and unfinished uploads, if the node has died. A node that stops allows less. */
 const CLEAN_UP_MS = 10_000;
 
 const clock = new SystemClock();

@@ -14,10 +14,10 @@ export function webhooksIn(minio: MinioVariables): string | undefined {
     if (minio.isOff(ENABLE + end)) return [];
     const href = URL.parse(url ?? "")?.href ?? "";
     if (!/^https?:/.test(href)) throw cannotStart(`${PREFIX}ENDPOINT${end}: expected a URL with http or https`);
-    const words = Object.entries(options).flatMap(([name, value]) =>
+    const assignments = Object.entries(options).flatMap(([name, value]) =>
       value ? `${name}=${encodeURIComponent(value)}` : [],
     );
-    return [`${end.slice(1) || "_"}=${href}`, ...words].join(" ");
+    return [`${end.slice(1) || "_"}=${href}`, ...assignments].join(" ");
   });
   return entries.join("\n") || undefined;
 }

@@ -1,8 +1,8 @@
 import { forEachOf } from "../../core/async/concurrently.ts";
 import { messageOf } from "../../core/errors.ts";
 import { button, folder, message, refresh, say } from "./list.js";
+import { formatObjects, namesOf } from "./object-counts.js";
 import { filesBelow, pathOf, REQUESTS_CONCURRENCY, RESTORE_MAX_MS, sendPatiently, statusOf } from "./requests.js";
-import { formatFiles, namesOf } from "./words.js";
 
 /** @import { Entry } from "./list.js" */
 
@@ -122,7 +122,7 @@ class Task {
       }
     }
     this.done.push(file);
-    this.progress.textContent = formatFiles(this.done.length);
+    this.progress.textContent = formatObjects(this.done.length);
   }
 
   /** @param {unknown} error */

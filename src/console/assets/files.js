@@ -3,8 +3,8 @@ import { formatBytes } from "../../core/format.ts";
 import { leaveList, remove, restore } from "./deletions.js";
 import { newFolder, preview, share } from "./dialogs.js";
 import { bucket, entryAt, folder, selected } from "./list.js";
+import { formatObjects } from "./object-counts.js";
 import { filesBelow } from "./requests.js";
-import { formatFiles } from "./words.js";
 
 /** The browser saves the response to a form while it arrives. @param {import("./list.js").Entry[]} entries */
 function downloadArchive(entries) {
@@ -34,10 +34,10 @@ async function showSize(button) {
       if (!size.isConnected) return;
       files++;
       bytes += file.size;
-      if (files % 1_000 === 0) count.value = formatFiles(files);
+      if (files % 1_000 === 0) count.value = formatObjects(files);
     }
     size.value = formatBytes(bytes);
-    count.value = formatFiles(files);
+    count.value = formatObjects(files);
   } catch (error) {
     count.value = `unknown: ${messageOf(error)}`;
     size.replaceWith(button);

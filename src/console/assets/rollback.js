@@ -3,9 +3,9 @@ import { forEachOf } from "../../core/async/concurrently.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
 import { button, message, refresh, say } from "./list.js";
+import { formatObjects, namesOf } from "./object-counts.js";
 import { PageRequests, REQUESTS_CONCURRENCY } from "./requests.js";
 import { localTime, localValue, zoneAt } from "./times.js";
-import { formatFiles, namesOf } from "./words.js";
 
 /** @import { ChangeEntry as Change } from "../../client/cask.ts" */
 
@@ -123,7 +123,7 @@ async function rollBack(changes, now, old) {
     stopping.signal.throwIfAborted();
     if ((await patient.undo(change)) === "undone") count++;
     else gone.push(change);
-    progress.textContent = `${formatNumber(count)} of ${formatFiles(changes.length)}`;
+    progress.textContent = `${formatNumber(count)} of ${formatObjects(changes.length)}`;
   }).then(
     () => "",
     (error) => (stopping.signal.aborted ? "Stopped. " : `Stopped: ${messageOf(error)}. `),
@@ -132,7 +132,7 @@ async function rollBack(changes, now, old) {
   isRunning = false;
   const lost = gone.length > 0 ? ` Changed meanwhile, or not kept any more: ${namesOf(gone)}.` : "";
   say(
-    `${problem}Rolled back ${formatFiles(count)}.${lost}${old} `,
+    `${problem}Rolled back ${formatObjects(count)}.${lost}${old} `,
     count > 0 ? button("Undo", () => askSafely(now)) : "",
   );
   return count === changes.length;

@@ -1,6 +1,6 @@
 import { formatBytes, formatNumber, formatSeconds } from "../../core/format.ts";
+import { formatObjects } from "./object-counts.js";
 import { SMALL_MAX_BYTES } from "./store-file.js";
-import { formatFiles } from "./words.js";
 
 /** @import { Transfer } from "./store-file.js" */
 
@@ -24,7 +24,7 @@ export class UploadProgress {
     const isMoving = speed > 0 && sentBytes < bytes && !reason;
     this.bar.value = sentBytes / (bytes || 1);
     const facts = [
-      `${formatNumber(stored.length)} of ${formatFiles(count)}`,
+      `${formatNumber(stored.length)} of ${formatObjects(count)}`,
       `${formatBytes(sentBytes)} of ${formatBytes(bytes)}`,
       isMoving && `${formatBytes(Math.round(speed))}/s · ${formatSeconds(Math.ceil((bytes - sentBytes) / speed))} left`,
       failed.length > 0 && `${formatNumber(failed.length)} failed`,

@@ -2,10 +2,10 @@ import { messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
 import { filesDropped } from "./dropped.js";
 import { button, mention, refresh } from "./list.js";
+import { namesOf } from "./object-counts.js";
 import { Offline, REQUESTS_CONCURRENCY } from "./requests.js";
 import { abandon, Transfer } from "./store-file.js";
 import { UploadProgress } from "./upload-progress.js";
-import { namesOf } from "./words.js";
 
 /** @import { Chosen } from "./store-file.js" */
 

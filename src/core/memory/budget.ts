@@ -17,7 +17,7 @@ export const BACKUP_BYTES = 128 * MIB;
 const SMALLEST_BYTES = 128 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 
-/** A thread takes 10 to 20 MiB. The first one hashes, because large uploads gain more from that than small reads from theirs. */
+/** A thread takes 10 to 20 MiB. A small budget gets a hash thread first, because that gains more than the read thread. */
 const HASH_THREAD_MIN_BYTES = 192 * MIB;
 const READ_THREAD_MIN_BYTES = 256 * MIB;
 
@@ -27,7 +27,7 @@ const SERVING_WEIGHT = 1.5;
 /** The index of a node has an entry for each replica, in pages that are partly empty. */
 const INDEX_ENTRY_BYTES = 64;
 
-/** The budget allows one large transfer for each of these. A transfer itself holds up to a quarter of it. */
+/** The budget allows one more large transfer for each 12 MiB. The transfer itself holds up to a quarter of that. */
 const BYTES_PER_TRANSFER = 12 * MIB;
 
 export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;

@@ -12,8 +12,10 @@ const HIERARCHIES = [
 ];
 
 /**
- * Returns what the container or its machine can still allocate for a moment, in which half of the program may be paged out.
- * That is infinite except on Linux. `process.availableMemory()` would count the page cache as used, which fills any limit.
+ * Returns how many more bytes the container or its machine can allocate for a short time. The result keeps room for only
+ * half of the program's code, because Linux can read the rest from the disk again.
+ *
+ * It is infinite except on Linux. `process.availableMemory()` would count the page cache as used, which fills any limit.
  */
 export function containerRoomBytes(limitBytes = process.constrainedMemory(), read = textOrEmpty): number {
   const availableKib = /^MemAvailable: +(\d+)/m.exec(read("/proc/meminfo"))?.[1] ?? Number.POSITIVE_INFINITY;

@@ -13,12 +13,12 @@ const LARGE_MIN_BYTES = 64 * KIB + 1;
 const TRANSFER_BYTES = 3 * MIB;
 
 /** A waiting upload holds the first chunk of its body. */
-export const WAITING_PER_PLACE_COUNT = 32;
+export const WAITING_PER_SLOT_COUNT = 32;
 
 /** By this time, the buffers of a transfer are part of the measured memory. */
 export const MEASURED_AFTER_MS = 500;
 
-/** A transfer that lasts this long has a slow client, and gives up its place unless the whole container is short of memory. */
+/** A transfer that lasts this long has a slow client, and gives up its slot unless the whole container is short of memory. */
 export const SLOW_AFTER_MS = 5_000;
 
 /** A waiting download holds only its request, so more of them may wait. */
@@ -44,14 +44,14 @@ interface Waiting extends PromiseWithResolvers<EndTransfer> {
 }
 
 /**
- * Lets the large uploads and downloads of clients wait for memory. A fixed number of places would let a few slow clients
- * block all others. So while transfers wait, the oldest running ones give up their places as far as memory is really free.
+ * Lets the large uploads and downloads of clients wait for memory. A fixed number of slots would let a few slow clients
+ * block all others. So while transfers wait, the oldest running ones give up their slots as far as memory is really free.
  *
- * Transfers between nodes never wait here. Their sender holds a place, so two nodes would wait for each other.
+ * Transfers between nodes never wait here. Their sender holds a slot, so two nodes would wait for each other.
  */
 export class Transfers {
   private readonly options: TransfersOptions;
-  /** The transfers that hold a place, from the oldest. */
+  /** The transfers that hold a slot, from the oldest. */
   private readonly running = new Set<{ readonly begunMs: number }>();
   private readonly waiting: Waiting[] = [];
   private isWatching = false;
@@ -74,7 +74,7 @@ export class Transfers {
 
   /** Rejects with OVERLOADED if the transfer can't begin in time. */
   wait({ isDownload = false } = {}): Promise<EndTransfer> {
-    const forUploads = WAITING_PER_PLACE_COUNT * this.options.sizes().transferCount;
+    const forUploads = WAITING_PER_SLOT_COUNT * this.options.sizes().transferCount;
     const maxCount = isDownload ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
     const isFull =
       this.waiting.length >= maxCount &&
@@ -100,17 +100,17 @@ export class Transfers {
     this.isWatching = this.waiting.length > 0;
     if (!this.isWatching) return;
     clock.timer(MEASURED_AFTER_MS, () => {
-      this.freePlaces();
+      this.freeSlots();
       this.admitWaiting();
       while (this.waiting[0] && this.waiting[0].untilMs <= clock.nowMs()) this.waiting.shift()?.reject(outOfMemory());
       this.watch();
     });
   }
 
-  private freePlaces(): void {
+  private freeSlots(): void {
     const { sizes, clock } = this.options;
     const freeInBudget = sizes().budgetBytes - this.options.usedBytes();
-    // A transfer may last, so the whole program must keep its room.
+    // `containerRoomBytes` keeps room for half of the program's code. A transfer may take long, so all of it must fit.
     const freeInContainer = this.options.containerRoomBytes() - PROGRAM_BYTES / 2;
     let neededBytes = 0;
     for (const transfer of this.running) {

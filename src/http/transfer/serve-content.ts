@@ -28,7 +28,7 @@ export interface ServeOptions {
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
-  /** Other nodes and the node's own backup neither wait for memory nor take the places of clients. */
+  /** Other nodes and the node's own backup neither wait for memory nor take the slots of clients. */
   readonly isInternal?: boolean;
 }
 

@@ -17,7 +17,7 @@ import { keptMode, modeIn, modeOf } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { checkCopySize, checksumObserver, copyResult, copySource } from "../copy-object.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
-import { bodyOfExchange, newObject, setDetails } from "../objects.ts";
+import { bodyOfExchange, newObject, setUploadHeaders } from "../objects.ts";
 import { partNumberIn } from "../request.ts";
 import { keepAlive, sendSlowResult } from "../slow-answer.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
@@ -77,7 +77,7 @@ export const uploadPart: Answer = async (exchange) => {
   const upload = bodyOfExchange(exchange, modeOf(found));
   const customerKey = customerKeyIn(exchange);
   const part = await context.multipart.putPart({ id: found.id, number, customerKey }, upload, closeSignal(response));
-  setDetails(exchange, part);
+  setUploadHeaders(exchange, part);
   confirmEncryption(exchange, found);
   sendEmpty(exchange, 200);
 };

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { blobsOf } from "../../../src/api/objects/action-result.ts";
-import { checkedBlob } from "../../../src/api/objects/cas-hash.ts";
+import { checkedCasUpload } from "../../../src/api/objects/cas-hash.ts";
 import { neededBlobs } from "../../../src/api/objects/result-check.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { AccessTimes } from "../../../src/objects/gc/access-times.ts";
@@ -105,7 +105,10 @@ it.each([
 it("checks the BLAKE3 of a blob in many chunks, without the footer, after the body is complete", async () => {
   const bytes = Buffer.alloc(140_000, "abc");
   const complete = jest.fn().mockRejectedValueOnce(new Error("cut"));
-  const upload = checkedBlob(stub({ whole: async () => bytes, complete }), Buffer.from(blake3(bytes)).toString("hex"));
+  const upload = checkedCasUpload(
+    stub({ whole: async () => bytes, complete }),
+    Buffer.from(blake3(bytes)).toString("hex"),
+  );
   if ("whole" in upload) await upload.whole();
   await expect(upload.complete()).rejects.toThrow("cut");
   await upload.complete();
