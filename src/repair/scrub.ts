@@ -129,7 +129,10 @@ export class Scrub {
 
   async save(): Promise<void> {
     this.savedMs = this.options.clock.nowMs();
-    if (this.checkpoint) await this.options.save(this.checkpoint);
+    if (!this.checkpoint) return;
+    // A restart forgets which replicas could not be read, so it must not rest before a new pass has found them again.
+    const hasUnreadable = this.unreadableBefore.size > 0;
+    await this.options.save(hasUnreadable ? { ...this.checkpoint, rest: undefined } : this.checkpoint);
   }
 
   private async load(): Promise<ScrubCheckpoint> {
