@@ -108,8 +108,8 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const blobs = await lists.blobs();
     const lost = await lists.lost();
     const cluster = {
-      files: new ListingCursor(metadata),
-      names: new ListingCursor(listedHistories(metadata)),
+      current: new ListingCursor(metadata),
+      histories: new ListingCursor(listedHistories(metadata)),
       settings,
       blobs,
       lost,
@@ -121,8 +121,8 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
 
 /** What the cluster has before the restore. */
 interface ClusterContents {
-  readonly files: ListingCursor;
-  readonly names: ListingCursor<ListedHistory>;
+  readonly current: ListingCursor;
+  readonly histories: ListingCursor<ListedHistory>;
   readonly settings: CurrentSettings;
   readonly blobs: KeyTable;
   readonly lost: LostVersions;
@@ -155,10 +155,10 @@ export class Restore {
   };
   private bytes = 0;
 
-  constructor(options: RestoreOptions, { files, names, settings, blobs, lost }: ClusterContents) {
+  constructor(options: RestoreOptions, { current, histories, settings, blobs, lost }: ClusterContents) {
     this.options = options;
-    this.current = files;
-    this.histories = names;
+    this.current = current;
+    this.histories = histories;
     this.lost = lost;
     this.settings = settings;
     this.blobs = blobs;

@@ -84,7 +84,8 @@ function didNotStart(child: Child): CaskError {
 function localNode(settings: Environment, env: Environment): LocalNode {
   const folder = settings["CASK_DISK_BACKEND_ROOT"] as string;
   mkdirSync(path.dirname(path.resolve(folder)), { recursive: true });
-  const [log, pid] = [".log", ".pid"].map((suffix) => folder.replace(/\/*$/, suffix)) as [string, string];
+  const log = folder.replace(/\/*$/, ".log");
+  const pid = folder.replace(/\/*$/, ".pid");
   const others = Object.entries(env).filter(([name]) => !name.startsWith("CASK_"));
   const s3Host = localHost(settings["CASK_S3_API_HOST"] || settings["CASK_HOST"]);
   return {

@@ -71,7 +71,9 @@ function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secret: str
   const [first] = nodes as [LocalNode];
   const last = nodes.at(-1) as LocalNode;
   const isCluster = nodes.length > 1;
-  const [id, key, curl] = hasKeys ? ["NAME", "SECRET", "curl -u NAME:SECRET"] : ["any", "any", "curl"];
+  const id = hasKeys ? "NAME" : "any";
+  const key = hasKeys ? "SECRET" : "any";
+  const curl = hasKeys ? "curl -u NAME:SECRET" : "curl";
   return `
 Store an object${isCluster ? " on one node, and fetch it from another" : ", and fetch it"}:
   ${curl} -T README.md ${first.url}/files/docs/

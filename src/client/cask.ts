@@ -314,9 +314,11 @@ export class Bucket {
     }
     const groups = Object.groupBy(changes, (each) => (each.spared ? "spared" : each.change));
     const { deleted = [], replaced = [], added = [], unknown = [], spared = [] } = groups;
-    const [back, other, gone] = [deleted, replaced, added].map(({ length }) => formatCount(length, "object"));
+    const toRestore = formatCount(deleted.length, "object");
+    const toReplace = formatCount(replaced.length, "object");
+    const toDelete = formatCount(added.length, "object");
     const steps = [...added, ...replaced, ...deleted]; // deletions first make room in a quota
-    return { steps, unknown, spared, summary: `bring back ${back}, replace ${other} and delete ${gone}` };
+    return { steps, unknown, spared, summary: `bring back ${toRestore}, replace ${toReplace} and delete ${toDelete}` };
   }
 
   /** Stores an earlier version again. Returns null if its bytes are not kept any more. */

@@ -103,9 +103,9 @@ async function readState(stateFolder: string) {
     new KnownMembers(stateFolder).load().catch(() => undefined),
   ]);
   const record = read === "damaged" ? undefined : (read ?? undefined);
-  const [uuid, store] = ["uuid", "store"]
-    .map((name) => fieldsOf(identity)[name])
-    .map((value) => (typeof value === "string" ? value : undefined));
+  const fields = fieldsOf(identity);
+  const uuid = typeof fields["uuid"] === "string" ? fields["uuid"] : undefined;
+  const store = typeof fields["store"] === "string" ? fields["store"] : undefined;
   return { record, isRecordDamaged: read === "damaged", node: record?.node ?? uuid, store, known };
 }
 

@@ -152,7 +152,8 @@ export function areCovered(db: SqliteFile, scope: KeyScope, vector: Vector): boo
   }
   const sql = `SELECT 1 FROM versions INDEXED BY changes WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ?
     AND ${hasHistory ? `state > ${OPEN} AND ${IS_VERSION}` : `state = ${LIVE}`} AND bucket = ? AND name >= ? AND name < ? LIMIT 1`;
-  const [from, end] = "name" in scope ? [scope.name, `${scope.name}\0`] : [scope.prefix, after(scope.prefix)];
+  const from = "name" in scope ? scope.name : scope.prefix;
+  const end = "name" in scope ? `${scope.name}\0` : after(scope.prefix);
   const range = [scope.bucket, from, end ?? new Uint8Array()];
   const lacking = Object.entries(below(versionVector(db), vector));
   return lacking.every(([series, number]) => !db.get(sql, series, Math.max(number, retiredOf(db, series)), ...range));

@@ -16,7 +16,9 @@ export const SIGNED_PARAMETERS =
  */
 export function signUrlV2(request: S3Request, secretOf: (accessKey: string) => string, nowMs: number) {
   const { query } = request;
-  const [accessKey, signature, expires] = ["AWSAccessKeyId", "Signature", "Expires"].map((name) => query.get(name));
+  const accessKey = query.get("AWSAccessKeyId");
+  const signature = query.get("Signature");
+  const expires = query.get("Expires");
   if (accessKey === undefined || signature === undefined || expires === undefined) return null;
   if (!(Number(expires) * 1_000 > nowMs)) throw expired(Number(expires) * 1_000, nowMs);
   // The signature may be base64 that was not encoded.

@@ -48,9 +48,10 @@ export const deleteCors: Answer = async (exchange) => {
 
 function ruleIn(rule: Readonly<Record<string, unknown>>): CorsRule {
   checkElements(rule, ["ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds"]);
-  const [origins, methods, headers, exposed] = ["AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader"].map(
-    (name) => textsIn(rule[name]),
-  ) as [string[], string[], string[], string[]];
+  const origins = textsIn(rule["AllowedOrigin"]);
+  const methods = textsIn(rule["AllowedMethod"]);
+  const headers = textsIn(rule["AllowedHeader"]);
+  const exposed = textsIn(rule["ExposeHeader"]);
   if (origins.length === 0 || methods.length === 0) throw malformed();
   const maxAge = rule["MaxAgeSeconds"];
   if (maxAge !== undefined && !Number.isSafeInteger(Number(maxAge))) throw malformed();

@@ -7,11 +7,9 @@ import { invalidArgument, S3Error } from "../errors.ts";
 import { checkElements, elementsIn, malformed, textIn } from "../xml.ts";
 import { configure, findVersion, setVersionHeader } from "./versioning.ts";
 
-const [MODE, UNTIL, HOLD] = ["mode", "retain-until-date", "legal-hold"].map((name) => `x-amz-object-lock-${name}`) as [
-  string,
-  string,
-  string,
-];
+const MODE = "x-amz-object-lock-mode";
+const UNTIL = "x-amz-object-lock-retain-until-date";
+const HOLD = "x-amz-object-lock-legal-hold";
 
 /** The object lock headers of an upload. */
 export const LOCK_HEADERS = [MODE, UNTIL, HOLD];

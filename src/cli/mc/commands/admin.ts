@@ -87,7 +87,8 @@ export async function attach(call: Call, how: string, alias: string, ...policies
   const user = call.value("user");
   if (!user) throw new Error("--user is missing");
   await askAdmin(call, alias, `POST idp/builtin/policy/${how}`, {}, { policies, user });
-  const [done, direction] = how === "attach" ? ["Attached", "To"] : ["Detached", "From"];
+  const done = how === "attach" ? "Attached" : "Detached";
+  const direction = how === "attach" ? "To" : "From";
   await call.print(
     { [`policies${done}`]: policies, user },
     `${done} Policies: [${policies.join(" ")}]\n${direction} User: ${user}`,
