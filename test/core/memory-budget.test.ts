@@ -80,8 +80,8 @@ test.each([
 
 test.each([
   [{ CASK_MEMORY: "1GiB" }, 64 * MIB],
-  [{ CASK_MEMORY: "576MiB" }, 32 * MIB],
-  [{ CASK_MEMORY: "576MiB", CASK_CACHE_BYTES: "0" }, 0],
+  [{ CASK_MEMORY: "600MiB" }, 32 * MIB],
+  [{ CASK_MEMORY: "600MiB", CASK_CACHE_BYTES: "0" }, 0],
 ])("with %j, the cache has %i bytes", (env, bytes) => {
   expect(loadConfig(env).config.CASK_CACHE_BYTES).toBe(bytes);
 });

@@ -13,8 +13,11 @@ const SUPERVISOR_BYTES = 32 * MIB;
 /** The process of CASK_BACKUP with one large transfer. The budgets that allow more transfers have room for them. */
 export const BACKUP_BYTES = 128 * MIB;
 
-/** A node has the smallest sizes with the first of these budgets, and the largest from the second on. */
+/** The least budget of a node that has no clients of its own. */
 const SMALLEST_BYTES = 128 * MIB;
+
+/** A busy node needs this much with the smallest sizes. They grow from here, and are the largest from AMPLE_BYTES on. */
+const BUSY_BYTES = 176 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 
 /** A thread takes 10 to 20 MiB. A small budget gets a hash thread first, because that gains more than the read thread. */
@@ -34,8 +37,8 @@ export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;
 
 /** The sizes of all that a node can do with less of. They grow in proportion to its budget. */
 export function sizesFor(budgetBytes: number) {
-  const spareBytes = Math.max(0, budgetBytes - SMALLEST_BYTES);
-  const fraction = Math.min(1, spareBytes / (AMPLE_BYTES - SMALLEST_BYTES));
+  const spareBytes = Math.max(0, budgetBytes - BUSY_BYTES);
+  const fraction = Math.min(1, spareBytes / (AMPLE_BYTES - BUSY_BYTES));
   const between = (least: number, most: number) => Math.floor(least + fraction * (most - least));
   return {
     budgetBytes,

@@ -14,7 +14,9 @@ export function runFrugally(): void {
   keepYoungGenerationSmall();
   setFlagsFromString("--no-maglev"); // this compiler only shortens the warm-up, and leaves up to 60 MiB behind
   setFlagsFromString("--invocation-count-for-turbofan=750"); // so the other compiler begins after a quarter of the calls
-  setFlagsFromString("--liftoff-only"); // optimizing the WebAssembly of the HTTP client would take more memory, too
+  // Optimizing the WebAssembly of the HTTP client would take 30 MiB.
+  setFlagsFromString("--no-wasm-dynamic-tiering");
+  setFlagsFromString("--no-wasm-tier-up");
   setFlagsFromString("--no-parallel-scavenge"); // waking threads takes longer than collecting a small generation
   setDefaultHighWaterMark(false, SMALL_HIGH_WATER_MARK_BYTES);
   limitBufferGarbage(processHeap(), memorySizes().garbageBytes, new SystemClock());
