@@ -148,7 +148,11 @@ export class Operator {
     const onProblem = (text: string) => site.note("object left out", text);
     const options = { cask: { requests: { send } }, place: `${bucket}/${prefix}`, bytesPerSecond: 1, clock, onProblem };
     const settings = await CurrentSettings.read(Readable.from(lines));
-    const current = { settings, files: new ListingCursor(Readable.from(lines)), lost: { count: 0, has: () => false } };
+    const current = {
+      settings,
+      current: new ListingCursor(Readable.from(lines)),
+      lost: { count: 0, has: () => false },
+    };
     const snapshot = saved.lines.map((line) =>
       "file" in line ? { file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
     );
