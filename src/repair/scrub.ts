@@ -1,7 +1,7 @@
 import type { RateLimit } from "../core/async/rate-limit.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
-import type { Key } from "../core/key.ts";
+import { isKey, type Key } from "../core/key.ts";
 import { keyAfter } from "../core/key-range.ts";
 import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
@@ -30,6 +30,8 @@ const PASSES_APART_MAX_MS = 30 * DAY_MS;
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
+const SAVED_UNREADABLE_MAX_COUNT = 1_000;
+
 /** The progress of a pass, kept across restarts. Times are wall clock. */
 export interface ScrubCheckpoint {
   /** The next key to read; null: the first one. */
@@ -41,6 +43,8 @@ export interface ScrubCheckpoint {
   readonly passBytes?: number;
   /** Set between two passes of a large store, so that a restart does not begin the next one. */
   readonly rest?: ScrubRest | undefined;
+  /** Replicas that could not be read. Otherwise a restart would hide them until the next pass, up to a month later. */
+  readonly unreadable?: readonly Key[] | undefined;
 }
 
 interface ScrubRest {
@@ -96,7 +100,7 @@ export class Scrub {
       of,
       corrupt,
       /** Replicas that could not be read in this pass and the last. */
-      unreadable: new Set([...this.unreadable, ...this.unreadableBefore]).size,
+      unreadable: this.allUnreadable().length,
       bytes,
       storedBytes: this.storedBytes(of),
       lastPassSeconds,
@@ -130,9 +134,12 @@ export class Scrub {
   async save(): Promise<void> {
     this.savedMs = this.options.clock.nowMs();
     if (!this.checkpoint) return;
-    // A restart forgets which replicas could not be read, so it must not rest before a new pass has found them again.
-    const hasUnreadable = this.unreadableBefore.size > 0;
-    await this.options.save(hasUnreadable ? { ...this.checkpoint, rest: undefined } : this.checkpoint);
+    const unreadable = this.allUnreadable().slice(0, SAVED_UNREADABLE_MAX_COUNT);
+    await this.options.save({ ...this.checkpoint, unreadable: unreadable.length > 0 ? unreadable : undefined });
+  }
+
+  private allUnreadable(): Key[] {
+    return [...new Set([...this.unreadable, ...this.unreadableBefore])];
   }
 
   private async load(): Promise<ScrubCheckpoint> {
@@ -140,6 +147,10 @@ export class Scrub {
     if (!this.checkpoint) {
       this.checkpoint = (await load()) ?? { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0 };
       this.begunHere = { atMs: clock.nowMs(), visited: this.checkpoint.visited };
+      const { next, unreadable = [] } = this.checkpoint;
+      this.unreadableBefore = new Set(unreadable);
+      // The current pass will not come back to those that it has visited.
+      this.unreadable = new Set(unreadable.filter((key) => next !== null && key < next));
     }
     return this.checkpoint;
   }
@@ -280,7 +291,7 @@ export class Scrub {
 /** Throws BAD_ROOT if the file has another content. */
 export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | null {
   if (value === null) return null;
-  const { next, passBegunMs, visited, passes, passBytes, rest } = value as Record<string, unknown>;
+  const { next, passBegunMs, visited, passes, passBytes, rest, unreadable } = value as Record<string, unknown>;
   const { untilMs, replicaBytes } = (rest ?? {}) as Record<string, unknown>;
   const isCount = (number: unknown): number is number =>
     typeof number === "number" && Number.isFinite(number) && number >= 0;
@@ -292,6 +303,7 @@ export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | nu
       passes,
       ...(isCount(passBytes) && { passBytes }),
       ...(isCount(untilMs) && isCount(replicaBytes) && { rest: { untilMs, replicaBytes } }),
+      ...(Array.isArray(unreadable) && { unreadable: unreadable.map(String).filter(isKey) }),
     };
   }
   throw new CaskError("BAD_ROOT", "scrub.json is invalid; delete it to restart the scrub");

@@ -402,15 +402,25 @@ describe("the rest of a large store", () => {
     expect(verified.slice(9)).toEqual([keys[0]]);
   });
 
-  test("ends at a restart if a replica could not be read, so that it is reported again", async () => {
-    const { scrub, clock, disk, backend, keys } = await setUp();
-    disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
-    backend.faults.set(keys[0]!, "unopenable");
-    await pass(scrub());
-    const restarted = scrub();
-    await restarted.step(never);
-    expect(restarted.status().unreadable).toBe(1);
-  });
+  test.each(["during", "after"])(
+    "reports and retries an unreadable replica despite a restart %s the pass",
+    async (when) => {
+      const { scrub, clock, disk, backend, keys, verified } = await setUp();
+      disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
+      backend.faults.set(keys[0]!, "unopenable");
+      const first = scrub();
+      await (when === "during" ? first.step(never) : pass(first));
+      await first.save();
+      disk.place = parseScrubCheckpoint(JSON.parse(JSON.stringify(disk.place)));
+      const restarted = scrub();
+      await pass(restarted);
+      expect(restarted.status().unreadable).toBe(1);
+      backend.faults.clear();
+      await restarted.step(never);
+      expect(restarted.status().unreadable).toBe(0);
+      expect(verified.slice(9)).toEqual([keys[0]]);
+    },
+  );
 
   test("ends if it was planned by a clock that was far ahead", async () => {
     const { hoursUntilNextRead, disk, clock } = await afterPass(1e12, HOUR_MS);
