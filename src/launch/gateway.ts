@@ -24,13 +24,16 @@ export type Addresses = Readonly<Record<Api, { readonly host: string; readonly p
 /** Listens at a machine's S3 and console addresses, and hands each connection to a node. It copies no bytes. */
 export class Gateway {
   private readonly supervisor: Supervisor;
+  private readonly servingCount: number;
   private readonly services: Services;
   /** Connections that a node has not taken yet. */
   private readonly waiting: ReadonlyMap<Child, Set<Socket>>;
   private handedCount = 0;
   private opening: Promise<void> | undefined;
 
-  constructor(supervisor: Supervisor, services: Services) {
+  /** `servingCount`: how many nodes get S3 connections. */
+  constructor(supervisor: Supervisor, services: Services, servingCount = SERVING_MAX_COUNT) {
+    this.servingCount = servingCount;
     this.supervisor = supervisor;
     this.services = services;
     this.waiting = new Map(supervisor.children.map((child) => [child, new Set()]));
@@ -87,7 +90,7 @@ export class Gateway {
     const healthy = working.filter(({ report }) => report?.isHealthy);
     const roomy = healthy.filter(({ report }) => !report?.isShortOfSpace);
     const best = [roomy, healthy, working, responsive].find(({ length }) => length > 0) ?? running;
-    if (api === "s3") return best[this.handedCount++ % Math.min(best.length, SERVING_MAX_COUNT)];
+    if (api === "s3") return best[this.handedCount++ % Math.min(best.length, this.servingCount)];
     return working[0] === children[0] ? working[0] : best[0];
   }
 

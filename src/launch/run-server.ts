@@ -5,7 +5,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
-import { type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
+import { affordableServingCount, type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { MachineAddress } from "../node/machine-address.ts";
@@ -28,8 +28,7 @@ interface DriveAssignment {
 }
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
-function smallHeapFlags(index: number, { heapGrowthPercent, isScarce }: MemorySizes): string[] {
-  const isServing = index < SERVING_MAX_COUNT;
+function smallHeapFlags(isServing: boolean, { heapGrowthPercent, isScarce }: MemorySizes): string[] {
   const growth = Math.min(heapGrowthPercent, isServing ? 100 : 30);
   const size =
     isScarce && !isServing ? ["--optimize-for-size", "--max-semi-space-size=1"] : ["--max-semi-space-size=4"];
@@ -91,10 +90,10 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
-  const budgets = nodeBudgets(budgetOf(machine.config), {
-    nodeCount: machine.folders.length,
-    servingCount: SERVING_MAX_COUNT,
-  });
+  const machineBytes = budgetOf(machine.config);
+  const nodeCount = machine.folders.length;
+  const servingCount = affordableServingCount(machineBytes, { nodeCount, servingCount: SERVING_MAX_COUNT });
+  const budgets = nodeBudgets(machineBytes, { nodeCount, servingCount });
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
@@ -103,7 +102,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
         const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
         const sizes = sizesFor(budgets[index] as number);
         const nodeArgs = [
-          ...smallHeapFlags(index, sizes),
+          ...smallHeapFlags(index < servingCount, sizes),
           ...process.execArgv,
           process.argv[1] as string,
           "server",
@@ -128,7 +127,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
       if (message.kind === "ask metrics" && sender) send(sender, { kind: "metrics", text: await gathering.run() });
     },
   });
-  const gateway = new Gateway(supervisor, services);
+  const gateway = new Gateway(supervisor, services, servingCount);
   const gathering = new SharedRun(() => gatherMetrics(supervisor, services.clock));
   for (const name of STOP_SIGNALS) process.on(name, () => supervisor.stop());
   process.on("SIGHUP", () => supervisor.signal("SIGHUP"));

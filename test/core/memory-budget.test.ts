@@ -2,7 +2,13 @@ import { totalmem } from "node:os";
 import { loadConfig } from "../../src/config/config.ts";
 import { budgetOf, memorySettingFor } from "../../src/config/memory-setting.ts";
 import { MIB } from "../../src/core/limits.ts";
-import { machineBudget, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
+import {
+  affordableServingCount,
+  machineBudget,
+  nodeBudgets,
+  PROGRAM_BYTES,
+  sizesFor,
+} from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
 import { budgetCheck } from "../../src/node/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -84,4 +90,14 @@ test.each([
   [{ CASK_MEMORY: "600MiB", CASK_CACHE_BYTES: "0" }, 0],
 ])("with %j, the cache has %i bytes", (env, bytes) => {
   expect(loadConfig(env).config.CASK_CACHE_BYTES).toBe(bytes);
+});
+
+test.each([
+  { mib: 100, wanted: 8, count: 1 },
+  { mib: 512, wanted: 8, count: 1 },
+  { mib: 560, wanted: 8, count: 2 },
+  { mib: 640, wanted: 8, count: 4 },
+  { mib: 8_000, wanted: 2, count: 2 },
+])("in $mib MiB, $count of four nodes serve clients if there are cores for $wanted", ({ mib, wanted, count }) => {
+  expect(affordableServingCount(mib * MIB, { nodeCount: 4, servingCount: wanted })).toBe(count);
 });

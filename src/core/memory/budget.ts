@@ -123,6 +123,16 @@ export function nodeBudgets(machineBytes: number, { nodeCount, servingCount }: M
   return weights.map((weight) => PROGRAM_BYTES + Math.floor((dividedBytes * weight) / totalWeight));
 }
 
+/** Returns how many of the wanted nodes have enough memory to take the connections of clients. That is at least one. */
+export function affordableServingCount(machineBytes: number, wanted: MachineNodes): number {
+  const { nodeCount } = wanted;
+  for (let servingCount = Math.min(nodeCount, wanted.servingCount); servingCount > 1; servingCount--) {
+    const [servingBytes = 0] = nodeBudgets(machineBytes, { nodeCount, servingCount });
+    if (servingBytes >= BUSY_BYTES) return servingCount;
+  }
+  return 1;
+}
+
 /** The least budget of a node with so many replicas. */
 export function neededBytes(replicaCount: number): number {
   return SMALLEST_BYTES + replicaCount * INDEX_ENTRY_BYTES;
