@@ -99,7 +99,7 @@ export class Scrub {
       visited: checkpoint?.visited ?? 0,
       of,
       corrupt,
-      /** Replicas that could not be read in this pass and the last. */
+      /** Replicas that could not be read at the last attempt. */
       unreadable: this.allUnreadable().length,
       bytes,
       storedBytes: this.storedBytes(of),
@@ -134,8 +134,11 @@ export class Scrub {
   async save(): Promise<void> {
     this.savedMs = this.options.clock.nowMs();
     if (!this.checkpoint) return;
-    const unreadable = this.allUnreadable().slice(0, SAVED_UNREADABLE_MAX_COUNT);
-    await this.options.save({ ...this.checkpoint, unreadable: unreadable.length > 0 ? unreadable : undefined });
+    const all = this.allUnreadable();
+    const unreadable = all.length > 0 ? all.slice(0, SAVED_UNREADABLE_MAX_COUNT) : undefined;
+    // After a restart, only a new pass finds those that don't fit.
+    const rest = all.length > SAVED_UNREADABLE_MAX_COUNT ? undefined : this.checkpoint.rest;
+    await this.options.save({ ...this.checkpoint, unreadable, rest });
   }
 
   private allUnreadable(): Key[] {
@@ -149,6 +152,7 @@ export class Scrub {
       this.begunHere = { atMs: clock.nowMs(), visited: this.checkpoint.visited };
       const { next, unreadable = [] } = this.checkpoint;
       this.unreadableBefore = new Set(unreadable);
+      if (unreadable[0]) this.lastUnreadable = `${unreadable[0]} could not be read before the restart`;
       // The current pass will not come back to those that it has visited.
       this.unreadable = new Set(unreadable.filter((key) => next !== null && key < next));
     }
@@ -231,6 +235,8 @@ export class Scrub {
       this.unreadable.add(key);
       this.lastUnreadable = `${key}: ${messageOf(error)}`;
       log.error({ key, err: error }, `can't read the replica of ${key}; the scrub continues`);
+    } finally {
+      if (!signal.aborted) this.unreadableBefore.delete(key); // this attempt replaces the last one
     }
   }
 

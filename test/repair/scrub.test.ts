@@ -414,7 +414,7 @@ describe("the rest of a large store", () => {
       disk.place = parseScrubCheckpoint(JSON.parse(JSON.stringify(disk.place)));
       const restarted = scrub();
       await pass(restarted);
-      expect(restarted.status().unreadable).toBe(1);
+      expect(restarted.status()).toMatchObject({ unreadable: 1, lastUnreadable: expect.stringContaining(keys[0]!) });
       backend.faults.clear();
       await restarted.step(never);
       expect(restarted.status().unreadable).toBe(0);
@@ -436,4 +436,16 @@ describe("the rest of a large store", () => {
     expect(audit).toHaveBeenCalledTimes(1);
     expect(restarted.status().storedBytes).toBe(1e12);
   });
+});
+
+test("does not save a replica as unreadable once the next pass has read it", async () => {
+  const { scrub, backend, keys, disk } = await setUp();
+  backend.faults.set(keys[0]!, "unopenable");
+  const running = scrub();
+  await pass(running);
+  expect(disk.place?.unreadable).toEqual([keys[0]]);
+  backend.faults.clear();
+  await running.step(never);
+  await running.save();
+  expect(disk.place?.unreadable).toBeUndefined();
 });
