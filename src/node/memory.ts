@@ -37,11 +37,14 @@ function hasFlag(name: string): boolean {
 }
 
 /** Returns a function that warns if the budget is too small for so many replicas. */
-export function budgetCheck(log: Logger, sizes = memorySizes()): (replicaCount: number) => void {
+export function budgetCheck(
+  log: Logger,
+  { sizes = memorySizes(), isOneOfSeveralDrives = false },
+): (replicaCount: number) => void {
   const { budgetBytes } = sizes;
   let warnAboveBytes = budgetBytes + TOLERANCE_BYTES;
   return (replicaCount) => {
-    const needed = neededBytes(replicaCount);
+    const needed = neededBytes(replicaCount, isOneOfSeveralDrives);
     if (needed <= warnAboveBytes) return;
     warnAboveBytes = WARN_AGAIN_FACTOR * needed;
     log.warn(

@@ -172,6 +172,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildWorkers({
+  machine,
   config,
   replicas,
   members,
@@ -185,7 +186,7 @@ function buildWorkers({
 }: Built): Worker[] {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
-  const checkBudget = budgetCheck(log);
+  const checkBudget = budgetCheck(log, { isOneOfSeveralDrives: machine.address !== undefined });
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
     if (replicas.backend.ready) checkBudget(replicas.backend.count);
     await replicas.writes.check();

@@ -53,7 +53,7 @@ test("a machine sets memory aside for the backup once, however many nodes it has
 
 test("a node warns once when its replicas outgrow the budget, and again after further growth", () => {
   const log = spyLog();
-  const check = budgetCheck(log, sizesFor(200 * MIB));
+  const check = budgetCheck(log, { sizes: sizesFor(200 * MIB) });
   check(100_000);
   expect(log.warn).not.toHaveBeenCalled();
   check(2_000_000);
@@ -94,10 +94,20 @@ test.each([
 
 test.each([
   { mib: 100, wanted: 8, count: 1 },
-  { mib: 512, wanted: 8, count: 1 },
-  { mib: 560, wanted: 8, count: 2 },
-  { mib: 640, wanted: 8, count: 4 },
+  { mib: 640, wanted: 8, count: 1 },
+  { mib: 800, wanted: 8, count: 2 },
+  { mib: 1_024, wanted: 8, count: 4 },
   { mib: 8_000, wanted: 2, count: 2 },
 ])("in $mib MiB, $count of four nodes serve clients if there are cores for $wanted", ({ mib, wanted, count }) => {
   expect(affordableServingCount(mib * MIB, { nodeCount: 4, servingCount: wanted })).toBe(count);
+});
+
+test.each([
+  { mib: 200, replicas: 500_000, isOneOfSeveralDrives: false, warnings: 1 },
+  { mib: 150, replicas: 0, isOneOfSeveralDrives: false, warnings: 1 },
+  { mib: 150, replicas: 100_000, isOneOfSeveralDrives: true, warnings: 0 },
+])("a node that serves all clients needs more: %j", ({ mib, replicas, isOneOfSeveralDrives, warnings }) => {
+  const log = spyLog();
+  budgetCheck(log, { sizes: sizesFor(mib * MIB), isOneOfSeveralDrives })(replicas);
+  expect(log.warn).toHaveBeenCalledTimes(warnings);
 });

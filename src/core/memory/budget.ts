@@ -27,6 +27,9 @@ const READ_THREAD_MIN_BYTES = 256 * MIB;
 /** A node that takes the connections of clients gets this multiple of the memory of one that only stores replicas. */
 const SERVING_WEIGHT = 1.5;
 
+/** Further nodes take connections only if each then gets this much, which leaves room for a burst. */
+const SERVING_AMONG_OTHERS_BYTES = 256 * MIB;
+
 /** The index of a node has an entry for each replica, in pages that are partly empty. */
 const INDEX_ENTRY_BYTES = 64;
 
@@ -128,12 +131,12 @@ export function affordableServingCount(machineBytes: number, wanted: MachineNode
   const { nodeCount } = wanted;
   for (let servingCount = Math.min(nodeCount, wanted.servingCount); servingCount > 1; servingCount--) {
     const [servingBytes = 0] = nodeBudgets(machineBytes, { nodeCount, servingCount });
-    if (servingBytes >= BUSY_BYTES) return servingCount;
+    if (servingBytes >= SERVING_AMONG_OTHERS_BYTES) return servingCount;
   }
   return 1;
 }
 
-/** The least budget of a node with so many replicas. */
-export function neededBytes(replicaCount: number): number {
-  return SMALLEST_BYTES + replicaCount * INDEX_ENTRY_BYTES;
+/** The least budget of a node with so many replicas. One of several drives may have no clients of its own. */
+export function neededBytes(replicaCount: number, isOneOfSeveralDrives: boolean): number {
+  return (isOneOfSeveralDrives ? SMALLEST_BYTES : BUSY_BYTES) + replicaCount * INDEX_ENTRY_BYTES;
 }
