@@ -109,7 +109,7 @@ function addRepair(metrics: Metrics, { antiEntropy }: StatusContext): void {
   const missing = "Replicas missing on other owners, according to the last comparison";
   const refused = "Surplus replicas kept because too few nodes confirmed theirs";
   const left = "Estimated time until the current scrub is complete";
-  const unreadable = "Replicas that could not be read in the current scrub and the last one";
+  const unreadable = "Replicas that the scrub could not read at its last attempt";
   gauge("cask_keys", "Replicas on this node", (from) => from.inventory.keys);
   gauge("cask_stored_bytes", "Estimated size of the replicas on this node", (from) => from.scrub.storedBytes);
   gauge("cask_under_replicated", missing, (from) => from.reconcile.missingCopies);
