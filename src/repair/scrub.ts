@@ -30,6 +30,7 @@ const PASSES_APART_MAX_MS = 30 * DAY_MS;
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
+/** With so many unreadable replicas, the scrub does not rest: after a restart, only a new pass finds those not saved. */
 const SAVED_UNREADABLE_MAX_COUNT = 1_000;
 
 /** The progress of a pass, kept across restarts. Times are wall clock. */
@@ -136,9 +137,7 @@ export class Scrub {
     if (!this.checkpoint) return;
     const all = this.allUnreadable();
     const unreadable = all.length > 0 ? all.slice(0, SAVED_UNREADABLE_MAX_COUNT) : undefined;
-    // After a restart, only a new pass finds those that don't fit.
-    const rest = all.length > SAVED_UNREADABLE_MAX_COUNT ? undefined : this.checkpoint.rest;
-    await this.options.save({ ...this.checkpoint, unreadable, rest });
+    await this.options.save({ ...this.checkpoint, unreadable });
   }
 
   private allUnreadable(): Key[] {
@@ -162,6 +161,7 @@ export class Scrub {
   private restLeftMs(): number {
     const { clock, mayRest } = this.options;
     if (!this.checkpoint?.rest || !mayRest()) return 0;
+    if (this.unreadableBefore.size >= SAVED_UNREADABLE_MAX_COUNT) return 0;
     const leftMs = this.checkpoint.rest.untilMs - clock.wallMs();
     return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }

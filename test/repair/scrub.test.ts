@@ -422,6 +422,21 @@ describe("the rest of a large store", () => {
     },
   );
 
+  test.each(["during", "after"])("is left out if a restart %s the pass forgets unreadable replicas", async (when) => {
+    const { scrub, clock, disk, backend, keys } = await setUp(1_100);
+    disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
+    for (const key of keys.slice(0, 1_050)) backend.faults.set(key, "unopenable");
+    const first = scrub();
+    while (first.status().visited < 1_060) await first.step(never);
+    await (when === "during" ? first.save() : pass(first));
+    expect(disk.place?.unreadable).toHaveLength(1_000);
+    const restarted = scrub();
+    await restarted.step(never); // loads the checkpoint
+    if (when === "during") await pass(restarted);
+    await pass(restarted);
+    expect(restarted.status()).toMatchObject({ passes: 2, unreadable: 1_050 });
+  });
+
   test("ends if it was planned by a clock that was far ahead", async () => {
     const { hoursUntilNextRead, disk, clock } = await afterPass(1e12, HOUR_MS);
     disk.place = { ...disk.place!, rest: { untilMs: clock.wallMs() + 365 * DAY_MS, replicaBytes: 1 } };
