@@ -190,7 +190,7 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
 
 function conditionOf(status: StatusContext): Condition {
   const { cluster, writes, replicator } = status;
-  const isReady = notReadyBecause(status) === null;
+  const isReady = notReadyBecause(status, "s3") === null;
   return {
     isReady,
     isHealthy: isReady && replicator.isReady && writes.isWriteable,

@@ -8,13 +8,16 @@ function setUp() {
   const clock = new ManualClock();
   const outcomes = new UploadOutcomes(clock);
   const readiness = () =>
-    notReadyBecause({
-      cluster: { joined: true },
-      writes: { inConflict: false },
-      put: { outcomes },
-      declaredBuckets: {},
-      replicator: {},
-    } as never);
+    notReadyBecause(
+      {
+        cluster: { joined: true },
+        writes: { inConflict: false },
+        put: { outcomes },
+        declaredBuckets: {},
+        replicator: {},
+      } as never,
+      "main",
+    );
   const fail = (count: number) => {
     for (let i = 0; i < count; i++) outcomes.note("EROFS: read-only file system");
   };

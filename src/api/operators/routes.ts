@@ -66,7 +66,7 @@ export function adminRoutes(context: OperatorContext): Router {
 }
 
 function readyz(context: OperatorContext, res: Response): void {
-  const reason = notReadyBecause(context);
+  const reason = notReadyBecause(context, "main");
   const doubt = doubtAboutNames(context.objects.status());
   res
     .status(reason === null ? 200 : 503)

@@ -14,7 +14,7 @@ export function healthCheck(context: StatusContext): HealthCheck {
   const surveys = pacedSurveys(context);
   return async (check, isStopping) => {
     try {
-      const reason = check === "process" ? null : notReadyBecause(context);
+      const reason = check === "process" ? null : notReadyBecause(context, "s3");
       if (reason !== null) return { status: 503, text: reason };
       const isOfCluster = check === "downloads" || check === "uploads";
       if (!isOfCluster && !isStopping) return OK;

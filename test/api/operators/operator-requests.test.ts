@@ -236,6 +236,7 @@ test.each([
         put: { outcomes: {} },
         ...state,
       }),
+      "main",
     ),
   ).toBe(reason);
 });

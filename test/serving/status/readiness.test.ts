@@ -1,5 +1,19 @@
+import type { StatusContext } from "../../../src/serving/context.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { stub } from "../../support/fakes/stub.ts";
+
+const CUT_OFF = "is cut off from most of the cluster";
+
+function voterAmong(others: string[], { needsMajority = true, staleReads = "auto" }): StatusContext {
+  const members = new Map(others.map((state, i) => [`node${i}`, { state }]));
+  return stub({
+    cluster: { joined: true, member: (uuid: string) => members.get(uuid) },
+    replicator: { needsMajority, staleReads, voting: () => ({ voters: ["self", ...members.keys()] }) },
+    writes: {},
+    put: { outcomes: {} },
+    declaredBuckets: {},
+  });
+}
 
 test.each([
   { others: ["alive", "dead", "dead", "dead"], needsMajority: true, isReady: false },
@@ -9,20 +23,19 @@ test.each([
   { others: ["dead", "left"], needsMajority: true, isReady: true },
   { others: ["dead"], needsMajority: true, isReady: true },
   { others: ["dead", "dead"], needsMajority: false, isReady: true },
-  { others: ["dead", "dead"], needsMajority: true, staleReads: "always", isReady: true },
 ])(
   "a voter is unready only if the voters that it can't reach may serve without it: %j",
-  ({ others, needsMajority, staleReads = "auto", isReady }) => {
-    const members = new Map(others.map((state, i) => [`node${i}`, { state }]));
-    const reason = notReadyBecause(
-      stub({
-        cluster: { joined: true, member: (uuid: string) => members.get(uuid) },
-        replicator: { needsMajority, staleReads, voting: () => ({ voters: ["self", ...members.keys()] }) },
-        writes: {},
-        put: { outcomes: {} },
-        declaredBuckets: {},
-      }),
-    );
-    expect(reason).toBe(isReady ? null : "is cut off from most of the cluster");
+  ({ others, needsMajority, isReady }) => {
+    expect(notReadyBecause(voterAmong(others, { needsMajority }), "s3")).toBe(isReady ? null : CUT_OFF);
   },
 );
+
+test.each([
+  { staleReads: "auto", main: null, s3: CUT_OFF },
+  { staleReads: "always", main: null, s3: null },
+  { staleReads: "never", main: CUT_OFF, s3: CUT_OFF },
+])("the last machine stays ready on each port that serves downloads: $staleReads", ({ staleReads, main, s3 }) => {
+  const last = voterAmong(["dead", "dead"], { staleReads });
+  expect(notReadyBecause(last, "main")).toBe(main);
+  expect(notReadyBecause(last, "s3")).toBe(s3);
+});
