@@ -1,3 +1,4 @@
+import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:net";
 
@@ -11,7 +12,8 @@ const PORTS_OF_ONE = 2_250;
 const PARTS = 8;
 
 const part = Number(process.env["JEST_WORKER_ID"] ?? 0) % PARTS;
-let next = process.pid % PORTS_OF_ONE;
+// Two runs of Jest on one machine share the parts. A random start makes it unlikely that they pick the same ports.
+let next = randomInt(PORTS_OF_ONE);
 
 /** Returns ports on which nothing listens. Each port is returned only once by this process. */
 export async function freePorts(count: number): Promise<number[]> {
