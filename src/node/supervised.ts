@@ -9,7 +9,7 @@ export const SUPERVISED = "--supervised";
 export const REPORT_EVERY_MS = 500;
 
 export interface Condition {
-  /** `/readyz` succeeds. */
+  /** `/readyz` succeeds on the S3 port. */
   readonly isReady: boolean;
   /** The node is ready, its metadata is complete, and it accepts uploads. */
   readonly isHealthy: boolean;
