@@ -65,6 +65,22 @@ test("after a loss, nothing is removed until a person agrees, and the dashboard 
   expect(await notices()).not.toContain("--accept-loss");
 });
 
+test("a restore into an older state replaces outdated objects, and later writes only with --replace", async () => {
+  const older = await siteWith("docs/outdated", "docs/rewritten", "docs/deleted");
+  calendar.nowMs += HOUR_MS;
+  const newer = await siteWith();
+  for (const name of ["outdated", "rewritten", "missing"]) await newer.put(`docs/${name}`, "saved");
+  const { snapshot } = await newer.backUp();
+  calendar.nowMs += HOUR_MS;
+  await older.put("docs/rewritten", "written since");
+
+  const restored = { "docs/outdated": "saved", "docs/missing": "saved", "docs/deleted": "docs/deleted" };
+  await older.restore({ snapshot });
+  expect(await older.files()).toEqual({ ...restored, "docs/rewritten": "written since" });
+  await older.restore({ snapshot, replace: true });
+  expect(await older.files()).toEqual({ ...restored, "docs/rewritten": "saved" });
+});
+
 test("after a restore, removals go on, but the snapshots around the loss stay", async () => {
   const site = await siteWith("docs/a");
   const [good] = await nights(site, 1);

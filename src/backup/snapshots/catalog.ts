@@ -76,6 +76,6 @@ export function describeRollbacks(last: CatalogEntry, entries: readonly CatalogE
   return lost.map(
     ({ snapshot, time }) =>
       "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
-      `To get them back, restore with --snapshot ${snapshot} --at ${time} and, for overwritten objects, --replace`,
+      `To get them back, restore with --snapshot ${snapshot} --at ${time}`,
   );
 }
