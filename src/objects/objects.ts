@@ -56,7 +56,7 @@ interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObjec
   readonly by?: string | undefined;
 }
 
-/** The state of the local metadata. Reading it sends no request. */
+/** The state of the local metadata. Only `missingChanges` may send requests. */
 export type MetadataStatus = Pick<Replicator, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
 
 /** Stores, finds, lists and deletes objects. Their data is in blobs, and their metadata in the `MetadataStore`. */

@@ -372,10 +372,14 @@ export class Replicator {
 
   /**
    * Returns how many of a bucket's changed objects each peer lacks. A peer that has not responded since this node
-   * started counts as lacking all of them.
+   * started counts as lacking all of them. Peers that seem to be behind are asked first, because a delayed message may
+   * have replaced their latest report.
    */
-  missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
+  async missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
     const { table } = this.options.metastore;
+    const own = table.versionVector();
+    const behind = this.exchange.all.filter((link) => !link.isSilent && !covers(link.versionVector, own));
+    await this.exchange.fetchUntil(() => false, PATIENCE_MS, behind);
     const counts = this.members.nodes.map(async ({ uuid, baseUrl }) => {
       return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).versionVector)) };
     });

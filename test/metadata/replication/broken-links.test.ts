@@ -1,6 +1,7 @@
 import { withAddress } from "../../../src/core/errors.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { Stage } from "../../support/sim/protocol/stage.ts";
+import { BUCKET } from "../../support/sim/protocol/world.ts";
 
 const open = () => Stage.open({ nodes: 3, quorum: 2 });
 
@@ -10,6 +11,30 @@ test("a conditional write is not sent to a decider that has just stopped answeri
   node(1).process.freeze(10_000);
   await wait(500);
   expect((await putIf(2, "b", ["absent", "v1"])).answer).toBe("done");
+});
+
+test("a delayed request does not make a peer count as behind, but a missed change does", async () => {
+  const { node, put, only, wait } = await open();
+  const { replicator } = node(1);
+  const missingCounts = async () => {
+    const [peers] = await Promise.all([replicator.missingChanges(BUCKET), wait(3_000)]);
+    return peers.map(({ count }) => count);
+  };
+  const header = node(3).replicator["members"].header();
+  const delayed = {
+    member: "3",
+    header,
+    seen: replicator.exchange.link("3").versionVector,
+    wallMs: 0,
+    lacksNames: false,
+  };
+  await put(1, "a", "v1");
+  await Promise.all([replicator.exchange.answerFetch(delayed), wait(10)]);
+  expect(await missingCounts()).toEqual([0, 0]);
+
+  only("12");
+  await put(1, "b", "v1");
+  expect(await missingCounts()).toEqual([0, 1]);
 });
 
 test("a node that can't be reached loses its leases before a change has to wait for them", async () => {
