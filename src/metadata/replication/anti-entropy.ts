@@ -20,6 +20,9 @@ const PAUSE_MS = 50;
 
 const RETRY_MS = 2_000;
 
+/** A peer may be down, busy, or just started. That is no failure of this worker, which operators would be alerted to. */
+const ignoreUnavailable = ignoring("PEER_FAILED", "PEER_SLOW", "OVERLOADED");
+
 const START: ObjectLocation = { bucket: "", name: "" };
 
 export interface MetadataAntiEntropyOptions {
@@ -66,9 +69,8 @@ export class MetadataAntiEntropy {
     // The digest misses damage to a column that the index also holds, so ask for the rows themselves.
     const digest = hasCorruptRecords && isInternal(this.after) ? "" : digestOf(page);
     const compared = { after: this.after, until, digest };
-    // A peer that has just started can't compare yet. The next step picks a peer again.
-    const theirs = await peer.member.compareMetadata(compared).catch(ignoring("PEER_FAILED"));
-    if (theirs === undefined) return { afterMs: RETRY_MS };
+    const theirs = await peer.member.compareMetadata(compared).catch(ignoreUnavailable);
+    if (theirs === undefined) return { afterMs: RETRY_MS }; // the next step picks a peer again
     if (theirs) await this.repair(theirs);
     // One of the two nodes may have copied the corrupt row from the other, so ask the remaining peers.
     if (!(theirs ?? page).every(isIntactWireRow)) {

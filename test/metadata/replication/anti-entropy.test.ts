@@ -80,9 +80,13 @@ test("a database that has lost a row gives no backup until the row is restored",
   expect(versionsIn(own.listForBackup({ withNoncurrent: false })).map(({ name }) => name)).toEqual(["a", "b"]);
 });
 
-test("a peer that can't compare metadata yet is asked again soon, and that is no failure", async () => {
+test.each([
+  new CaskError("PEER_FAILED", "answered 503: the metadata of this node is not complete"),
+  new CaskError("PEER_SLOW", "made no progress for 3000 ms"),
+  new CaskError("OVERLOADED", "too many requests are waiting"),
+])("a peer that can't compare metadata now is asked again soon, and that is no failure: $code", async (failure) => {
   const { comparison, asked, failures } = await setUp(["a"]);
-  failures.push(new CaskError("PEER_FAILED", "answered 503: the metadata of this node is not complete"));
+  failures.push(failure);
   expect(await comparison.step()).toEqual({ afterMs: 2_000 });
   expect(await comparison.step()).toBe("idle");
   expect(asked).toEqual([0]);
