@@ -28,6 +28,8 @@ export function change(from, to) {
     from.nodeValue = to.nodeValue;
     return;
   }
+  // Reusing an element for something else could put another button under the pointer or the focus.
+  if (from.id !== to.id) return from.replaceWith(to);
   for (const { name } of [...from.attributes]) {
     if (name !== "open" && !to.hasAttribute(name)) from.removeAttribute(name);
   }

@@ -56,8 +56,9 @@ export class Dashboard implements LivePage {
 
   watch(res: ServerResponse): void {
     this.viewers.add(res);
-    if (this.isRunning) res.write(eventOf(this.shown));
-    else void this.run();
+    // The next update has all sections. The last one may be older than the page that this viewer has just loaded.
+    this.shown = {};
+    if (!this.isRunning) void this.run();
   }
 
   /** Disconnects all viewers, so that the server can stop. */

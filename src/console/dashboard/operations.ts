@@ -37,7 +37,7 @@ export function operations(status: Status): Html {
 <section id="operations">
 <h2>Maintenance</h2>
 <form method="post">
-${gone.map(forgetButton)}
+<div>${gone.map(forgetButton)}</div>
 ${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state)}
 <details><summary>Pause background work on this node</summary>
 <table class="cards">
@@ -68,7 +68,7 @@ function drainButton(state: Status["repair"]["drain"]["state"]): Html {
 }
 
 function forgetButton({ uuid, base_url, state }: MemberStatus): Html {
-  return html`<details><summary>Remove ${nameOf(uuid)}, which ${state === "left" ? "has" : "is"} ${state}</summary>
+  return html`<details id="remove-${encodeURIComponent(uuid)}"><summary>Remove ${nameOf(uuid)}, which ${state === "left" ? "has" : "is"} ${state}</summary>
 <p>Remove it only if it will never return: blobs that only it has are lost. Its UUID is ${uuid}.</p>
 <button class="danger" formaction="${pathTo("forget")}" name="uuid" value="${uuid}">Remove ${base_url}</button></details>`;
 }

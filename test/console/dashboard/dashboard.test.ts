@@ -11,12 +11,20 @@ const SECRET = "a secret for tests";
 /** Updates come at once, not every two seconds. The end of the time for a stop never comes. */
 class FastClock extends SystemClock {
   private updates = 0;
+  private released = Promise.resolve();
 
   override timer(ms: number, then: () => void): () => void {
     if (ms === STOP_TIMEOUT_MS) return () => undefined;
     if (ms !== 2_000) return super.timer(ms, then);
     this.updates++;
-    return super.timer(1, then);
+    return super.timer(1, () => void this.released.then(then));
+  }
+
+  /** Delays further updates until the returned function is called. */
+  holdUpdates(): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.released = promise;
+    return resolve;
   }
 
   async untilNoUpdates(): Promise<void> {
@@ -82,6 +90,19 @@ test("sends all sections to each viewer, also after all others have left", async
   await fetch(`${node.url}/files/docs/a.txt`, { method: "PUT", body: "1234567" });
   expect(await healthAfterUpload(third)).toContain("7 bytes");
   third.destroy();
+});
+
+test("sends a new viewer no state from before it connected", async () => {
+  const release = clock.holdUpdates();
+  const first = await watch();
+  await nextEvent(first);
+  await fetch(`${node.url}/files/docs/a.txt`, { method: "PUT", body: "12345" });
+  const second = await watch();
+  release();
+  const sections = await nextEvent(second);
+  expect(sections["health"]).toContain("5 bytes");
+  expect(Object.keys(sections)).toHaveLength(6);
+  for (const answer of [first, second]) answer.destroy();
 });
 
 test("a node with open dashboards stops at once", async () => {

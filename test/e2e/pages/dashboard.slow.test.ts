@@ -1,8 +1,10 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { Browser, Page } from "playwright-core";
+import { operations } from "../../../src/console/dashboard/operations.ts";
+import type { Status } from "../../../src/serving/status/status.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
-import { type NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
+import { type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the pages in a browser: chromium is not installed");
 
@@ -21,6 +23,15 @@ afterAll(async () => {
 });
 
 const text = (page: Page, selector: string) => page.locator(selector).textContent();
+
+/** On a timeout, the error has the notices that the page shows instead. */
+async function untilHealthy(page: Page, timeout: number): Promise<void> {
+  try {
+    await page.getByRole("heading", { name: "Healthy" }).waitFor({ timeout });
+  } catch (cause) {
+    throw new Error(`${page.url()} shows: ${await text(page, "body")}`, { cause });
+  }
+}
 
 (CHROMIUM ? describe : describe.skip)("in a browser", () => {
   test("files are uploaded with their progress, listed, shown, downloaded, deleted and restored", async () => {
@@ -78,7 +89,7 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     await page.getByRole("button", { name: "Continue" }).click();
     await page.getByText('An operator paused the worker "scrub".').waitFor();
     await press("resume scrub");
-    await page.getByRole("heading", { name: "Healthy" }).waitFor();
+    await untilHealthy(page, 10_000);
     expect(await page.evaluate("document.cookie")).toBe("");
     expect(problems.filter((problem) => !problem.includes("403"))).toEqual([]);
   });
@@ -87,19 +98,39 @@ const text = (page: Page, selector: string) => page.locator(selector).textConten
     const { page } = await openPage(browser, { bypassCSP: true });
     await page.goto(node.url);
     await page.getByText("Live", { exact: true }).waitFor();
+    await page.getByText("Drain this node before").click();
     await cluster.node(2).kill();
     await page.getByRole("heading", { name: "Action needed" }).waitFor({ timeout: 15_000 });
     // Refused connections may be reported before gossip finds the node dead.
     await page.locator("#health", { hasText: "node2 at http" }).waitFor({ timeout: 15_000 });
+    await page.getByText("Remove node2, which is dead").waitFor();
+    // The open section stays open, and does not turn into that of the dead node.
+    expect(await page.locator("#operations").getByRole("button").allTextContents()).toEqual(["Drain this node"]);
     expect(await accessibilityProblems(page)).toEqual([]);
     cluster.node(2).start();
-    const isHealthy = async () => {
-      const shown = await text(page, "#health");
-      if (!shown?.includes("Healthy")) throw new Error(shown ?? "");
-      return true;
-    };
-    await until("the page shows that the cluster is healthy", isHealthy, 40_000);
+    await untilHealthy(page, 40_000);
   }, 60_000);
+
+  test("an update does not turn the open button that removes one node into that of another", async () => {
+    const { page } = await openPage(browser);
+    await page.route("**/events/", (route) => route.abort());
+    await page.goto(node.url);
+    const status = await node.json<Status>("/status/");
+    const showAsDead = (uuid: string) => {
+      const members = status.members.map((each) => (each.uuid === uuid ? { ...each, state: "dead" as const } : each));
+      const section = JSON.stringify(operations({ ...status, members }).text);
+      return page.evaluate(
+        `import("/assets/update.js").then(({ update }) => update(document.getElementById("operations"), ${section}))`,
+      );
+    };
+    const buttons = page.getByRole("button", { name: "Remove" });
+    await showAsDead("node1");
+    await page.getByText("Remove node1").click();
+    expect(await buttons.count()).toBe(1);
+    await showAsDead("node2");
+    await page.getByText("Remove node2").waitFor();
+    expect(await buttons.count()).toBe(0);
+  });
 
   test("the state of the cluster is readable without scripts", async () => {
     const { page } = await openPage(browser, { javaScriptEnabled: false });
