@@ -372,18 +372,23 @@ export class Replicator {
 
   /**
    * Returns how many of a bucket's changed objects each peer lacks. A peer that has not responded since this node
-   * started counts as lacking all of them. Peers that seem to be behind are asked first, because a delayed message may
-   * have replaced their latest report.
+   * started counts as lacking all of them.
    */
-  async missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
-    const { table } = this.options.metastore;
-    const own = table.versionVector();
-    const behind = this.exchange.all.filter((link) => !link.isSilent && !covers(link.versionVector, own));
-    await this.exchange.fetchUntil(() => false, PATIENCE_MS, behind);
+  missingChanges(bucket: string): Promise<ReadonlyArray<{ readonly baseUrl: string; readonly count: number }>> {
     const counts = this.members.nodes.map(async ({ uuid, baseUrl }) => {
-      return { baseUrl, count: await sumInSteps(table.countChanges(bucket, this.exchange.link(uuid).versionVector)) };
+      const stored = await this.changesStoredBy(this.exchange.link(uuid));
+      return { baseUrl, count: await sumInSteps(this.options.metastore.table.countChanges(bucket, stored)) };
     });
     return Promise.all(counts);
+  }
+
+  /** Asks a peer that seems to be behind, because a delayed request from it may have replaced its latest report. */
+  private async changesStoredBy(link: Link): Promise<Vector> {
+    const own = this.options.metastore.table.versionVector();
+    if (link.isSilent || covers(link.versionVector, own)) return link.versionVector;
+    const isAnswered = (turn: number) => link.answer !== undefined && link.answer.turn >= turn;
+    const answer = (await this.exchange.fetchUntil(isAnswered, PATIENCE_MS, [link])) ? link.answer : undefined;
+    return answer?.versionVector ?? link.versionVector;
   }
 
   /** How this node counts quorums. */

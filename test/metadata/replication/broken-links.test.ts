@@ -31,6 +31,8 @@ test("a delayed request does not make a peer count as behind, but a missed chang
   await put(1, "a", "v1");
   await Promise.all([replicator.exchange.answerFetch(delayed), wait(10)]);
   expect(await missingCounts()).toEqual([0, 0]);
+  const [duringRequest] = await Promise.all([missingCounts(), replicator.exchange.answerFetch(delayed)]);
+  expect(duringRequest).toEqual([0, 0]);
 
   only("12");
   await put(1, "b", "v1");
