@@ -30,7 +30,9 @@ export function answerProbe(context: S3Context, req: IncomingMessage, res: Serve
   measure(context, "health", req, res);
   // MinIO's way to ask whether the machine may be stopped.
   const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
-  void context.checkHealth(probe, isStopping).then(({ status, text }) => {
+  // Kubernetes has one probe for all ports of a pod.
+  const isForMainPort = probe === "node" && /[?&]port=main\b/.test(req.url as string);
+  void context.checkHealth(isForMainPort ? "main port" : probe, isStopping).then(({ status, text }) => {
     const headers = {
       "content-type": "text/plain",
       "content-length": Buffer.byteLength(text) + 1,

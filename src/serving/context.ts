@@ -71,7 +71,7 @@ export interface LivePage {
   overview(): NodeOverview;
 }
 
-export type Check = "process" | "node" | "downloads" | "uploads";
+export type Check = "process" | "node" | "main port" | "downloads" | "uploads";
 
 /**
  * Answers a health probe. Never rejects. With `isStopping`, the status is 412 unless all nodes of this machine may

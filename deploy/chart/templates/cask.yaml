@@ -180,8 +180,9 @@ spec:
             httpGet: { path: {{ ternary "/minio/health/live, port: 9000" "/healthz, port: 8080" $several }} }
             periodSeconds: 10
             failureThreshold: 6
+          {{- /* The last pod alive still serves downloads on its main port, so it must stay in the service. */}}
           readinessProbe:
-            httpGet: { path: {{ ternary "/minio/health/ready, port: 9000" "/readyz, port: 8080" $several }} }
+            httpGet: { path: {{ ternary "'/minio/health/ready?port=main', port: 9000" "/readyz, port: 8080" $several }} }
             periodSeconds: 5
           volumeMounts:
             {{- range $i := until $disks }}

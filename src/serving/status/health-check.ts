@@ -14,7 +14,8 @@ export function healthCheck(context: StatusContext): HealthCheck {
   const surveys = pacedSurveys(context);
   return async (check, isStopping) => {
     try {
-      const reason = check === "process" ? null : notReadyBecause(context, "s3");
+      const port = check === "main port" ? "main" : "s3";
+      const reason = check === "process" ? null : notReadyBecause(context, port);
       if (reason !== null) return { status: 503, text: reason };
       const isOfCluster = check === "downloads" || check === "uploads";
       if (!isOfCluster && !isStopping) return OK;

@@ -74,6 +74,7 @@ const ALL = {
       expect(text).toContain(part);
     for (const pod of [0, 1, 2]) expect(text).toContain(`,http://cask-${pod}.cask-nodes:8080`);
     expect(text).not.toContain("CASK_DISK_BACKEND_ROOT");
+    expect(text).toContain("{ path: '/minio/health/ready?port=main', port: 9000 }");
   });
 
   test("passes buckets, keys and settings on", () => {

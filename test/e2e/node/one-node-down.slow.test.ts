@@ -33,6 +33,7 @@ test("the last node alive stays ready for blob downloads, but not for S3", async
   await Promise.all([cluster.node(1).kill(), cluster.node(2).kill()]);
   await until("the S3 port is not ready", async () => (await s3Readiness()) === 503);
   expect((await fetch(`${last.url}/readyz`)).status).toBe(200);
+  expect((await fetch(`http://127.0.0.1:${s3Port}/minio/health/ready?port=main`)).status).toBe(200);
   expect(await (await fetch(`${last.url}/file/${key}/`)).text()).toBe("a blob");
 }, 120_000);
 
