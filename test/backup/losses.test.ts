@@ -66,15 +66,21 @@ test("after a loss, nothing is removed until a person agrees, and the dashboard 
 });
 
 test("a restore into an older state replaces outdated objects, and later writes only with --replace", async () => {
-  const older = await siteWith("docs/outdated", "docs/rewritten", "docs/deleted");
+  const older = await siteWith("docs/outdated", "docs/rewritten", "docs/deleted-since", "docs/not-saved");
   calendar.nowMs += HOUR_MS;
   const newer = await siteWith();
-  for (const name of ["outdated", "rewritten", "missing"]) await newer.put(`docs/${name}`, "saved");
+  for (const name of ["outdated", "rewritten", "deleted-since", "missing"]) await newer.put(`docs/${name}`, "saved");
   const { snapshot } = await newer.backUp();
   calendar.nowMs += HOUR_MS;
   await older.put("docs/rewritten", "written since");
+  await older.delete("docs/deleted-since");
 
-  const restored = { "docs/outdated": "saved", "docs/missing": "saved", "docs/deleted": "docs/deleted" };
+  const restored = {
+    "docs/outdated": "saved",
+    "docs/missing": "saved",
+    "docs/deleted-since": "saved",
+    "docs/not-saved": "docs/not-saved",
+  };
   await older.restore({ snapshot });
   expect(await older.files()).toEqual({ ...restored, "docs/rewritten": "written since" });
   await older.restore({ snapshot, replace: true });
