@@ -433,6 +433,7 @@ describe("the rest of a large store", () => {
     const restarted = scrub();
     await restarted.step(never); // loads the checkpoint
     if (when === "during") await pass(restarted);
+    expect(await restarted.step(never)).toBe("busy");
     await pass(restarted);
     expect(restarted.status()).toMatchObject({ passes: 2, unreadable: 1_050 });
   });
