@@ -64,7 +64,8 @@ export class Freshness {
   /** True if the last attempt failed, and too few members have answered since. */
   get isCutOff(): boolean {
     if (this.options.clock.nowMs() > this.failedMs + CUT_OFF_MS) return false;
-    if (this.lacking("quorum", (link) => link.hasAnsweredLately).length > 0) return true;
+    const hasAnswered = (link: Link) => link.hasAnsweredLately || link.answeredMs > this.failedMs;
+    if (this.lacking("quorum", hasAnswered).length > 0) return true;
     this.failedMs = Number.NEGATIVE_INFINITY;
     return false;
   }

@@ -2,6 +2,7 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { lacks } from "../../peer/capabilities.ts";
 import { covers, type Vector } from "../../peer/replication-protocol.ts";
 import { MARK } from "../store/version-vectors.ts";
+import type { Freshness } from "./freshness.ts";
 import type { Link } from "./link.ts";
 import type { RoundStart } from "./members.ts";
 import { Reconfiguration, type ReconfigurationOptions } from "./reconfiguration.ts";
@@ -19,7 +20,7 @@ const IDLE_FETCH_EVERY_MS = 60_000;
 /** A learner fetches from one voter at this interval, because uploads are not announced to it. */
 const LEARNER_FETCH_EVERY_MS = 2_500;
 
-/** While the cluster time is unknown or its metadata is behind, an idle node asks all peers at this interval. */
+/** An idle node asks all peers at this interval while it is cut off, behind, or unsure of the cluster time. */
 const RETRY_EVERY_MS = 5_000;
 
 /**
@@ -37,6 +38,7 @@ const TRACE_EVERY_MS = 60_000;
 export interface RoundsOptions extends ReconfigurationOptions {
   /** How many surplus series the version vector may have before they are retired. The default is SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
+  readonly freshness: Pick<Freshness, "pull" | "isCutOff">;
   readonly settling: Pick<Settling, "spread" | "count">;
 }
 
@@ -95,7 +97,7 @@ export class Rounds {
   }
 
   private hasReason(): boolean {
-    const { metastore, exchange, members, view, clock } = this.options;
+    const { metastore, exchange, freshness, members, view, clock } = this.options;
     const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
     const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
     if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
@@ -104,7 +106,7 @@ export class Rounds {
     const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer();
     if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
     if (this.isBusy) return true;
-    const isWaiting = members.needsRound || isUnsure() || !this.reconfiguration.isWanted;
+    const isWaiting = members.needsRound || isUnsure() || freshness.isCutOff || !this.reconfiguration.isWanted;
     return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
   }
 

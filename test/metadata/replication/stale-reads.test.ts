@@ -47,6 +47,23 @@ test.each<[StaleReads, string, string]>([
   expect(node(3).objects.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
 });
 
+test.each([
+  { role: "voter", options: { nodes: 3, quorum: 2 } },
+  { role: "learner", options: { nodes: 6, quorum: 2, needsMajority: true, zones: "abc" } },
+])("an idle $role notices that it is no longer cut off, although gossip saw no change", async ({ role, options }) => {
+  const { links, heal, wait, node } = await Stage.open(options);
+  await wait(30_000);
+  const replicators = Array.from({ length: options.nodes }, (_, i) => node(i + 1).replicator);
+  const replicator = replicators.find(({ isLearner }) => isLearner === (role === "learner"))!;
+  links((_from, _to, method) => (method === "gossip" ? undefined : "lost"));
+  await wait(2_500);
+  await Promise.all([replicator.pull("quorum"), wait(7_000)]);
+  expect(replicator.status().cut_off).toBe(true);
+  heal();
+  await wait(12_000);
+  expect(replicator.status().cut_off).toBe(false);
+});
+
 test("a node that knows that it is cut off does not wait again, and is current once it is back", async () => {
   const { only, heal, wait, get } = await open(3, 2, "always");
   only("12");
