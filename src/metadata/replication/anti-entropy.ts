@@ -73,6 +73,7 @@ export class MetadataAntiEntropy {
     if (theirs === undefined) return { afterMs: RETRY_MS }; // the next step picks a peer again
     if (theirs) await this.repair(theirs);
     // One of the two nodes may have copied the corrupt row from the other, so ask the remaining peers.
+    // Here, a slow peer fails the step, so that the page is compared again instead of waiting for the next pass.
     if (!(theirs ?? page).every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
         const third = await other.peer.member?.compareMetadata(compared).catch(ignoring("PEER_FAILED"));

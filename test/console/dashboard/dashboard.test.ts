@@ -92,7 +92,7 @@ test("sends all sections to each viewer, also after all others have left", async
   third.destroy();
 });
 
-test("sends a new viewer no state from before it connected", async () => {
+test("does not replay the last update to a new viewer", async () => {
   const release = clock.holdUpdates();
   const first = await watch();
   await nextEvent(first);
