@@ -103,10 +103,10 @@ export class Rounds {
     if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
     this.liveNodes = liveNodes;
     if (!members.isComplete) return true;
-    const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer();
+    const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer() || freshness.isCutOff;
     if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
     if (this.isBusy) return true;
-    const isWaiting = members.needsRound || isUnsure() || freshness.isCutOff || !this.reconfiguration.isWanted;
+    const isWaiting = members.needsRound || isUnsure() || !this.reconfiguration.isWanted;
     return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
   }
 

@@ -60,7 +60,7 @@ test.each([
   await Promise.all([replicator.pull("quorum"), wait(7_000)]);
   expect(replicator.status().cut_off).toBe(true);
   heal();
-  await wait(12_000);
+  await wait(9_000);
   expect(replicator.status().cut_off).toBe(false);
 });
 
