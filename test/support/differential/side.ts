@@ -66,7 +66,9 @@ export class Side {
 type Fact = [name: string, value: string];
 
 /** Leaves out what can't agree, such as times and owners, and defaults that one server states and the other implies. */
-function factsOf({ operation, query, bucket }: Step, { headers, body }: Answered): Fact[] {
+function factsOf({ operation, path, query, bucket }: Step, { headers, body }: Answered): Fact[] {
+  // An encrypted response of the admin API begins with a random byte.
+  const isXml = body.startsWith("<") && !path.startsWith("/minio/admin/");
   const facts = Object.keys(headers)
     .filter((name) => HEADERS.test(name))
     .sort()
@@ -76,7 +78,7 @@ function factsOf({ operation, query, bucket }: Step, { headers, body }: Answered
   else if (operation === "ListBuckets") facts.push(["listed", `${body.includes(`>${bucket}<`)}`]);
   else if (operation === "user-info") facts.push(["user", JSON.stringify(JSON.parse(body), ["status", "policyName"])]);
   else if (operation === "get-bucket-quota") facts.push(["quota", `${JSON.parse(body).quota}`]);
-  else if (body.startsWith("<")) {
+  else if (isXml) {
     const decode = (text: string) => (query?.["encoding-type"] ? decodeURIComponent(text.replaceAll("+", " ")) : text);
     facts.push(...elementsOf(Object.values(XML.parse(body)), "").map(([name, value]): Fact => [name, decode(value)]));
   }
