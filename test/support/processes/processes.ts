@@ -132,6 +132,7 @@ export interface Status {
     readonly incomplete: boolean;
     readonly read_only_because: string | null;
   };
+  readonly names: { readonly complete: boolean; readonly older_nodes?: readonly string[] };
   readonly replication: { readonly wanted: number; readonly max: number };
   readonly members: ReadonlyArray<{
     readonly uuid: string;
@@ -196,6 +197,14 @@ export class ProcessCluster {
     );
   }
 
+  /** Resolves when every node has also compared its metadata with all others. Only then does it count for a quorum. */
+  async untilComplete(): Promise<void> {
+    await this.untilMet();
+    for (const node of this.nodes) {
+      await until(`the metadata of ${node.name} is complete`, async () => (await node.status()).names.complete);
+    }
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
     await rm(this.folder, { recursive: true, force: true });
@@ -255,6 +264,15 @@ export async function until(what: string, condition: () => Promise<boolean>, tim
     await sleep(Math.min(POLL_MIN_MS + waitedMs / 20, POLL_MAX_MS));
   }
   throw new Error(`waited ${timeoutMs} ms for: ${what}`, { cause: trouble });
+}
+
+/** Repeats assertions on state that a node updates in the background, until all of them pass. */
+export async function eventually(assertions: () => Promise<void>, timeoutMs = 30_000): Promise<void> {
+  const pass = async () => {
+    await assertions();
+    return true;
+  };
+  await until("the assertions pass", pass, timeoutMs);
 }
 
 export interface Stored {
