@@ -61,7 +61,11 @@ test("no node serves a removed key: not when it is cut off, with a new disk, or 
     }
   };
   await writeFile(own, SECRET);
-  for (const node of nodes) node.start(files);
+  for (const node of nodes) {
+    node.token = BOSS;
+    node.start(files);
+  }
+  await cluster.untilComplete();
   await untilAll(nodes, BOSS, 200, "/keys/");
   const removed = String((await key("add", "removed", "docs"))["secret"]);
   const kept = String((await key("add", "kept", "docs", "more", "--right", "read"))["secret"]);

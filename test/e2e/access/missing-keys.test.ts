@@ -7,17 +7,16 @@ test("a node that was started without the access keys of the others serves nobod
   const cluster = await ProcessCluster.prepare(3, { CASK_ACCESS_KEYS: KEYS });
   const [first, , last] = cluster.nodes as [(typeof cluster.nodes)[0], unknown, (typeof cluster.nodes)[0]];
   try {
-    for (const node of cluster.nodes) node.start();
+    for (const node of cluster.nodes) {
+      node.token = "secret-of-boss";
+      node.start();
+    }
     const isReady = async (url: string) => (await fetch(`${url}/readyz`)).ok;
     await until("all are ready", async () =>
       (await Promise.all(cluster.nodes.map(({ url }) => isReady(url)))).every(Boolean),
     );
     // A node is ready when it has met one other, but the upload needs all three.
-    await until("the first node has met both others", async () => {
-      const response = await fetch(`${first.url}/status/`, { headers: BOSS });
-      const { members } = (await response.json()) as { members: Array<{ state: string }> };
-      return members.filter(({ state }) => state === "alive").length === 2;
-    });
+    await cluster.untilComplete();
     const file = "/files/docs/secret";
     expect((await fetch(first.url + file, { method: "PUT", headers: BOSS, body: "secret" })).status).toBe(201);
 

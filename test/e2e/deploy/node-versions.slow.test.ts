@@ -58,7 +58,7 @@ for (const version of new Set(firstOrAll(1, [oldest, lowestPin]))) {
       const cluster = await ProcessCluster.prepare(3, settings);
       try {
         for (const node of cluster.nodes) Object.assign(node, { program }).start();
-        await cluster.untilMet();
+        await cluster.untilComplete();
         await storeAndFetch(cluster, program as string);
         await until("the index has the files", async () => namesIn(index) === "a.txt,large");
         expect(cluster.nodes.flatMap(({ output }) => output.match(/.*(ERR_SQLITE|TypeError).*/g) ?? [])).toEqual([]);
@@ -102,12 +102,6 @@ async function storeAndFetch(cluster: ProcessCluster, program: string): Promise<
   const third = cluster.node(2);
   const docsAt = ({ url }: { readonly url: string }) => new Cask(url).bucket("docs");
   await docsAt(first).put("a.txt", "old", { ifAbsent: true });
-  // A new node counts for the quorum only after it has compared its metadata with all others.
-  for (const node of [first, second])
-    await until(
-      "the metadata is complete",
-      async () => (await node.json<{ names: { complete: boolean } }>("/status/")).names.complete,
-    );
   await third.kill();
   await docsAt(second).put("a.txt", "new");
   expect(await docsAt(first).delete("a.txt")).toBe(true);

@@ -57,7 +57,7 @@ async function startThreeNodes(): Promise<void> {
   const ports = await freePorts(3);
   members = cluster.nodes.map((node, i) => memberAt(node, "127.0.0.1", ports[i] as number));
   for (const member of members) member.start();
-  await cluster.untilMet();
+  await cluster.untilComplete();
 }
 
 describe("three nodes", () => {

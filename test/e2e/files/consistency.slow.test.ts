@@ -13,17 +13,10 @@ let cluster: ProcessCluster;
 afterEach(() => cluster?.stop());
 afterAll(() => folders.removeAll());
 
-const namesOf = async (node: NodeProcess) =>
-  (await node.json<{ names: { complete: boolean; older_nodes?: string[] } }>("/status/")).names;
-
-async function untilComplete(): Promise<void> {
-  await cluster.untilMet();
-  for (const node of cluster.nodes) await until("its list is complete", async () => (await namesOf(node)).complete);
-}
+const namesOf = async (node: NodeProcess) => (await node.status()).names;
 
 test("each name is linearizable while nodes are frozen and killed", async () => {
   cluster = await ProcessCluster.start(3, { ...SETTINGS, ...STRICT });
-  await untilComplete();
   const clients = new NameClients(cluster.nodes, "strict");
   await clients.during(8, async () => {
     await clients.untilAnswered(300);
@@ -47,7 +40,6 @@ test("each name is linearizable while nodes are frozen and killed", async () => 
 
 test("a node that is alone marks its answers as stale, and says so to operators", async () => {
   cluster = await ProcessCluster.start(3, SETTINGS);
-  await untilComplete();
   const [last, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]];
   const get = (path: string) => fetch(last.url + path);
   await fetch(`${last.url}/files/docs/a`, { method: "PUT", body: "a", headers: { "cache-control": "max-age=60" } });
@@ -78,7 +70,7 @@ if (IS_LONG_RUN)
       const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
       const current = first.main;
       for (const node of cluster.nodes) Object.assign(node, { main: former }).start();
-      await untilComplete();
+      await cluster.untilComplete();
       // Version 0.2 is consistent only for a client that waits for each answer.
       const clients = new NameClients(cluster.nodes, "mixed");
       const restart = async (node: NodeProcess, main: string, isKilled = false) => {

@@ -12,6 +12,7 @@ test("with a majority for names, four of six nodes keep all promises", async () 
   });
   for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_ZONE: `machine${i % 3}` });
   await cluster.untilMet();
+  await cluster.untilMet();
   await runCask(cluster.node(0).url, "wait");
   const send = (i: number, name: string, init: RequestInit = {}) =>
     fetch(`${cluster.node(i).url}/files/docs/${name}`, init);
@@ -42,6 +43,7 @@ test("refuses a named file whose replicas are all on one machine", async () => {
     CASK_NAMES_QUORUM: "majority",
   });
   for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_ZONE: i < 2 ? "large" : "small" });
+  await cluster.untilMet();
   await runCask(cluster.node(0).url, "wait");
   await cluster.node(2).stop();
   const response = await fetch(`${cluster.node(0).url}/files/docs/a`, { method: "PUT", body: "a" });

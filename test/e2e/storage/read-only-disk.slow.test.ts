@@ -32,6 +32,7 @@ afterAll(() => folders.removeAll());
       try {
         node.start();
         await until("the node is ready", async () => (await readiness()) === 200);
+        await cluster.untilComplete();
         execFileSync("fsfreeze", ["-f", mounted]);
         try {
           expect((await post(node, Buffer.from("while writes hang"))).status).toBe(503);

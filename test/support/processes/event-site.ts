@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { notificationXml } from "../fakes/webhook-receiver.ts";
 import { sendRaw } from "../s3/signed-request.ts";
 import { freePorts } from "./free-ports.ts";
-import { ProcessCluster, until } from "./processes.ts";
+import { ProcessCluster } from "./processes.ts";
 
 /** All its events go to the webhook. */
 export const WATCHED = "watched";
@@ -16,13 +16,7 @@ export async function clusterWithRule(count: number, hookUrl: string): Promise<P
   const [port] = await freePorts(1);
   try {
     for (const [i, node] of cluster.nodes.entries()) node.start(i === 0 ? { CASK_S3_API_PORT: String(port) } : {});
-    await cluster.untilMet();
-    for (const node of cluster.nodes) {
-      await until(
-        "a complete list",
-        async () => (await node.json<{ names: { complete: boolean } }>("/status/")).names.complete,
-      );
-    }
+    await cluster.untilComplete();
     for (const [query, body] of [
       ["", ""],
       ["?notification", notificationXml("hook")],

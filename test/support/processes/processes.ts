@@ -44,6 +44,8 @@ export class NodeProcess {
   main = MAIN;
   /** The Node.js that `start` runs. */
   program = process.execPath;
+  /** The secret that `json` and `status` send to a node with access keys. */
+  token: string | undefined;
   private readonly prefix: readonly string[];
   private child: ChildProcess | undefined;
   private exited: Promise<number | null> = Promise.resolve(null);
@@ -104,7 +106,9 @@ export class NodeProcess {
   }
 
   async json<T = Record<string, unknown>>(path: string): Promise<T> {
-    return (await (await fetch(this.url + path, { headers: { accept: "application/json" } })).json()) as T;
+    const headers = new Headers({ accept: "application/json" });
+    if (this.token) headers.set("authorization", `Bearer ${this.token}`);
+    return (await (await fetch(this.url + path, { headers })).json()) as T;
   }
 
   async status(): Promise<Status> {
@@ -165,7 +169,7 @@ export class ProcessCluster {
   static async start(count: number, more: NodeSettings = {}): Promise<ProcessCluster> {
     const cluster = await ProcessCluster.prepare(count, more);
     for (const node of cluster.nodes) node.start();
-    await cluster.untilMet();
+    await cluster.untilComplete();
     return cluster;
   }
 
