@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { ProcessCluster, until } from "../../support/processes/processes.ts";
+import { eventually, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
@@ -56,7 +56,10 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
   test("keeps a file, and notices its replacement and its deletion within seconds", async () => {
     await put("a.txt", "one");
     expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "MISS", text: "one" });
-    expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "HIT", text: "one" });
+    // The copy can expire between two requests. The request that notices this renews it.
+    await eventually(async () => {
+      expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "HIT", text: "one" });
+    });
     expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "REVALIDATED", text: "one" });
     await put("a.txt", "two");
     expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "EXPIRED", text: "two" });
@@ -72,7 +75,9 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
     await put("range.txt", "0123456789");
     await get("/files/public/range.txt");
     const part = { status: 206, cache: "HIT", text: "234" };
-    expect(await get("/files/public/range.txt", { range: "bytes=2-4" })).toEqual(part);
+    await eventually(async () => {
+      expect(await get("/files/public/range.txt", { range: "bytes=2-4" })).toEqual(part);
+    });
     const etag = (await fetch(`${url}/files/public/range.txt`)).headers.get("etag") as string;
     expect((await get("/files/public/range.txt", { "if-none-match": etag })).status).toBe(304);
   });

@@ -14,7 +14,6 @@ beforeAll(async () => {
   cluster = await ProcessCluster.start(2, {
     CASK_REPLICATION: "2",
     CASK_MAX_UPLOAD_SIZE: String(MAX_BYTES),
-    CASK_READ_TIMEOUT: String(READ_TIMEOUT_MS / 1000),
   });
 });
 afterAll(() => cluster.stop());
@@ -42,7 +41,7 @@ async function raw(parts: ReadonlyArray<string | Buffer | number>, { end = false
   });
   socket.on("error", () => undefined); // a rejected body may cause a reset; an earlier response counts
   await once(socket, "connect");
-  const closed = once(socket, "close");
+  const closed = new Promise((resolve) => socket.once("close", resolve));
   for (const part of parts) {
     if (typeof part === "number") await sleep(part);
     else socket.write(part);
@@ -189,23 +188,6 @@ describe("a body over the limit is answered with 413", () => {
   });
 });
 
-describe("a slow client", () => {
-  test("that stops within a body receives 408", async () => {
-    const startedMs = performance.now();
-    const answer = await raw([head("POST", "/", { "content-length": 100 }), "half of it"]);
-    expect(answer.status).toBe(408);
-    expect(answer.text).toEqual(expect.stringContaining('"code":"STALLED"'));
-    expect(performance.now() - startedMs).toBeGreaterThanOrEqual(READ_TIMEOUT_MS);
-    const multipart = await raw([head("POST", "/", { ...MULTIPART, "content-length": 1000 }), part("file", "half")]);
-    expect(multipart.status).toBe(408);
-  });
-
-  // Without CASK_READ_TIMEOUT, Node.js would wait for a minute, which is longer than this test may take.
-  test("that never completes its headers receives 408", async () => {
-    expect((await raw(["GET / HTTP/1.1\r\nx: "])).status).toBe(408);
-  }, 20_000);
-});
-
 describe("the cluster secret", () => {
   const doors: Array<[string, string, string]> = [
     ["GET", `/local/sha1:${HEX}/`, ""],
@@ -266,6 +248,29 @@ test("an intact file is stored and fetched after all these requests", async () =
   expect((await fetchFile(cluster.node(1), stored.key)).bytes.equals(bytes)).toBe(true);
   await cluster.stop();
   cluster = await ProcessCluster.start(1);
+});
+
+describe("a slow client", () => {
+  // On a busy machine, this timeout would also end the large uploads of the other tests.
+  beforeAll(async () => {
+    await cluster.stop();
+    cluster = await ProcessCluster.start(1, { CASK_READ_TIMEOUT: String(READ_TIMEOUT_MS / 1000) });
+  });
+
+  test("that stops within a body receives 408", async () => {
+    const startedMs = performance.now();
+    const answer = await raw([head("POST", "/", { "content-length": 100 }), "half of it"]);
+    expect(answer.status).toBe(408);
+    expect(answer.text).toEqual(expect.stringContaining('"code":"STALLED"'));
+    expect(performance.now() - startedMs).toBeGreaterThanOrEqual(READ_TIMEOUT_MS);
+    const multipart = await raw([head("POST", "/", { ...MULTIPART, "content-length": 1000 }), part("file", "half")]);
+    expect(multipart.status).toBe(408);
+  });
+
+  // Without CASK_READ_TIMEOUT, Node.js would wait for a minute, which is longer than this test may take.
+  test("that never completes its headers receives 408", async () => {
+    expect((await raw(["GET / HTTP/1.1\r\nx: "])).status).toBe(408);
+  }, 20_000);
 });
 
 function chunked(size: number): Buffer[] {

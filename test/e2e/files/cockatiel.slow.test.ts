@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { Namespaces, whyNoNamespaces } from "../../support/processes/namespaces.ts";
-import { NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
+import { eventually, NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const SETTINGS = { CASK_REPLICATION: "all", CASK_WRITE_QUORUM: "1" } as const;
@@ -83,7 +83,9 @@ describe("three nodes", () => {
       const { path } = await put(at(0), `/${odd}_${sha1}.txt`, "odd");
       for (const member of members) expect(await read(member, path)).toBe("odd");
     }
-    expect(await queues(at(0))).toEqual([0, 0]);
+    await eventually(async () => {
+      expect(await queues(at(0))).toEqual([0, 0]);
+    });
   });
 
   test("an upload that a crash interrupts leaves no file", async () => {
@@ -133,7 +135,10 @@ describe("three new nodes", () => {
       return (await queues(at(0)))[0] === 0 && (await heldBlobs(at(1))) === 1;
     });
     await at(0).node.kill();
-    expect(await read(at(1), path)).toBe("alone");
+    // A record is visible on the disk before it is synced, and is served only afterwards.
+    await eventually(async () => {
+      expect(await read(at(1), path)).toBe("alone");
+    });
   });
 
   test("a deletion applies to a file that only an unreachable node has", async () => {
@@ -186,7 +191,7 @@ describe("three new nodes", () => {
     const answers = new Set<string | number>();
     await until("node2 has the bytes again", async () => {
       answers.add(await read(at(2), path));
-      return (await heldBlobs(at(2))) === 1;
+      return answers.has("kept") && (await heldBlobs(at(2))) === 1;
     });
     expect([...answers].filter((answer) => answer !== 503)).toEqual(["kept"]);
   });

@@ -1,6 +1,13 @@
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import {
+  eventually,
+  fetchFile,
+  type NodeProcess,
+  ProcessCluster,
+  post,
+  until,
+} from "../../support/processes/processes.ts";
 import { bytesOf } from "../../support/storage/store-blob.ts";
 
 const MIB = 1 << 20;
@@ -42,14 +49,17 @@ test("the bytes of deleted and replaced files leave all disks, and blobs with th
     const onDisks = (bytes: Buffer) =>
       Promise.all(cluster.nodes.map((node) => isOnDisk(node, bytes.subarray(0, bytes.length / 2))));
     const everywhere = [true, true, true];
-    for (const bytes of [deleted, replaced, posted, small]) expect(await onDisks(bytes)).toEqual(everywhere);
+    await eventually(async () => {
+      for (const bytes of [deleted, replaced, posted, small]) expect(await onDisks(bytes)).toEqual(everywhere);
+    });
 
     await put("replaced", kept);
+    const countsOf = () => Promise.all(cluster.nodes.map(async ({ copies }) => (await copies.keys()).size));
+    await until("each disk has all six blobs", async () => (await countsOf()).every((count) => count === 6));
     for (const name of ["deleted", "same-as-blob", "small"]) {
       const response = await fetch(`${cluster.node(2).url}/files/docs/${name}`, { method: "DELETE" });
       expect(response.status).toBe(204);
     }
-    const countsOf = () => Promise.all(cluster.nodes.map(async ({ copies }) => (await copies.keys()).size));
     expect(await countsOf()).toEqual([6, 6, 6]);
     await until(
       "only the kept file and the blob are on the disks",

@@ -44,7 +44,7 @@ async function sendStream(bytes: Uint8Array): Promise<Buffer> {
   socket.on("data", (chunk) => void received.push(chunk)).on("error", () => undefined);
   await once(socket, "connect");
   socket.end(bytes);
-  await once(socket, "close");
+  await new Promise((resolve) => socket.once("close", resolve));
   return Buffer.concat(received);
 }
 

@@ -1,7 +1,14 @@
 import { deriveGossipKey } from "../../../src/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../../support/gossip/memberlist-peer.ts";
 import { firstOrAll } from "../../support/long-run.ts";
-import { type NodeProcess, ProcessCluster, SECRET, type Status, until } from "../../support/processes/processes.ts";
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  SECRET,
+  type Status,
+  until,
+} from "../../support/processes/processes.ts";
 
 const reason = whyNoMemberlist();
 if (reason) console.log(`memberlist.test: skipped, ${reason}`);
@@ -181,6 +188,8 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
 
   test("a cask node that is stopped is shown as left", async () => {
     expect(await ours.stop()).toBe(0);
-    expect(await go[0].stateOf("node0")).toBe("left");
+    await eventually(async () => {
+      expect(await go[0].stateOf("node0")).toBe("left");
+    });
   });
 });

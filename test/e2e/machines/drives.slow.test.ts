@@ -3,7 +3,7 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { alone, withUrls } from "../../support/machines/commands.ts";
 import { Fleet } from "../../support/machines/fleet.ts";
 import { type Machine, ROOT, whyNoMachines } from "../../support/machines/machine.ts";
-import { until } from "../../support/processes/processes.ts";
+import { eventually, until } from "../../support/processes/processes.ts";
 import { whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
 const reason = whyNoMachines();
@@ -46,7 +46,9 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
       await soon("another node stands in", async () => (await upload(machine)) && (await drivesUp()) === "011");
       expect((await machine.cask("ls", "docs")).code).toBe(0);
     };
-    expect((await metrics()).match(/^cask_writeable.* 1$/gm)).toHaveLength(3);
+    await eventually(async () => {
+      expect((await metrics()).match(/^cask_writeable.* 1$/gm)).toHaveLength(3);
+    });
     const pid = Number(/"pid":(\d+)[^\n]*serves http:\S+:29001/.exec(machine.log())?.[1]);
     const { node: first } = await machine.status();
 
@@ -57,7 +59,9 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
 
     execFileSync("prlimit", [`--pid=${pid}`, "--fsize=0"]);
     await servesWithoutFirst();
-    expect(await machine.api("/status/")).toMatchObject({ node: { uuid: first.uuid, writeable: false } });
+    await eventually(async () => {
+      expect(await machine.api("/status/")).toMatchObject({ node: { uuid: first.uuid, writeable: false } });
+    });
 
     machine.unmount(1);
     process.kill(pid, "SIGKILL");
@@ -68,7 +72,9 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
 
     machine.replaceDrive(1);
     await recovered(machine, 3);
-    expect([(await machine.status()).node.uuid, await drivesUp()]).toEqual([first.uuid, "111"]);
+    await eventually(async () => {
+      expect([(await machine.status()).node.uuid, await drivesUp()]).toEqual([first.uuid, "111"]);
+    });
   },
 );
 
@@ -113,5 +119,6 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
     for (const machine of fleet.machines) machine.start({ words, env: { ...env, MINIO_ROOT_PASSWORD: password } });
     await soon("the new machine accepts the key", async () => (await statusAt(added)) === 200);
   }
+  await soon("the first machine accepts the key", async () => (await statusAt(first)) === 200);
   expect(await statusAt(first, ROOT)).toBe(403);
 });

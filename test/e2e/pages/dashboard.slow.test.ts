@@ -4,7 +4,7 @@ import type { Browser, Page } from "playwright-core";
 import { operations } from "../../../src/console/dashboard/operations.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
-import { type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
+import { eventually, type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the pages in a browser: chromium is not installed");
 
@@ -134,9 +134,11 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
 
   test("the state of the cluster is readable without scripts", async () => {
     const { page } = await openPage(browser, { javaScriptEnabled: false });
-    await page.goto(node.url);
-    expect(await text(page, "#health")).toContain("3 of 3 nodes are alive");
-    expect(await text(page, "#nodes")).toMatch(/node1[\s\S]*alive[\s\S]*GiB free/);
+    await eventually(async () => {
+      await page.goto(node.url);
+      expect(await text(page, "#health")).toContain("3 of 3 nodes are alive");
+      expect(await text(page, "#nodes")).toMatch(/node1[\s\S]*alive[\s\S]*GiB free/);
+    });
   });
 
   const pages = [
