@@ -7,7 +7,7 @@ import type { StagedUpload } from "../replica/staged-upload.ts";
 import { isSmall } from "../replica/verify.ts";
 
 /** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
-const PUT_HEDGE_MS = 1_500;
+export const PUT_HEDGE_MS = 1_500;
 
 /** Caps that allowance for a transfer that makes no progress, so that the client does not time out while a disk hangs. */
 const TRANSFER_MAX_MS = 5_000;

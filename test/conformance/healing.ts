@@ -1,5 +1,7 @@
 import { randomBytes } from "node:crypto";
+import { PUT_HEDGE_MS } from "../../src/blobs/replicate.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import { whilePaused } from "../support/processes/paused-workers.ts";
 import { fetchFile, type NodeProcess, type ProcessCluster, post, until } from "../support/processes/processes.ts";
 import { DAMAGES_OF_REPLICAS, type Damage } from "../support/storage/damages.ts";
 import type { ReplicaPlace } from "../support/storage/replica-places.ts";
@@ -10,6 +12,7 @@ import type { ReplicaPlace } from "../support/storage/replica-places.ts";
  */
 export const HEAL_MS = 60_000;
 const COPIES = 3;
+const UPLOAD_ATTEMPTS_COUNT = 10;
 
 /** A cluster with three replicas of each blob that scrubs and reconciles continuously. */
 export interface HealingCluster {
@@ -26,10 +29,17 @@ export async function holdersOf({ cluster, copyOf }: HealingCluster, key: Key): 
   return cluster.nodes.filter((_, i) => whole[i]);
 }
 
+/** Stores a blob with exactly three replicas. A slow upload can leave a fourth on a spare node, so its blob is not used. */
 export async function storeRandom(cluster: ProcessCluster, size: number): Promise<Key> {
-  const stored = await post(cluster.node(0), randomBytes(size));
-  if (!stored.success) throw new Error(`an upload returned status ${stored.status}: ${stored.error?.message}`);
-  return stored.key as Key;
+  const hasSpareNode = cluster.nodes.length > COPIES;
+  for (let attempt = 0; attempt < UPLOAD_ATTEMPTS_COUNT; attempt++) {
+    const startedMs = performance.now();
+    const stored = await post(cluster.node(0), randomBytes(size));
+    if (!stored.success) throw new Error(`an upload returned status ${stored.status}: ${stored.error?.message}`);
+    const mayBeHedged = hasSpareNode && performance.now() - startedMs >= PUT_HEDGE_MS;
+    if (!mayBeHedged) return stored.key as Key;
+  }
+  throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row took more than ${PUT_HEDGE_MS} ms`);
 }
 
 /** Tests that a cluster of real nodes repairs damaged replicas, whatever backend it uses. */
@@ -96,7 +106,10 @@ export function healsDamage(made: () => HealingCluster): void {
     const { cluster, isQuarantined } = made();
     const key = await store(900);
     const other = await store(900);
-    for (const node of await holders(key)) await damageAt(node, key, DAMAGES_OF_REPLICAS["cut"]);
+    // Repair could restore the first replica before the last one is damaged.
+    await whilePaused("repair", cluster.nodes, async () => {
+      for (const node of await holders(key)) await damageAt(node, key, DAMAGES_OF_REPLICAS["cut"]);
+    });
     const quarantined = async () =>
       (await Promise.all(cluster.nodes.map((node) => isQuarantined(node, key)))).filter(Boolean);
     await until("all replicas are in quarantine", async () => (await quarantined()).length === COPIES, HEAL_MS);

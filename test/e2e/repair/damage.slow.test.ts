@@ -2,7 +2,8 @@ import { randomBytes } from "node:crypto";
 import { copyFile, readdir, readFile, truncate, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
-import { fetchFile, type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
+import { whilePaused } from "../../support/processes/paused-workers.ts";
+import { eventually, fetchFile, type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
 
 /** Each function damages a replica without the node's knowledge. */
 const DAMAGES: Record<string, (path: string, other: string) => Promise<void>> = {
@@ -56,14 +57,19 @@ describe.each(Object.keys(DAMAGES))("a replica that was %s", (damage) => {
       const { key } = await post(cluster.node(0), bytes);
       const other = await post(cluster.node(0), randomBytes(size));
       const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-      await DAMAGES[damage]?.(await pathOf(first, key), await pathOf(first, other.key));
-      await expectNeverWrong(first, key, bytes);
-      for (const node of [second, third]) expect((await fetchFile(node, key)).bytes.equals(bytes)).toBe(true);
-      // The second attempt at the latest returns another node's replica, even from the damaged
-      // node.
-      expect((await complete(first, key))?.bytes.equals(bytes)).toBe(true);
-      const quarantined = await readdir(join(first.root, "quarantine"));
-      expect(quarantined.some((name) => name.startsWith(hexOf(key as Key)))).toBe(true);
+      // The downloads must find the damage, not the scrub.
+      await whilePaused("scrub", [first], async () => {
+        await DAMAGES[damage]?.(await pathOf(first, key), await pathOf(first, other.key));
+        await expectNeverWrong(first, key, bytes);
+        for (const node of [second, third]) expect((await fetchFile(node, key)).bytes.equals(bytes)).toBe(true);
+        // The second attempt at the latest returns another node's replica, even from the damaged
+        // node.
+        expect((await complete(first, key))?.bytes.equals(bytes)).toBe(true);
+        await eventually(async () => {
+          const quarantined = await readdir(join(first.root, "quarantine"));
+          expect(quarantined.some((name) => name.startsWith(hexOf(key as Key)))).toBe(true);
+        });
+      });
     },
   );
 

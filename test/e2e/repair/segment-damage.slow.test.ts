@@ -1,8 +1,10 @@
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
-import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import { storeRandom } from "../../conformance/healing.ts";
+import { whilePaused } from "../../support/processes/paused-workers.ts";
+import { fetchFile, type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import {
   bytesOfRecord,
   DAMAGES_OF_RECORDS,
@@ -40,11 +42,7 @@ async function quarantined(node: NodeProcess, key: Key): Promise<boolean> {
   return (await readdir(join(node.root, "quarantine"))).some((name) => name.startsWith(hexOf(key)));
 }
 
-async function store(size: number): Promise<Key> {
-  const stored = await post(cluster.node(0), randomBytes(size));
-  expect(stored.success).toBe(true);
-  return stored.key as Key;
-}
+const store = (size: number) => storeRandom(cluster, size);
 
 test("small blobs are in segments on all nodes, and none is a file", async () => {
   const key = await store(5_000);
@@ -82,19 +80,25 @@ test("a damaged record is repaired within 10 s after a GET, and one with a damag
   expect(await quarantined(node, key)).toBe(true);
 
   const [second] = (await holders(other)) as [NodeProcess];
-  await damageHeader(second.root, (await findRecord(second.root, other)) as RecordAt);
-  expect(await findRecord(second.root, other)).toBeNull();
-  expect((await fetchFile(second, other)).status).toBe(200);
-  await until("the record has a valid header again", async () => (await holders(other)).length === 3, 10_000);
+  // The scrub would also rewrite the header.
+  await whilePaused("scrub", [second], async () => {
+    await damageHeader(second.root, (await findRecord(second.root, other)) as RecordAt);
+    expect(await findRecord(second.root, other)).toBeNull();
+    expect((await fetchFile(second, other)).status).toBe(200);
+    await until("the record has a valid header again", async () => (await holders(other)).length === 3, 10_000);
+  });
   expect(await quarantined(second, other)).toBe(false);
 }, 60_000);
 
 test("a blob without an intact record is answered with a 5xx status and its key, while other blobs stay available", async () => {
   const key = await store(900);
   const other = await store(900);
-  for (const node of await holders(key)) {
-    await DAMAGES_OF_RECORDS["flipped in the last byte"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
-  }
+  // Repair could restore the first replica before the last one is damaged.
+  await whilePaused("repair", cluster.nodes, async () => {
+    for (const node of await holders(key)) {
+      await DAMAGES_OF_RECORDS["flipped in the last byte"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
+    }
+  });
   const all = async () => (await Promise.all(cluster.nodes.map((node) => quarantined(node, key)))).filter(Boolean);
   await until("all replicas are in quarantine", async () => (await all()).length === 3, HEAL_MS);
   const answer = await fetch(`${cluster.node(3).url}/file/${key}/`);
