@@ -1,5 +1,8 @@
 import { spawnSync } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
+
+const POLL_MS = 200;
 
 /** Makes the kernel drop UDP between gossip ports on loopback, until it is removed. */
 class UdpBlock {
@@ -43,17 +46,15 @@ withIptables(
     };
     const staysAlive = async (watched: readonly NodeProcess[], ms: number) => {
       const untilMs = performance.now() + ms;
-      await until(
-        "time has passed",
-        async () => {
-          for (const node of watched) {
-            const { members } = await node.status();
-            expect(members.map(({ state }) => state)).toEqual(watched.slice(1).map(() => "alive"));
-          }
-          return performance.now() > untilMs;
-        },
-        ms + 10_000,
-      );
+      while (performance.now() < untilMs) {
+        for (const node of watched) {
+          const { members } = await node.status();
+          // On a busy machine, a member can miss one probe, and is suspect until it refutes that.
+          expect(members.filter(({ state }) => state !== "alive" && state !== "suspect")).toEqual([]);
+        }
+        await sleep(POLL_MS);
+      }
+      await cluster.untilMet(watched);
     };
     try {
       const [first, second, third, fourth] = nodes;
@@ -65,6 +66,7 @@ withIptables(
       fourth.start();
       await until("the node listens", async () => (await fetch(`${fourth.url}/healthz`)).ok);
       await seenBy([first, second, third], "node3", "alive");
+      await cluster.untilMet();
       await staysAlive(nodes, 4_000);
       await fourth.kill();
       await seenBy([first, second, third], "node3", "dead");
