@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { eventually, ProcessCluster, until } from "../../support/processes/processes.ts";
+import { ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
@@ -42,6 +42,12 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
     return { status: answer.status, cache: answer.headers.get("x-cache"), text: await answer.text() };
   }
 
+  /** Asks again if the copy in the cache has just expired, and was renewed. */
+  async function getCached(path: string, headers: Record<string, string> = {}) {
+    const response = await get(path, headers);
+    return response.cache === "REVALIDATED" ? get(path, headers) : response;
+  }
+
   /** Returns the first response for which nginx has asked cask again. */
   async function getRechecked(path: string) {
     let response = await get(path);
@@ -56,10 +62,7 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
   test("keeps a file, and notices its replacement and its deletion within seconds", async () => {
     await put("a.txt", "one");
     expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "MISS", text: "one" });
-    // The copy can expire between two requests. The request that notices this renews it.
-    await eventually(async () => {
-      expect(await get("/files/public/a.txt")).toEqual({ status: 200, cache: "HIT", text: "one" });
-    });
+    expect(await getCached("/files/public/a.txt")).toEqual({ status: 200, cache: "HIT", text: "one" });
     expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "REVALIDATED", text: "one" });
     await put("a.txt", "two");
     expect(await getRechecked("/files/public/a.txt")).toEqual({ status: 200, cache: "EXPIRED", text: "two" });
@@ -75,9 +78,7 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
     await put("range.txt", "0123456789");
     await get("/files/public/range.txt");
     const part = { status: 206, cache: "HIT", text: "234" };
-    await eventually(async () => {
-      expect(await get("/files/public/range.txt", { range: "bytes=2-4" })).toEqual(part);
-    });
+    expect(await getCached("/files/public/range.txt", { range: "bytes=2-4" })).toEqual(part);
     const etag = (await fetch(`${url}/files/public/range.txt`)).headers.get("etag") as string;
     expect((await get("/files/public/range.txt", { "if-none-match": etag })).status).toBe(304);
   });

@@ -176,16 +176,14 @@ describe("GET and HEAD of a file", () => {
 
 describe("the endpoints for operators", () => {
   test("return the node, members, replication and workers at /status/, and never the secret", async () => {
+    const status = await cluster.node(0).status();
+    expect(status.node).toMatchObject({ uuid: "node0", writeable: true, joined: true, incomplete: false });
     await eventually(async () => {
-      const status = await cluster.node(0).status();
-      expect(status.node).toMatchObject({ uuid: "node0", writeable: true, joined: true, incomplete: false });
-      expect(status.members.map(({ uuid, state }) => `${uuid} ${state}`).sort()).toEqual([
-        "node1 alive",
-        "node2 alive",
-      ]);
-      expect(status.replication).toEqual({ wanted: 3, needed: 3, max: 4 });
-      expect(status.workers.map(({ name }) => name)).toEqual(expect.arrayContaining(["announce", "join", "space"]));
+      const { members } = await cluster.node(0).status();
+      expect(members.map(({ uuid, state }) => `${uuid} ${state}`).sort()).toEqual(["node1 alive", "node2 alive"]);
     });
+    expect(status.replication).toEqual({ wanted: 3, needed: 3, max: 4 });
+    expect(status.workers.map(({ name }) => name)).toEqual(expect.arrayContaining(["announce", "join", "space"]));
   });
 
   test("report health, readiness and metrics", async () => {

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { Namespaces, whyNoNamespaces } from "../../support/processes/namespaces.ts";
-import { eventually, NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
+import { NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const SETTINGS = { CASK_REPLICATION: "all", CASK_WRITE_QUORUM: "1" } as const;
@@ -83,9 +83,7 @@ describe("three nodes", () => {
       const { path } = await put(at(0), `/${odd}_${sha1}.txt`, "odd");
       for (const member of members) expect(await read(member, path)).toBe("odd");
     }
-    await eventually(async () => {
-      expect(await queues(at(0))).toEqual([0, 0]);
-    });
+    expect(await queues(at(0))).toEqual([0, 0]);
   });
 
   test("an upload that a crash interrupts leaves no file", async () => {
@@ -136,9 +134,12 @@ describe("three new nodes", () => {
     });
     await at(0).node.kill();
     // A record is visible on the disk before it is synced, and is served only afterwards.
-    await eventually(async () => {
-      expect(await read(at(1), path)).toBe("alone");
+    let answer: string | number = 503;
+    await until("node1 has a definite answer", async () => {
+      answer = await read(at(1), path);
+      return answer !== 503;
     });
+    expect(answer).toBe("alone");
   });
 
   test("a deletion applies to a file that only an unreachable node has", async () => {

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
+import { eventually, type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 
 const POLL_MS = 200;
 
@@ -49,12 +49,18 @@ withIptables(
       while (performance.now() < untilMs) {
         for (const node of watched) {
           const { members } = await node.status();
+          expect(members).toHaveLength(watched.length - 1);
           // On a busy machine, a member can miss one probe, and is suspect until it refutes that.
           expect(members.filter(({ state }) => state !== "alive" && state !== "suspect")).toEqual([]);
         }
         await sleep(POLL_MS);
       }
-      await cluster.untilMet(watched);
+      await eventually(async () => {
+        for (const node of watched) {
+          const { members } = await node.status();
+          expect(members.map(({ state }) => state)).toEqual(watched.slice(1).map(() => "alive"));
+        }
+      }, 10_000);
     };
     try {
       const [first, second, third, fourth] = nodes;

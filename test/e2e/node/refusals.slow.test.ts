@@ -57,7 +57,7 @@ test("requests from pages of other sites are refused, even if their host name re
 });
 
 test("a process with the UUID of a live node exits with code 3 and the reason, and the cluster continues", async () => {
-  cluster = await ProcessCluster.start(2);
+  cluster = await ProcessCluster.start(2, { CASK_REPLICATION: "2" });
   const folder = await mkdtemp(join(tmpdir(), "cask-twin-"));
   try {
     const twin = more(cluster.node(1), {

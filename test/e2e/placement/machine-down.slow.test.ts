@@ -12,7 +12,6 @@ test("with a majority for names, four of six nodes keep all promises", async () 
   });
   for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_ZONE: `machine${i % 3}` });
   await cluster.untilMet();
-  await cluster.untilMet();
   await runCask(cluster.node(0).url, "wait");
   const send = (i: number, name: string, init: RequestInit = {}) =>
     fetch(`${cluster.node(i).url}/files/docs/${name}`, init);

@@ -166,10 +166,16 @@ export class ProcessCluster {
     this.nodes = nodes;
   }
 
+  /** Resolves when the cluster has formed. That takes at least as many nodes as its write quorum. */
   static async start(count: number, more: NodeSettings = {}): Promise<ProcessCluster> {
     const cluster = await ProcessCluster.prepare(count, more);
     for (const node of cluster.nodes) node.start();
-    await cluster.untilComplete();
+    try {
+      await cluster.untilComplete();
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
     return cluster;
   }
 
