@@ -7,7 +7,7 @@ import { Terminal } from "../../src/cli/terminal.ts";
 import { KIB } from "../../src/core/limits.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
-import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilComplete } from "../support/processes/local-nodes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 import { withStrayFooter } from "../support/storage/stray-footer.ts";
@@ -163,6 +163,7 @@ test("objects that only a stopped node has are unknown, not damaged", async () =
   const oneReplica = { CASK_REPLICATION: "1", CASK_WRITE_QUORUM: "1", CASK_NAMES_QUORUM: "majority" };
   const nodes = await startNodes(3, { ...oneReplica, CASK_CACHE_BYTES: "0" });
   try {
+    await untilComplete(nodes);
     const { url } = nodes[0] as StartedNode;
     for (let i = 0; i < 40; i++) await fetch(`${url}/files/docs/${i}`, { method: "PUT", body: "text" });
     await nodes.pop()?.stop();

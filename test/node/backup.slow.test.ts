@@ -240,7 +240,7 @@ test("keeps newer files and settings in the cluster, unless it is asked to repla
     });
   await setTtl(1_000);
   for (const name of ["deleted", "expired", "replaced", "same"]) {
-    const expires = name === "expired" ? { expires: new Date(Date.now() + 2_000) } : {};
+    const expires = name === "expired" ? { expires: new Date(Date.now() + 60_000) } : {};
     await docs.put(name, `old ${name}`, expires);
   }
   const { snapshot } = await save(cluster);
@@ -248,7 +248,7 @@ test("keeps newer files and settings in the cluster, unless it is asked to repla
   await docs.delete("expired");
   await docs.put("replaced", "new");
   await setTtl(2_000);
-  clock.wallMs = () => Date.now() + 10_000;
+  clock.wallMs = () => Date.now() + 70_000;
   expect(await bringBack(cluster, { clock })).toMatchObject({ restored: 1, unchanged: 1, newer: 1, expired: 1 });
   expect(await read("deleted")).toBe("old deleted");
   expect(await read("replaced")).toBe("new");

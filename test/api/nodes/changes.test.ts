@@ -1,3 +1,4 @@
+import { ServerResponse } from "node:http";
 import { connect } from "node:net";
 import { Heartbeat } from "../../../src/cluster/heartbeat.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
@@ -27,8 +28,11 @@ it("disconnects a node that stops reading the list of changed files", async () =
   const body = JSON.stringify({ member: "0f0e0d0c-0000-4000-8000-000000000000", seen: {}, wallMs: Date.now() });
   const socket = connect(Number(new URL(node.url).port), "127.0.0.1").pause();
   const head = `host: node\r\nx-cask-cluster-secret: ${SECRET}\r\ncontent-type: application/json`;
+  const destroy = jest.spyOn(ServerResponse.prototype, "destroy");
   socket.write(`POST /local/changes/ HTTP/1.1\r\n${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
+  // A socket that does not read can't notice its end.
+  const isDisconnected = async () => destroy.mock.contexts.some(({ req }) => req.url === "/local/changes/");
+  await until("the node disconnects", isDisconnected, 10_000);
   let received = 0;
   socket.on("data", (chunk) => {
     received += chunk.length;
@@ -36,7 +40,7 @@ it("disconnects a node that stops reading the list of changed files", async () =
   await new Promise((resolve) => socket.once("close", resolve).on("error", resolve).resume());
   expect(received).toBeLessThan(FILES * 8_000);
   await node.stop();
-}, 30_000);
+});
 
 it.each([
   [true, [1, 8, 100]],

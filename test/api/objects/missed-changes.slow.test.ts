@@ -2,7 +2,7 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { Exchange, type ExchangeOptions } from "../../../src/metadata/replication/exchange.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { StartedNode } from "../../../src/node/start-node.ts";
-import { SECRET, startNodes } from "../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
 
 type Asking = Pick<Exchange, "all"> & {
@@ -52,6 +52,7 @@ beforeAll(async () => {
     return ask.call(this, uuid, cutOff === uuid || cutOff === this.options.view().self ? refuse : request);
   });
   nodes = await startNodes(3, { CASK_WRITE_QUORUM: "2", CASK_S3_API_PORT: "0" });
+  await untilComplete(nodes);
   for (const node of [0, 1, 2]) await until("it lists", async () => (await send(http(node, "/files/"))).status === 200);
   await send(s3(0, "/docs"), "PUT");
 });
@@ -102,7 +103,11 @@ describe("a change that failed, and that only one node knows,", () => {
     });
     const failed = await abort();
     spy.mockRestore();
-    const answers = [failed, await without(0, abort), await abort()];
+    const repeated = await without(0, abort);
+    // A node waits only briefly for peers that have just failed. Only node0 fetches, so the others still miss the change.
+    const own = [...exchanges].find(({ options }) => options.view().self === "node0")!;
+    await Promise.all(own.all.map((link) => link.fetch.run()));
+    const answers = [failed, repeated, await abort()];
     expect(answers.map(({ status }) => status)).toEqual([503, 503, 204]);
   });
 });

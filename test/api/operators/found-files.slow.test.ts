@@ -57,7 +57,12 @@ async function read(place: string): Promise<string | number> {
 async function ask(method: "GET" | "POST" | "DELETE", query = "") {
   const { text } = await send(method, `/files-found/${query}`, { headers: OPERATOR });
   const lines = text.trimEnd().split("\n");
-  return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
+  return lines.map((line) => JSON.parse(line) as Record<string, unknown>).filter((line) => !isProgress(line));
+}
+
+/** A search reports its progress once a second, so the number of these lines depends on the machine. */
+function isProgress(line: Record<string, unknown>): boolean {
+  return "checked" in line && !("done" in line) && !("error" in line);
 }
 
 it("restores the names, headers and contents of files whose names were lost", async () => {

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
 import { freePorts } from "./free-ports.ts";
+import { until } from "./processes.ts";
 
 export const SECRET = "a secret for tests";
 
@@ -30,7 +31,18 @@ export async function startNodes(
   return nodes;
 }
 
+/** Resolves when every node has compared its metadata with all others. Only then does it count for a quorum. */
+export async function untilComplete(nodes: readonly StartedNode[]): Promise<void> {
+  for (const { url } of nodes) {
+    await until(`the metadata of ${url} is complete`, async () => (await statusAt(url)).names.complete);
+  }
+}
+
 export async function hasJoined(url: string, othersCount: number): Promise<boolean> {
-  const { node, members } = (await (await fetch(`${url}/status/`)).json()) as Status;
+  const { node, members } = await statusAt(url);
   return node.joined && members.filter(({ state }) => state === "alive").length >= othersCount;
+}
+
+async function statusAt(url: string): Promise<Status> {
+  return (await (await fetch(`${url}/status/`)).json()) as Status;
 }
