@@ -53,6 +53,10 @@ export class LostFiles {
   counts: Readonly<Record<Lack, number>> | null = null;
   private readonly options: LostFilesOptions;
   private last = { state: "", endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
+  /** Searches are numbered as they begin, because those of operators can overlap with the worker's. */
+  private startedSearches = 0;
+  /** The number of the search that `counts` is from. */
+  private reportedSearch = 0;
 
   constructor(options: LostFilesOptions) {
     this.options = options;
@@ -85,6 +89,7 @@ export class LostFiles {
   /** Asks the members for the blobs of all objects. It reads none of them. */
   async *search(signal: AbortSignal): AsyncGenerator<SearchedPage> {
     const { pages, isCurrent, foreground, clock, log } = this.options;
+    const searchNumber = ++this.startedSearches;
     const state = this.state();
     const counts = { lost: 0, unavailable: 0 };
     let begunMs: number | undefined;
@@ -101,6 +106,8 @@ export class LostFiles {
       yield { checked: page.length, found };
       begunMs += clock.nowMs() - pausedMs;
     }
+    if (searchNumber < this.reportedSearch) return; // its findings may predate a restore
+    this.reportedSearch = searchNumber;
     if (counts.lost > (this.counts?.lost ?? 0)) {
       log.error(
         {},

@@ -40,7 +40,7 @@ function setUp(answers: Answer[], file = FILE) {
   };
   const lostFiles = new LostFiles(options);
   const counts = () => lostFiles.step(signal).then(() => lostFiles.counts);
-  return { ...options, nodes, view, counts };
+  return { ...options, nodes, view, counts, lostFiles };
 }
 
 test.each<[Answer[], number, number]>([
@@ -69,6 +69,18 @@ test("a file is lost with one of its parts, and that is logged once", async () =
   await clock.advance(1_000);
   expect(await counts()).toEqual({ lost: 1, unavailable: 0 });
   expect(log.error.mock.calls.length).toBe(1);
+});
+
+test("a search that ends after a later one does not report a restored file as lost again", async () => {
+  const { lostFiles, nodes, counts, log } = setUp(["absent"]);
+  const earlier = lostFiles.search(signal);
+  expect((await earlier.next()).value.found).toHaveLength(1);
+  nodes[0]?.peer.has.mockResolvedValue([STATUSES.present]);
+  expect(await counts()).toEqual({ lost: 0, unavailable: 0 });
+
+  expect((await earlier.next()).done).toBe(true);
+  expect(lostFiles.counts).toEqual({ lost: 0, unavailable: 0 });
+  expect(log.error).not.toHaveBeenCalled();
 });
 
 test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
