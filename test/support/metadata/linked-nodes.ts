@@ -31,10 +31,16 @@ export class LinkedNodes<Name extends string> {
     this.quorum = quorum;
   }
 
-  /** Resolves when all lists are complete. */
-  static async open<Name extends string>(names: readonly Name[], quorum: number): Promise<LinkedNodes<Name>> {
+  /** Returns nodes that have not compared their lists yet. */
+  static async create<Name extends string>(names: readonly Name[], quorum: number): Promise<LinkedNodes<Name>> {
     const nodes = new LinkedNodes(names, quorum);
     for (const name of names) await nodes.replaceDisk(name);
+    return nodes;
+  }
+
+  /** Resolves when all lists are complete. */
+  static async open<Name extends string>(names: readonly Name[], quorum: number): Promise<LinkedNodes<Name>> {
+    const nodes = await LinkedNodes.create(names, quorum);
     for (let i = 0; i < 3; i++) await nodes.round();
     return nodes;
   }

@@ -53,10 +53,10 @@ function slowDisk(metastore: MetadataStore) {
 
 /**
  * Nodes with the real object layer and replicated metadata. They share two replicas of all data, `drives`, which a
- * network partition does not affect. No worker runs.
+ * network partition does not affect. No worker runs. With `isNew`, their metadata is not complete yet.
  */
-export async function openObjectNodes({ names = "ab", quorum = 2 } = {}) {
-  const network = await LinkedNodes.open([...names], quorum);
+export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false } = {}) {
+  const network = isNew ? await LinkedNodes.create([...names], quorum) : await LinkedNodes.open([...names], quorum);
   const { clock, parts } = network;
   const drives = [new FakePeer("first"), new FakePeer("second")] as const;
   const dataView = viewOf({ peers: drives });
@@ -100,7 +100,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2 } = {}) {
         version && String(await bytesOf(await objects.content(version).open(new AbortController().signal))),
     };
   });
-  await network.round();
+  if (!isNew) await network.round();
 
   /** Resolves when nothing more happens unless time passes. */
   async function idle(): Promise<void> {
