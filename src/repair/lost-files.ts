@@ -106,7 +106,11 @@ export class LostFiles {
       yield { checked: page.length, found };
       begunMs += clock.nowMs() - pausedMs;
     }
-    if (searchNumber < this.reportedSearch) return; // its findings may predate a restore
+    if (searchNumber < this.reportedSearch) {
+      // Its findings may predate a restore, or may be new. The worker finds out by searching again soon.
+      if (counts.lost + counts.unavailable > 0) this.last = { ...this.last, state: "" };
+      return;
+    }
     this.reportedSearch = searchNumber;
     if (counts.lost > (this.counts?.lost ?? 0)) {
       log.error(

@@ -2,6 +2,7 @@ import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { LostFiles, type NamedFile } from "../../src/repair/lost-files.ts";
+import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
 
@@ -81,6 +82,19 @@ test("a search that ends after a later one does not report a restored file as lo
   expect((await earlier.next()).done).toBe(true);
   expect(lostFiles.counts).toEqual({ lost: 0, unavailable: 0 });
   expect(log.error).not.toHaveBeenCalled();
+});
+
+test("a loss that only an overtaken search has seen is confirmed soon", async () => {
+  const { lostFiles, nodes, counts, pages, clock } = setUp(["present"]);
+  pages.mockReturnValueOnce(streamOf([], [FILE]));
+  const earlier = lostFiles.search(signal);
+  await earlier.next();
+  expect(await counts()).toEqual({ lost: 0, unavailable: 0 });
+
+  nodes[0]?.peer.has.mockResolvedValue([STATUSES.absent]);
+  await listOf(earlier);
+  await clock.advance(1_000);
+  expect(await counts()).toEqual({ lost: 1, unavailable: 0 });
 });
 
 test("a file is not lost if it was deleted, its replica has moved, or other members may exist", async () => {
