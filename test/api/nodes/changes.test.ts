@@ -28,11 +28,13 @@ it("disconnects a node that stops reading the list of changed files", async () =
   const body = JSON.stringify({ member: "0f0e0d0c-0000-4000-8000-000000000000", seen: {}, wallMs: Date.now() });
   const socket = connect(Number(new URL(node.url).port), "127.0.0.1").pause();
   const head = `host: node\r\nx-cask-cluster-secret: ${SECRET}\r\ncontent-type: application/json`;
+  const setIdleTimeout = jest.spyOn(ServerResponse.prototype, "setTimeout");
   const destroy = jest.spyOn(ServerResponse.prototype, "destroy");
   socket.write(`POST /local/changes/ HTTP/1.1\r\n${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
   // A socket that does not read can't notice its end.
   const isDisconnected = async () => destroy.mock.contexts.some(({ req }) => req.url === "/local/changes/");
   await until("the node disconnects", isDisconnected, 10_000);
+  expect(setIdleTimeout.mock.calls.map(([ms]) => ms)).toEqual([500]);
   let received = 0;
   socket.on("data", (chunk) => {
     received += chunk.length;

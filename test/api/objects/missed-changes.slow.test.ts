@@ -104,7 +104,7 @@ describe("a change that failed, and that only one node knows,", () => {
     const failed = await abort();
     spy.mockRestore();
     const repeated = await without(0, abort);
-    // A node waits only briefly for peers that have just failed. Only node0 fetches, so the others still miss the change.
+    // A node waits only briefly for peers that have just failed, so node0 must hear from them first.
     const own = [...exchanges].find(({ options }) => options.view().self === "node0")!;
     await Promise.all(own.all.map((link) => link.fetch.run()));
     const answers = [failed, repeated, await abort()];

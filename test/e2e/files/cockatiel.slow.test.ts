@@ -135,10 +135,11 @@ describe("three new nodes", () => {
     await at(0).node.kill();
     // A record is visible on the disk before it is synced, and is served only afterwards.
     let answer: string | number = 503;
-    await until("node1 has a definite answer", async () => {
-      answer = await read(at(1), path);
+    const isDefinite = async () => {
+      answer = await read(at(1), path).catch(String);
       return answer !== 503;
-    });
+    };
+    await until("node1 has a definite answer", isDefinite, 10_000);
     expect(answer).toBe("alone");
   });
 
