@@ -38,7 +38,7 @@ import type { Sidecars } from "./versions/sidecars.ts";
 export interface ObjectsOptions
   extends Uses<"metastore" | "buckets" | "replicator" | "view" | "clock" | "random" | "keepMs" | "onRemoval"> {
   readonly put: UploadsOptions["put"];
-  readonly get: Pick<Get, "getCached" | "open" | "openRange">;
+  readonly get: Pick<Get, "getCached" | "open" | "openRange" | "size">;
   /** CASK_ENCRYPTION_KEYS and CASK_ENCRYPT_ALL. */
   readonly encryptionKeys?: readonly string[] | undefined;
   readonly encryptsAll?: boolean | undefined;
@@ -91,7 +91,7 @@ export class Objects {
     this.history = new History(options);
     this.reencryption = new Reencryption(options);
     this.lostData = new LostData({ ...options, reencryption: this.reencryption });
-    this.deletedBlobs = new DeletedBlobs({ ...options, history: this.history });
+    this.deletedBlobs = new DeletedBlobs(options);
     this.backups = new Backups(options.metastore);
     const expiry = new Expiry(options.buckets, options.metastore.clock);
     this.lookup = new Lookup({ ...options, expiry });

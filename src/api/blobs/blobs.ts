@@ -27,12 +27,13 @@ export function publicRoutes(context: BlobContext): Router {
   return router;
 }
 
-/** Deletes a blob for a legal takedown: no node keeps or accepts it any more. `?lift` allows it again. */
+/** Bans a standalone blob: no node keeps or accepts it any more. `?lift` allows it again. */
 async function deleteBlob(context: BlobContext, req: Request, res: Response): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
-  const copies = await (isLifted ? context.objects.deletedBlobs.allow(key) : context.objects.deletedBlobs.add(key));
+  const { deletedBlobs } = context.objects;
+  const copies = await (isLifted ? deletedBlobs.allow(key) : deletedBlobs.add(key, closeSignal(res)));
   context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
   sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
 }

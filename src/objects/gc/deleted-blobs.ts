@@ -1,13 +1,18 @@
-import { CaskError } from "../../core/errors.ts";
+import type { Get } from "../../blobs/get.ts";
+import { readTail } from "../../blobs/tail.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { corruptRecord, locationOf } from "../../metadata/collection.ts";
+import { isInternal } from "../../metadata/object-version.ts";
+import type { Known } from "../../metadata/replication/replicator.ts";
+import { findReferences } from "../../metadata/store/blob-references.ts";
 import { DELETED_BLOBS } from "../../metadata/store/gc.ts";
-import { questionAbout } from "../../peer/metadata-protocol.ts";
+import { type ObjectLocation, questionAbout } from "../../peer/metadata-protocol.ts";
+import { endsWithFooter, readFooter } from "../../replica/footer.ts";
 import type { Uses } from "../services.ts";
-import type { History } from "../versions/history.ts";
 
 export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
-  readonly history: Pick<History, "assertNotLocked">;
+  readonly get: Pick<Get, "size" | "openRange">;
 }
 
 /** Content-addressed blobs that an operator has deleted. Each has a record, which blocks new uploads of it. */
@@ -18,14 +23,36 @@ export class DeletedBlobs {
     this.options = options;
   }
 
-  /** Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it. */
-  add(blobHash: Key): Promise<number> {
+  /**
+   * Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it. Rejects with FORBIDDEN if
+   * it is the data of an object, and with DONT_KNOW if it may be.
+   */
+  add(blobHash: Key, signal?: AbortSignal): Promise<number> {
     const { metastore, replicator, onRemoval } = this.options;
-    const store = async () => {
-      await this.options.history.assertNotLocked(blobHash);
+    const store = async ({ silent }: Known) => {
+      if (!this.has(blobHash)) await this.refuseObjectData(blobHash, silent, signal);
       await metastore.records.put(DELETED_BLOBS, blobHash, {}).then(onRemoval);
     };
     return replicator.write({ needs: "order", store });
+  }
+
+  /**
+   * A footer marks the data of an object in any state, even if its metadata is lost. If no replica can be read, the
+   * metadata decides, because a replica may still come back from a disk or from quarantine.
+   */
+  private async refuseObjectData(blobHash: Key, silent: readonly string[], signal?: AbortSignal): Promise<void> {
+    const { get, metastore, replicator } = this.options;
+    const tail = await readTail(get, blobHash, signal).catch((error: unknown) => ({ error }));
+    if ("bytes" in tail) {
+      if (endsWithFooter(tail.bytes)) throw belongsToObject(blobHash, readFooter(tail.bytes));
+      return;
+    }
+    const knowsAllObjects = silent.length === 0 && replicator.isComplete;
+    const object = (await findReferences(metastore, [blobHash], signal)).get(blobHash);
+    if (object) throw belongsToObject(blobHash, object);
+    if (knowsAllObjects || hasCode(tail.error, "NOT_FOUND")) return;
+    const reason = messageOf(tail.error);
+    throw new CaskError("DONT_KNOW", `nothing was deleted, because it may be the data of an object: ${reason}`);
   }
 
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
@@ -58,4 +85,13 @@ export class DeletedBlobs {
     const isDeleted = answer ? answer.files.length > 0 : this.has(blobHash);
     if (isDeleted) throw new CaskError("DELETED", `${blobHash} was deleted`);
   }
+}
+
+function belongsToObject(blobHash: Key, object: ObjectLocation | null): CaskError {
+  const owner = object && !isInternal(object) ? `the object ${object.bucket}/${object.name}` : "an object or an upload";
+  return new CaskError(
+    "FORBIDDEN",
+    `${blobHash} was not deleted, because it belongs to ${owner}. Delete an object with "cask rm BUCKET/KEY", and a ` +
+      'version or a multipart upload with an S3 client. "cask purge" then frees the space',
+  );
 }

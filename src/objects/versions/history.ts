@@ -12,7 +12,6 @@ import {
   type Version,
 } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import { blobsOf } from "../../metadata/store/codec.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
 import type { KeyScope } from "../../metadata/store/version-vectors.ts";
@@ -190,21 +189,6 @@ export class History {
     return allPages<ListedVersion>(metastore, (rest, below) =>
       metastore.table.listVersions(bucket, { ...rest, below, withParts }),
     );
-  }
-
-  /** Rejects with FORBIDDEN if a blob belongs to a version in a bucket with object lock. */
-  async assertNotLocked(blobHash: Key): Promise<void> {
-    const { buckets } = this.options;
-    for (const bucket of buckets.list().filter((each) => buckets.history(each).objectLock)) {
-      for await (const page of this.known(bucket, true)) {
-        const owner = page.find((version) => blobsOf(version).some((part) => part.key === blobHash));
-        if (!owner) continue;
-        throw new CaskError(
-          "FORBIDDEN",
-          `the blob belongs to ${bucket}/${owner.name}, which has object lock: delete that version`,
-        );
-      }
-    }
   }
 
   /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
