@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { DAY_MS, endOfUpload } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
@@ -191,7 +192,10 @@ export class GarbageCollector {
   private async removeReplicas(hashes: Iterable<Key>, signal: AbortSignal): Promise<boolean> {
     const { removeReplica, log } = this.options;
     let areGone = true;
+    let count = 0;
     for (const key of hashes) {
+      // A replica that is already gone takes no I/O, so nothing else here lets requests pass.
+      if (++count % BATCH_COUNT === 0) await turn();
       if (signal.aborted) return false;
       try {
         await removeReplica(key);

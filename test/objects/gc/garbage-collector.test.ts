@@ -1,5 +1,6 @@
 import { Buckets } from "../../../src/buckets/buckets.ts";
 import type { Key } from "../../../src/core/key.ts";
+import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { Backups, HOLD_MS } from "../../../src/objects/gc/backups.ts";
 import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { Steps } from "../../conformance/steps.ts";
@@ -44,6 +45,23 @@ it("keeps an object whose upload looks abandoned to a node that missed its end",
   await replicators.b.pull("all");
   expect(metastores.b.table.find("docs", "a")?.id).toBe(id);
   expect(metastores.a.table.find("docs", "a")?.id).toBe(id);
+});
+
+it("lets requests pass while it goes through many deleted blobs", async () => {
+  let removed = 0;
+  let removedAtNextTurn: number | undefined;
+  const { metastores, removal } = await openPair(async () => {
+    if (removed++ > 0) return;
+    setImmediate(() => {
+      removedAtNextTurn = removed;
+    });
+  });
+  await metastores.a.records.atomically((batch) => {
+    for (let i = 0; i < 500; i++) batch.put(DELETED_BLOBS, `sha1:${String(i).padStart(40, "0")}`, {});
+  });
+  await removal.step(signal);
+  expect(removedAtNextTurn).toBeLessThanOrEqual(200);
+  expect(removed).toBeGreaterThanOrEqual(500);
 });
 
 it("ends an abandoned upload when all members respond", async () => {
