@@ -4,12 +4,13 @@ import type { Clock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
-import { isDeleteMarker, isInternal } from "../metadata/object-version.ts";
+import { isInternal } from "../metadata/object-version.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
+import { describeReplica } from "../replica/describe.ts";
 import type { Source } from "../sql-index/feed.ts";
 import { isoTime, SqlIndex } from "../sql-index/sql-index.ts";
-import type { NodeState } from "../sql-index/tables.ts";
+import { checksumOfParts, type NodeState } from "../sql-index/tables.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
@@ -46,17 +47,7 @@ export function buildIndex({ config, members, replicas, metastore, foreground, .
     clock: parts.clock,
   });
   replicas.backend.onChange = (key) => index.noteReplica(key);
-  let seen = metastore.table.versionVector();
-  const noteFiles = async () => {
-    const now = metastore.table.versionVector();
-    if (index.status().writes_files && !isDeepStrictEqual(seen, now)) {
-      for (const { versions } of metastore.changes(seen)) {
-        for (const { id } of versions) index.noteFile(id);
-        await turn();
-      }
-    }
-    seen = now;
-  };
+  const noteFiles = followMetadata(metastore, index);
   const step = async (signal: AbortSignal) => {
     await noteFiles();
     return index.step(signal);
@@ -68,6 +59,28 @@ export function buildIndex({ config, members, replicas, metastore, foreground, .
   };
 }
 
+/** Returns a function that tells the index which versions have changed since its last call. */
+function followMetadata(metastore: MetadataStore, index: SqlIndex): () => Promise<void> {
+  let seen = metastore.table.versionVector();
+  let { wholeAnswersCount } = metastore;
+  return async () => {
+    // A full copy from a peer drops rows without a trace.
+    if (wholeAnswersCount !== metastore.wholeAnswersCount) index.noteAllFiles();
+    wholeAnswersCount = metastore.wholeAnswersCount;
+
+    const now = metastore.table.versionVector();
+    if (index.status().writes_files && !isDeepStrictEqual(seen, now)) {
+      for (const { versions } of metastore.changes(seen)) {
+        for (const { id } of versions.filter((version) => !isInternal(version))) {
+          for (const each of [id, ...metastore.table.rearrangedBy(id)]) index.noteFile(each);
+        }
+        await turn();
+      }
+    }
+    seen = now;
+  };
+}
+
 function replicaSource(backend: Inventory): Source {
   return {
     isReady: () => backend.ready,
@@ -76,8 +89,11 @@ function replicaSource(backend: Inventory): Source {
       return from === undefined ? [] : backend.keysIn({ from, to: undefined }, limit);
     },
     rows: async (key) => {
+      const replica = await describeReplica(backend, key as Key).catch(() => "unreadable" as const);
+      if (replica === null) return [];
+      if (replica !== "unreadable") return [[key, replica.sizeBytes, replica.isObjectData ? "object" : "blob"]];
       const stat = await backend.stat(key as Key).catch(() => null); // the inventory does not count it either
-      return stat ? [[key, stat.sizeBytes]] : [];
+      return stat ? [[key, stat.sizeBytes, null]] : [];
     },
   };
 }
@@ -87,11 +103,22 @@ function fileSource(metastore: MetadataStore): Source {
     isReady: () => metastore.table.isComplete(),
     list: (after, limit) => metastore.table.liveIds(after, limit),
     rows: async (id) => {
-      const version = metastore.table.version(id);
-      if (version?.state !== "live" || isDeleteMarker(version) || isInternal(version)) return [];
+      const version = metastore.table.currentById(id);
+      if (!version) return [];
       const { bucket, name, details } = version;
       const modified = isoTime(details.modifiedMs);
       return details.parts.map(({ key }, part) => [id, part, key, bucket, name, version.sizeBytes, modified]);
+    },
+    checksums: async (ids) => {
+      const checksums: string[] = [];
+      let mustPause = metastore.beginSlice();
+      for (const id of ids) {
+        checksums.push(checksumOfParts(metastore.table.currentById(id)?.details.parts ?? []));
+        if (!mustPause()) continue;
+        await turn();
+        mustPause = metastore.beginSlice();
+      }
+      return checksums;
     },
   };
 }

@@ -43,6 +43,7 @@ import {
   type MemberRequests,
   type PutReceipt,
   type RemotePeer,
+  type ReplicaDescription,
   type ReplicaStatus,
   sourceOfBytes,
   type Vouch,
@@ -61,6 +62,7 @@ import {
 } from "./peer-connection.ts";
 import { errorIn, HEADER, type Json, PATH, parseJsonObject } from "./protocol.ts";
 import {
+  parseDescriptions,
   parseDigests,
   parseKeysPage,
   parseStatuses,
@@ -250,6 +252,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
 
   async has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
     return parseStatuses(await this.post(PATH.has, { keys }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }), keys.length);
+  }
+
+  async describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
+    return parseDescriptions(await this.post(PATH.describe, { keys }, { signal }), keys.length);
   }
 
   async vouch(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {

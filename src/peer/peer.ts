@@ -82,6 +82,12 @@ export type Vouch =
   | { readonly vouched: true; readonly store: string }
   | { readonly vouched: false; readonly reason: string };
 
+export interface ReplicaDescription {
+  readonly sizeBytes: number;
+  /** The blob ends with a footer. Any other one is a standalone blob. */
+  readonly isObjectData: boolean;
+}
+
 export interface KeysPage {
   readonly keys: readonly Key[];
   /** There are more keys in the range after the last one. */
@@ -126,6 +132,11 @@ export interface Peer extends ReplicaRequests, RepairRequests {
   readonly isGo: boolean;
   /** Reads a small replica together with others. Not verified. Null: call `get`. */
   getTogether?(key: Key): Promise<Buffer | null> | null;
+  /**
+   * Describes up to HAS_KEYS_MAX_COUNT replicas, in the order of the keys. Null stands for one that is absent or
+   * unreadable. Nodes before 0.7 reject it.
+   */
+  describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
   readonly lastHeardMs?: number;
   /** Why no request gets a response from the peer; null if some do. */
   readonly unreachableBecause?: string | null;

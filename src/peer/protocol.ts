@@ -35,6 +35,7 @@ export const PATH = {
   batch: "/local/batch/",
   fetch: "/local/fetch/",
   has: "/local/has/",
+  describe: "/local/describe/",
   vouch: "/local/vouch/",
   digests: "/local/digests/",
   keys: "/local/keys/",

@@ -7,7 +7,7 @@ import {
   KEYS_PAGE_MAX_COUNT,
   VOUCH_KEYS_MAX_COUNT,
 } from "../core/limits.ts";
-import type { KeysPage, ReplicaStatus, Vouch, VouchRequest } from "./peer.ts";
+import type { KeysPage, ReplicaDescription, ReplicaStatus, Vouch, VouchRequest } from "./peer.ts";
 import { fieldsOf, isAmount, type Json } from "./protocol.ts";
 
 /** JSON bodies of the requests about replicas that nodes send to each other, for both sides. */
@@ -37,6 +37,14 @@ function parseStatus(value: unknown): ReplicaStatus {
     ...(lacking === true ? { lacking } : {}),
     ...(wasStored === true ? { wasStored } : {}),
   };
+}
+
+/** `POST /local/describe/` takes keys as `has` does. The response: `{"replicas":[{"sizeBytes","isObjectData"} | null]}`. */
+export function parseDescriptions(json: Json, expected: number): (ReplicaDescription | null)[] {
+  return listIn(json, "replicas", expected).map((value) => {
+    const { sizeBytes, isObjectData } = fieldsOf(value);
+    return isCount(sizeBytes) && typeof isObjectData === "boolean" ? { sizeBytes, isObjectData } : null;
+  });
 }
 
 /** `POST /local/vouch/`: `{"nonce","replication","max_replication","ring","keys":[...]}`. */

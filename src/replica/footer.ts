@@ -17,7 +17,7 @@ const FORMAT = 2;
 const REMEMBERED_MAX_COUNT = 10_000;
 
 /** Bytes behind the JSON. */
-const END_BYTES = LENGTH_BYTES + MAGIC.length;
+export const END_BYTES = LENGTH_BYTES + MAGIC.length;
 
 /** What a row and a footer say about the encryption of an object. Their other hashes are those of the ciphertext. */
 export interface Encrypted {
@@ -73,6 +73,16 @@ export function tailOf(before: Uint8Array, chunk: Uint8Array): Uint8Array {
   return Buffer.concat([before, chunk]).subarray(-END_BYTES);
 }
 
+/** Reads and releases the last chunks of a blob. */
+export async function chunksEndWithFooter(chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
+  let tail: Uint8Array = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    tail = tailOf(tail, chunk);
+    releaseBuffer(chunk);
+  }
+  return endsWithFooter(tail);
+}
+
 /** Finds out which blobs belong to objects. Remembers it, because each look is a request on S3. */
 export class FooterCheck {
   private readonly known = new LRUCache<Key, boolean>({ maxSize: REMEMBERED_MAX_COUNT, sizeCalculation: () => 1 });
@@ -81,12 +91,7 @@ export class FooterCheck {
   async has(key: Key, sizeBytes: number, chunks: (start: number) => AsyncIterable<Uint8Array>): Promise<boolean> {
     const known = this.known.get(key);
     if (known !== undefined) return known;
-    let tail: Uint8Array = Buffer.alloc(0);
-    for await (const chunk of chunks(Math.max(0, sizeBytes - END_BYTES))) {
-      tail = tailOf(tail, chunk);
-      releaseBuffer(chunk);
-    }
-    const found = endsWithFooter(tail);
+    const found = await chunksEndWithFooter(chunks(Math.max(0, sizeBytes - END_BYTES)));
     this.known.set(key, found);
     return found;
   }

@@ -1,5 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Clock } from "../core/async/clock.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import { eachWithTimeout, withTimeout } from "../core/async/deadlines.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { patient } from "../core/async/patient-clock.ts";
@@ -11,7 +12,16 @@ import type { Logger } from "../core/log.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
 import type { ReplicaPurpose } from "../core/space-policy.ts";
-import type { BlobBody, BlobSource, ByteRange, KeysPage, Peer, PutReceipt, ReplicaStatus } from "../peer/peer.ts";
+import type {
+  BlobBody,
+  BlobSource,
+  ByteRange,
+  KeysPage,
+  Peer,
+  PutReceipt,
+  ReplicaDescription,
+  ReplicaStatus,
+} from "../peer/peer.ts";
 import {
   type Backend,
   type CommitOutcome,
@@ -22,6 +32,7 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
+import { describeReplica } from "./describe.ts";
 import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
@@ -31,7 +42,7 @@ import { TrimMarks } from "./trim-marks.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
-/** How many keys of one `has` request are looked up concurrently. */
+/** How many keys of one `has` or `describe` request are looked up concurrently. */
 const HAS_CONCURRENCY = 16;
 
 export interface LocalPeerOptions {
@@ -156,6 +167,17 @@ export class LocalPeer implements Peer {
     // A disk answers immediately; a remote store needs a round trip or two for each key.
     await Promise.all(Array.from({ length: Math.min(keys.length, HAS_CONCURRENCY) }, askSome));
     return statuses;
+  }
+
+  /** Rejects as soon as the storage hangs, so that the caller asks another node. */
+  async describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
+    const descriptions = new Array<ReplicaDescription | null>(keys.length);
+    await forEachOf([...keys.entries()], HAS_CONCURRENCY, async ([at, key]) => {
+      signal?.throwIfAborted();
+      const reading = describeReplica(this.options.backend, key).catch(() => null);
+      descriptions[at] = await this.withTimeout(reading, LOCAL_READ_TIMEOUT_MS);
+    });
+    return descriptions;
   }
 
   async digests(ranges: readonly KeyRange[]): Promise<KeyDigest[]> {

@@ -9,6 +9,8 @@ export interface Source {
   readonly list: (after: string, limit: number) => string[];
   /** Returns the current rows of an id, which begin with it: none if it does not exist. */
   readonly rows: (id: string) => Promise<readonly Values[]>;
+  /** Returns `ListPart.checksums`. Only a source whose rows can change needs it. */
+  readonly checksums?: (ids: readonly string[]) => Promise<string[]>;
 }
 
 /** Changes that wait for the database. Further ones are found by the next comparison. */
@@ -68,7 +70,7 @@ export class Feed {
     return { after: this.place, last: ids.length < limit ? END : (ids.at(-1) as string), ids };
   }
 
-  /** `different`: the ids of this part that only one side has. */
+  /** `different`: the ids of this part whose rows must be written again. */
   compared({ last }: ListPart, different: readonly string[]): void {
     for (const id of different) this.note(id);
     this.place = last === END ? null : last;

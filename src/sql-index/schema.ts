@@ -1,4 +1,7 @@
-/** Must be raised with each change of the schema. Nodes then create all tables again. */
+/**
+ * With a higher version, nodes create all tables again, which ends the grants on them and locks older nodes out. So
+ * prefer additions that older nodes can ignore, like `WITH_KINDS`.
+ */
 export const SCHEMA_VERSION = 1;
 
 /**
@@ -67,8 +70,16 @@ CREATE VIEW cask_under_replicated AS
   HAVING count(cask_live_nodes.node) < (SELECT max(replication) FROM cask_live_nodes);
 `;
 
+/** `kind` is `blob` or `object`. It is NULL if the replica is unreadable, or a node before 0.7 wrote the row. */
+export const WITH_KINDS = `
+DROP VIEW IF EXISTS cask_blobs;
+ALTER TABLE cask_replicas ADD COLUMN kind TEXT;
+CREATE VIEW cask_blobs AS
+  SELECT key, max(bytes) AS bytes FROM cask_replicas GROUP BY key HAVING min(kind) = 'blob' AND max(kind) = 'blob';
+`;
+
 /** Drops all tables and views, beginning with those that depend on others. */
-export const DROP_SCHEMA = [...SCHEMA.matchAll(/CREATE (TABLE|VIEW) (\w+)/g)]
+export const DROP_SCHEMA = [...(SCHEMA + WITH_KINDS).matchAll(/CREATE (TABLE|VIEW) (\w+)/g)]
   .map(([, kind, name]) => `DROP ${kind} IF EXISTS ${name};`)
   .reverse()
   .join("\n");

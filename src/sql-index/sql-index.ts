@@ -62,6 +62,11 @@ export class SqlIndex {
     if (this.writesFiles) this.files.note(version);
   }
 
+  /** Any version may have changed. */
+  noteAllFiles(): void {
+    this.files.compareAll();
+  }
+
   status() {
     const { replicas, files, writesFiles } = this;
     return {
@@ -90,7 +95,9 @@ export class SqlIndex {
     const part = feed.nextPart(this.options.clock.nowMs(), BATCH_COUNT);
     if (!part) return;
     await this.options.yieldTo(signal);
-    feed.compared(part, await this.thread.call(signal, "compare", this.options.self().node, kind, part));
+    const checksums = await this.options[kind].checksums?.(part.ids);
+    const { node } = this.options.self();
+    feed.compared(part, await this.thread.call(signal, "compare", node, kind, { ...part, checksums }));
   }
 
   private async write(signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Database } from "./database.ts";
-import { DROP_SCHEMA, SCHEMA, SCHEMA_VERSION } from "./schema.ts";
+import { DROP_SCHEMA, SCHEMA, SCHEMA_VERSION, WITH_KINDS } from "./schema.ts";
 
 /** How one node sees another, or itself. */
 export interface NodeState {
@@ -17,9 +17,9 @@ export interface NodeRow {
   readonly updated: string;
 }
 
-export type Values = readonly (string | number)[];
+export type Values = readonly (string | number | null)[];
 
-/** Rows begin with an id: a key, or the version of an object. What an id means never changes. */
+/** Rows begin with an id: a key, or the version of an object. */
 export interface Changes {
   readonly rows: readonly Values[];
   /** Ids without rows. */
@@ -50,7 +50,17 @@ export interface ListPart {
   readonly after: string;
   readonly last: string;
   readonly ids: readonly string[];
+  /** The checksum of each id's rows, if these can change. */
+  readonly checksums?: readonly string[] | undefined;
 }
+
+/** The first digits of each part's hash. Re-encryption and restores give a version other blobs, but keep its id. */
+export function checksumOfParts(parts: readonly { readonly key: string }[]): string {
+  return parts.map(({ key }) => key.slice(5, 15)).join("");
+}
+
+/** `checksumOfParts` in SQL. */
+const CHECKSUM_OF_PARTS = "string_agg(substr(key, 6, 10), '' ORDER BY part)";
 
 const ROWS = "FROM json_array_elements($1) WHERE true";
 const LISTED = "(SELECT value ->> 0 FROM json_array_elements($1))";
@@ -66,19 +76,23 @@ const SQL = {
   /** The claim to write objects ends if its node has not written for a while. */
   claimFiles: `UPDATE cask_index SET files_by = $1
     WHERE NOT EXISTS (SELECT 1 FROM cask_nodes WHERE node = files_by AND updated >= $2)`,
+  /** Gives one row of NULLs. The two databases have no common catalog of columns. */
+  replicaColumns: "SELECT sample.* FROM cask_index LEFT JOIN (SELECT * FROM cask_replicas LIMIT 0) AS sample ON true",
   filesBy: "SELECT files_by FROM cask_index",
   someReplicas: `SELECT key FROM cask_replicas WHERE node = $1 AND key > $2 ORDER BY key LIMIT ${REMOVE_BATCH_COUNT}`,
   clearStates: "DELETE FROM cask_node_states WHERE seen_by = $1",
   states: `INSERT INTO cask_node_states (seen_by, node, state, since)
     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3 ${ROWS}`,
   replicas: {
-    list: "SELECT key AS id FROM cask_replicas WHERE key > $1 AND key <= $2 AND node = $3",
+    list: "SELECT key AS id, kind IS NULL AS is_incomplete FROM cask_replicas WHERE key > $1 AND key <= $2 AND node = $3",
     remove: `DELETE FROM cask_replicas WHERE key IN ${LISTED} AND node = $2`,
-    add: `INSERT INTO cask_replicas (node, key, bytes)
-      SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT) ${ROWS} ON CONFLICT DO NOTHING`,
+    add: `INSERT INTO cask_replicas (node, key, bytes, kind)
+      SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2 ${ROWS}
+      ON CONFLICT (key, node) DO UPDATE SET bytes = excluded.bytes, kind = excluded.kind`,
   },
   files: {
-    list: "SELECT DISTINCT version AS id FROM cask_file_blobs WHERE version > $1 AND version <= $2",
+    list: `SELECT version AS id, ${CHECKSUM_OF_PARTS} AS checksum FROM cask_file_blobs
+      WHERE version > $1 AND version <= $2 GROUP BY version`,
     remove: `DELETE FROM cask_file_blobs WHERE version IN ${LISTED}`,
     add: `INSERT INTO cask_file_blobs (version, part, key, bucket, name, bytes, modified)
       SELECT value ->> 0, CAST(value ->> 1 AS INTEGER), value ->> 2, value ->> 3, value ->> 4,
@@ -108,6 +122,8 @@ export class IndexTables {
       await db.run(DROP_SCHEMA + SCHEMA);
       await db.run(`DELETE FROM cask_index; INSERT INTO cask_index VALUES (${SCHEMA_VERSION}, '')`);
     }
+    const [columns = {}] = await db.query(SQL.replicaColumns);
+    if (!("kind" in columns)) await db.run(WITH_KINDS);
     await db.run("COMMIT");
     return new IndexTables(db);
   }
@@ -139,12 +155,19 @@ export class IndexTables {
     if (rows.length > 0) await this.db.query(add, JSON.stringify(rows), ...node);
   }
 
-  /** Returns the ids that only one side has. */
-  async compare(node: string, kind: Kind, { after, last, ids }: ListPart): Promise<string[]> {
+  /** Returns the ids that only one side has, or whose rows differ. */
+  async compare(node: string, kind: Kind, { after, last, ids, checksums }: ListPart): Promise<string[]> {
     const more = kind === "replicas" ? [node] : [];
     const rows = await this.db.query(SQL[kind].list, after, last, ...more);
-    const missing = new Set(ids);
-    return [...rows.map(({ id }) => id as string).filter((id) => !missing.delete(id)), ...missing];
+    const unmatched = new Map(ids.map((id, i) => [id, checksums?.[i]]));
+    const surplus: string[] = [];
+    for (const row of rows) {
+      const id = row["id"] as string;
+      const hasOtherRows = row["is_incomplete"] || (checksums && row["checksum"] !== unmatched.get(id));
+      if (!unmatched.has(id)) surplus.push(id);
+      else if (!hasOtherRows) unmatched.delete(id);
+    }
+    return [...surplus, ...unmatched.keys()];
   }
 
   /** Returns the UUIDs of all nodes that have rows. */

@@ -78,7 +78,7 @@ async function addOthers(): Promise<void> {
       `INSERT INTO cask_nodes SELECT '${other}', url, 'zone of ${other}', 3, updated, 1 FROM cask_nodes LIMIT 1`,
     );
     await postgres.query(
-      `INSERT INTO cask_replicas SELECT key, '${other}', bytes FROM cask_replicas WHERE node = 'node0'`,
+      `INSERT INTO cask_replicas SELECT key, '${other}', bytes, kind FROM cask_replicas WHERE node = 'node0'`,
     );
   }
   await postgres.query(`INSERT INTO cask_file_blobs

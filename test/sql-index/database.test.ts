@@ -69,7 +69,7 @@ test("SQLite lets people read during a write, waits 5 s for other nodes, and del
     { journal_mode: "wal", timeout: 5_000, schema_version: 1, files_by: "" },
   ]);
   const keys = JSON.stringify(Array.from({ length: 5_001 }, (_, i) => `k${10_001 + i}`));
-  await db.query("INSERT INTO cask_replicas SELECT value, 'a', 1 FROM json_array_elements($1)", keys);
+  await db.query("INSERT INTO cask_replicas SELECT value, 'a', 1, 'blob' FROM json_array_elements($1)", keys);
   await db.run("INSERT INTO cask_node_states VALUES ('b', 'a', 'dead', '')");
   expect(await tables.removeNode("a", "")).toBe("k15000");
   expect(await tables.removeNode("a", "k15001")).toBeNull();

@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { Feed, type Source } from "../../src/sql-index/feed.ts";
+import { SCHEMA } from "../../src/sql-index/schema.ts";
 import { SqlIndex } from "../../src/sql-index/sql-index.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -46,7 +47,7 @@ const fileRows = () => new Rows((id, bytes) => [id, 0, `sha1:${id}`, "docs", id,
 
 class TestNode {
   readonly name: string;
-  readonly replicas = new Rows((id, bytes) => [id, bytes]);
+  readonly replicas = new Rows((id, bytes) => [id, bytes, "blob"]);
   readonly files: Rows;
   readonly removed = new Set<string>();
   state = "alive";
@@ -141,7 +142,8 @@ test("rows that were lost or changed without a trace are repaired after a day, a
   node.store("k1", "k2", "k3");
   await node.write();
   const damage = () =>
-    query("DELETE FROM cask_replicas WHERE key = 'k2'") && query("INSERT INTO cask_replicas VALUES ('k4', 'a', 1)");
+    query("DELETE FROM cask_replicas WHERE key = 'k2'") &&
+    query("INSERT INTO cask_replicas (key, node, bytes) VALUES ('k4', 'a', 1)");
   damage();
   await node.writeLater(DAY_MS / 2);
   expect(keysOf(node)).toEqual(["k1", "k3", "k4"]);
@@ -279,4 +281,28 @@ test("changes beyond the limit are left to the next comparison", () => {
   feed.note("one more");
   expect(feed.waiting).toBe(100_000);
   expect(feed.isComparing).toBe(true);
+});
+
+test("an index of version 0.6 gains the kinds in place, and nodes of that version can still write to it", async () => {
+  const addAsOlderNode = (key: string, node: string) =>
+    query(`INSERT INTO cask_replicas (node, key, bytes) VALUES ('${node}', '${key}', 2)`);
+  const db = new DatabaseSync(path);
+  db.exec(`${SCHEMA} CREATE TABLE cask_index AS SELECT 1 AS schema_version, '' AS files_by`);
+  db.close();
+  addAsOlderNode("k1", "upgraded");
+  addAsOlderNode("k1", "older");
+  const node = new TestNode("upgraded");
+  node.replicas.map.set("k1", 2);
+  await node.write();
+  addAsOlderNode("k2", "older");
+  expect(query("SELECT key, node, kind FROM cask_replicas ORDER BY key, node")).toEqual([
+    ["k1", "older", null],
+    ["k1", "upgraded", "blob"],
+    ["k2", "older", null],
+  ]);
+  expect(query("SELECT key, bytes FROM cask_blobs")).toEqual([["k1", 2]]);
+  expect(query("SELECT schema_version FROM cask_index")).toEqual([[1]]);
+
+  query("INSERT INTO cask_replicas VALUES ('k1', 'with-intact-footer', 2, 'object')");
+  expect(query("SELECT key FROM cask_blobs")).toEqual([]);
 });

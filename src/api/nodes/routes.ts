@@ -71,6 +71,7 @@ export function localRoutes(context: PeerContext): Router {
     const statuses = await localPeer.has(parseHasRequest(json), signal);
     return { holdings: withMembers(statuses, cluster.view().membersDigest) };
   });
+  post(PATH.describe, async (json, signal) => ({ replicas: await localPeer.describe(parseHasRequest(json), signal) }));
   post(PATH.vouch, async (json, signal) => {
     const request = parseVouchRequest(json);
     return { nonce: request.nonce, vouches: await vouchServer.vouch(request, signal) };

@@ -127,6 +127,12 @@ export function liveIds(db: SqliteFile, after: string, limit: number): string[] 
   return db.all<{ id: string }>(sql, after, limit).map(({ id }) => id);
 }
 
+/** Returns null unless `liveIds` has the id. */
+export function currentById(db: SqliteFile, id: string): ObjectVersion | null {
+  const row = db.get<VersionRow>(`SELECT * FROM versions WHERE ${CURRENT} AND id = ?`, id);
+  return row ? db.checked(() => decodeObject(row)) : null;
+}
+
 /** Seeks past each common prefix, so the cost does not depend on how many objects are under it. */
 export function list(db: SqliteFile, bucket: string, options: ListOptions): Listing {
   const { prefix = "", from = "", inSteps = false, limit } = options;

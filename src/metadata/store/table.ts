@@ -13,6 +13,7 @@ import * as rowRepair from "./row-repair.ts";
 import { FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
+import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import * as placing from "./versions/placing.ts";
@@ -25,7 +26,7 @@ import { WRITES, type WriteName } from "./writes.ts";
 const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
-  ...pick(lists, "lastEnded"),
+  ...pick(lists, "lastEnded", "currentById"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
@@ -42,6 +43,7 @@ const QUERIES = {
   ...pick(recordRows, "recordEntries", "verifyRecords"),
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
   isUntrackedContent,
+  rearrangedBy,
   keyUses,
   listForBackup,
   assertKnowsChangesSince,

@@ -28,8 +28,9 @@ const EXAMPLE = [
   `INSERT INTO cask_nodes VALUES ('a', 'http://a', 'east', 2, '2026-01-01', 1), ('b', 'http://b', 'east', 2, '2026-01-01', 1),
     ('c', 'http://c', 'west', 2, '2026-01-01', 1), ('d', 'http://d', 'west', 2, '2026-01-01', 1)`,
   "INSERT INTO cask_node_states VALUES ('a', 'b', 'alive', '2026-01-01'), ('a', 'd', 'dead', '2026-01-02')",
-  `INSERT INTO cask_replicas VALUES ('${EMPTY}', 'a', 0), ('${EMPTY}', 'c', 0), ('sha1:1', 'a', 1), ('sha1:1', 'b', 1),
+  `INSERT INTO cask_replicas (key, node, bytes) VALUES ('${EMPTY}', 'a', 0), ('${EMPTY}', 'c', 0), ('sha1:1', 'a', 1), ('sha1:1', 'b', 1),
     ('sha1:2', 'a', 20), ('sha1:2', 'd', 20), ('sha1:3', 'c', 300), ('sha1:4', 'b', 4000), ('sha1:4', 'c', 4000)`,
+  "UPDATE cask_replicas SET kind = CASE WHEN key IN ('sha1:1', 'sha1:3') THEN 'blob' ELSE 'object' END",
   `INSERT INTO cask_file_blobs VALUES ('v1', 0, '${EMPTY}', 'docs', 'empty', 0, '2026-01-01'),
     ('v2', 0, 'sha1:2', 'videos', 'parts', 4020, '2026-01-01'), ('v2', 1, 'sha1:4', 'videos', 'parts', 4020, '2026-01-01')`,
 ];

@@ -14,6 +14,8 @@ import { LIVE, NONCURRENT, type RankedRow } from "../stored-row.ts";
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const NONCURRENT_OF_KEY = `state = ${NONCURRENT} AND bucket = ? AND name = ?`;
 const ANY_NONCURRENT = `SELECT 1 FROM versions INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} LIMIT 1`;
+const NONCURRENT_BEFORE = `SELECT id FROM versions INDEXED BY kept WHERE ${NONCURRENT_OF_KEY} AND ${RANK} < ?
+  ORDER BY ${RANK} DESC LIMIT 1`;
 
 export function latestNoncurrent(db: SqliteFile, bucket: string, name: string): RankedRow | undefined {
   if (!db.getColumns(ANY_NONCURRENT, bucket, name)) return undefined; // faster, and most objects have none
@@ -29,6 +31,19 @@ export function latestVersionOf(db: SqliteFile, bucket: string, name: string): V
   const live = top(db, bucket, name);
   const noncurrent = live ? undefined : latestNoncurrent(db, bucket, name);
   return noncurrent ? decodeVersion(noncurrent) : live;
+}
+
+/**
+ * Returns the versions that a change of this row may have made current or noncurrent: the object's current version, and
+ * the noncurrent one right before the row. Neither gets a change number for that, because each node derives it.
+ */
+export function rearrangedBy(db: SqliteFile, id: string): string[] {
+  const changed = db.get<RankedRow>(`SELECT bucket, name, ${RANK} AS rank FROM versions WHERE id = ?`, id);
+  if (!changed) return [];
+  const { bucket, name, rank } = changed;
+  const current = db.all<{ id: string }>(`SELECT id FROM versions WHERE ${LIVE_OF_KEY}`, bucket, name);
+  const previous = db.all<{ id: string }>(NONCURRENT_BEFORE, bucket, name, rank);
+  return [...current, ...previous].map((row) => row.id);
 }
 
 /** Whether a row was written or locked in a versioned bucket. */

@@ -1,0 +1,32 @@
+import type { Key } from "../core/key.ts";
+import { READ_CHUNK_BYTES } from "../core/limits.ts";
+import { releaseBuffer } from "../core/memory/buffer-pool.ts";
+import type { ReplicaDescription } from "../peer/peer.ts";
+import type { Backend } from "../storage/backend.ts";
+import { chunksEndWithFooter, END_BYTES, endsWithFooter } from "./footer.ts";
+
+/**
+ * Tells from the end of a local replica what it is. Returns null if it is absent, and rejects if it can't be read. The
+ * bytes are not verified, so the result must not justify a deletion.
+ */
+export async function describeReplica(
+  backend: Pick<Backend, "get" | "tryReadSmall">,
+  key: Key,
+): Promise<ReplicaDescription | null> {
+  const small = await backend.tryReadSmall?.(key);
+  if (small) {
+    const description = { sizeBytes: small.bytes.length, isObjectData: endsWithFooter(small.bytes) };
+    releaseBuffer(small.bytes);
+    return description;
+  }
+  const blob = await backend.get(key);
+  if (!blob) return null;
+  try {
+    const { sizeBytes } = blob;
+    // On S3, the beginning is already on its way, whereas a range takes another request.
+    const start = sizeBytes <= READ_CHUNK_BYTES ? 0 : sizeBytes - END_BYTES;
+    return { sizeBytes, isObjectData: await chunksEndWithFooter(blob.chunks(start)) };
+  } finally {
+    await blob.close();
+  }
+}
