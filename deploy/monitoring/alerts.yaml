@@ -67,6 +67,17 @@ groups:
         annotations:
           summary: Only nodes that do not respond may have the bytes of {{ $value }} objects
           action: Start these nodes. Do not remove them while `cask lost` lists objects.
+      - alert: CaskBlobsLost
+        expr: max(cask_blobs_lost) > 0
+        annotations:
+          summary: No node has the bytes of {{ $value }} blobs stored by hash
+          action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them with `cask rm`.
+      - alert: CaskBlobsUnavailable
+        expr: max(cask_blobs_unavailable) > 0
+        for: 5m
+        annotations:
+          summary: Only nodes that do not respond may have the bytes of {{ $value }} blobs stored by hash
+          action: Start these nodes. Do not remove them while `cask lost` lists blobs.
       - alert: CaskReplicasCorrupt
         expr: increase(cask_quarantined_total[1d]) > 0
         annotations:

@@ -9,6 +9,7 @@ import { expressPath } from "../protocol/routes.ts";
 import type { MainPortContexts } from "../serving/context.ts";
 import { getBlob } from "./blobs/blobs.ts";
 import { clusterState, noteState, sendContent, sendListing } from "./operators/backup.ts";
+import { answerMissingBlobs } from "./operators/blobs.ts";
 import { lostLines } from "./operators/lost-objects.ts";
 import { fields } from "./operators/operation.ts";
 
@@ -34,6 +35,9 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
   });
   app.post(expressPath("backup-state"), async (req, res) => {
     sendJson(res, 200, await noteState(operators, await fields(operators, req), req.query));
+  });
+  app.post(expressPath("blobs-missing"), async (req, res) => {
+    await answerMissingBlobs(operators, await fields(operators, req), res);
   });
   app.get(expressPath("files-lost"), (_req, res) => sendLines(res, lostLines(operators, closeSignal(res))));
   app.get(expressPath("file"), (req, res) => getBlob(blobs, req, res, parseKey(req.params["key"] as string), INTERNAL));

@@ -2,14 +2,19 @@ import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
+import { hexOf } from "../core/key.ts";
+import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
 import { findRollback } from "./changes/rollback.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
+import { reportMissing, unlistedBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
+import type { Header } from "./snapshot.ts";
 import { snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import type { CatalogEntry } from "./snapshots/catalog.ts";
 import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
@@ -21,7 +26,7 @@ export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
-  /** The operator accepts that the cluster lacks objects of earlier snapshots (`--accept-loss`). */
+  /** The operator accepts that the cluster lacks objects or blobs of earlier snapshots (`--accept-loss`). */
   readonly acceptsLoss?: boolean | undefined;
 }
 
@@ -92,11 +97,14 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const blobs = await lists.blobs((reason) => {
       unverified = reason;
     });
-    const { count: lost } = await lists.lost();
+    const lost = await lists.lost();
     const isAccepted = options.acceptsLoss === true && unverified === undefined;
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
     }
+    const missing = await unlistedBlobs(target, ownSnapshots, blobs);
+    for (const key of lost.blobs) missing.insert(key);
+    await keepMissingBlobs({ ...options, acceptsLoss: isAccepted }, missing, saver.contents, blobs);
     const lastWithPosition = ownSnapshots.findLast(({ position }) => position);
     const rolledBackFrom =
       lastWithPosition && !isAccepted ? await findRollback(cask, target, lastWithPosition) : undefined;
@@ -114,27 +122,57 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);
-    if (lost > 0) {
-      const what = `WARNING: the cluster can't read ${formatCount(lost, "object")}; "cask lost" lists them`;
+    if (lost.count > 0) {
+      const what = `WARNING: the cluster can't read ${formatCount(lost.count, "object")}; "cask lost" lists them`;
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
     }
-    if (header.encryptionKeys?.length) {
-      onNote?.(
-        `a restore needs these encryption keys, which are not in the backup: ${header.encryptionKeys.join(", ")}`,
-      );
-    }
-    if (header.diverged && catalog.some(({ name }) => name === header.origin)) {
-      onNote?.(
-        `this cluster differs from ${header.origin}, from which it was restored, so a restore will ask which one you mean. ` +
-          'If it has replaced that cluster, run "cask backup" once with --accept-loss',
-      );
-    }
-    if (header.shrunk) {
-      const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
-      onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
-    }
+    noteCaveats(header, catalog, options);
     return { snapshot, ...saver.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
   });
+}
+
+/** Adds the missing blobs that the target has to `toSave`, unless an operator has deleted them or accepts their loss. */
+async function keepMissingBlobs(
+  { cask, acceptsLoss = false, onNote }: BackupOptions,
+  missing: KeyTable,
+  contents: Contents,
+  toSave: KeyTable,
+): Promise<void> {
+  let wanted = 0;
+  let kept = 0;
+  for await (const key of reportMissing(cask, missing, acceptsLoss)) {
+    wanted++;
+    if (!contents.has(hexOf(key))) continue;
+    kept++;
+    toSave.insert(key);
+  }
+  if (wanted > 0) {
+    onNote?.(
+      `WARNING: the cluster can't read ${formatCount(wanted, "blob")} stored by hash. ` +
+        `The snapshot keeps ${kept} of them from earlier backups, and "cask restore" restores those`,
+    );
+  }
+  if (acceptsLoss && wanted < missing.count) {
+    onNote?.(
+      `gave up ${formatCount(missing.count - wanted, "lost or deleted blob")}: only older snapshots may have them`,
+    );
+  }
+}
+
+function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote }: BackupOptions): void {
+  if (header.encryptionKeys?.length) {
+    onNote?.(`a restore needs these encryption keys, which are not in the backup: ${header.encryptionKeys.join(", ")}`);
+  }
+  if (header.diverged && catalog.some(({ name }) => name === header.origin)) {
+    onNote?.(
+      `this cluster differs from ${header.origin}, from which it was restored, so a restore will ask which one you mean. ` +
+        'If it has replaced that cluster, run "cask backup" once with --accept-loss',
+    );
+  }
+  if (header.shrunk) {
+    const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
+    onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
+  }
 }
 
 function lossAdvice(previous: string): string {

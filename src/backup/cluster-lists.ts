@@ -8,6 +8,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { IdleTimeout } from "../core/async/clock.ts";
 import { asCaskError, CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
+import type { LostBlob } from "../objects/standalone/lost-blobs.ts";
 import { linesOf } from "../peer/lines.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protocol/backup.ts";
@@ -84,17 +85,21 @@ export class ClusterLists {
     });
   }
 
-  /** Returns the objects whose bytes can't be read. A node of version 0.2 knows of none. */
-  lost(): Promise<LostVersions> {
+  /** Returns the objects and blobs whose bytes can't be read. A node of version 0.2 knows of none. */
+  lost(): Promise<Losses> {
     return this.withRetries(async () => {
       const keyOf = (id: string) => keyOfBytes(Buffer.from(id));
       const ids = new KeyTable();
+      const blobs: Key[] = [];
       try {
-        for await (const { id } of lostObjects(this.cask)) ids.insert(keyOf(id));
+        for await (const loss of requestLosses(this.cask)) {
+          if ("key" in loss) blobs.push(loss.key);
+          else ids.insert(keyOf(loss.id));
+        }
       } catch (error) {
         if (!hasCode(error, "NOT_BUILT")) throw error;
       }
-      return { count: ids.count, has: (id) => ids.count > 0 && ids.has(keyOf(id)) };
+      return { count: ids.count, has: (id) => ids.count > 0 && ids.has(keyOf(id)), blobs };
     });
   }
 
@@ -113,9 +118,12 @@ export class ClusterLists {
   }
 }
 
-export interface LostVersions {
+/** What is lost or unavailable. */
+export interface Losses {
+  /** The number of versions. */
   readonly count: number;
-  has(id: string): boolean;
+  has(versionId: string): boolean;
+  readonly blobs: readonly Key[];
 }
 
 /**
@@ -133,9 +141,12 @@ export async function positionOf(metadata: AsyncIterable<BackupLine>): Promise<L
   return undefined;
 }
 
-/** Lets a node search for objects whose bytes can't be read. */
-export async function* lostObjects(cask: Cask): AsyncGenerator<LostFile> {
-  for await (const line of requestList<LostLine>(cask, pathTo("files-lost"))) if ("state" in line) yield line;
+/** Lets a node search for objects and standalone blobs whose bytes can't be read. */
+export async function* requestLosses(cask: Cask): AsyncGenerator<LostFile | LostBlob> {
+  for await (const line of requestList<LostLine>(cask, pathTo("files-lost"))) {
+    if ("state" in line) yield line;
+    if ("blob" in line) yield line.blob;
+  }
 }
 
 /** Yields the JSON lines of a listing. Rejects if it ends early, so that a truncated listing never looks complete. */

@@ -6,20 +6,19 @@ import { inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { keyOfHex } from "../core/key.ts";
+import { type Key, keyOfHex, parseKey } from "../core/key.ts";
 import { etagOf } from "../metadata/object-version.ts";
 import type { RestoreLine } from "../protocol/backup.ts";
-import { pathTo } from "../protocol/routes.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { fetchClusterInfo } from "./cluster-info.ts";
-import { ClusterLists, type LostVersions } from "./cluster-lists.ts";
-import { readContent } from "./contents.ts";
+import { ClusterLists, type Losses } from "./cluster-lists.ts";
 import { hashesIn } from "./keep.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
 import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { type ListedObject, ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
 import type { RestoredState } from "./restoring/restored-state.ts";
+import { Sender } from "./restoring/sender.ts";
 import {
   groupedByObject,
   type ListedHistory,
@@ -31,9 +30,7 @@ import {
   type SavedHistory,
 } from "./restoring/versions.ts";
 import { type Saved, type SavedBucket, type SavedKey, type SavedObject, type SavedPolicy, sizeOf } from "./snapshot.ts";
-import { findSnapshot } from "./snapshots/find-snapshot.ts";
-import { paced } from "./streams/paced.ts";
-import { plainFetch } from "./streams/plain-fetch.ts";
+import { findSnapshot, findSnapshotWithBlob } from "./snapshots/find-snapshot.ts";
 import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
@@ -47,7 +44,7 @@ export interface RestoreOptions {
   readonly snapshot?: string | undefined;
   /** Restore the last state that was saved by this time. */
   readonly atMs?: number | undefined;
-  /** Restore only objects whose `bucket/key` begins with this text. Without a slash, it names a bucket. */
+  /** Restore only objects whose `bucket/key` begins with this text. Without a slash, it names a bucket or a blob. */
   readonly place?: string | undefined;
   /** Restore only the one object whose `bucket/key` equals the given text. */
   readonly exact?: boolean | undefined;
@@ -87,6 +84,8 @@ interface Step {
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
+  const blob = blobNamedBy(options);
+  if (blob) return restoreOneBlob(blob, options);
   const { cask, target, snapshot: wanted = "", atMs, onNote = () => undefined } = options;
   const { clock, volumes } = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
   let damaged = 0;
@@ -119,13 +118,27 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   });
 }
 
+/** Returns the standalone blob that `place` names, if any. No bucket's name has a colon. Throws BAD_KEY. */
+export function blobNamedBy({ place }: Pick<RestoreOptions, "place">): Key | undefined {
+  return place?.startsWith("sha1:") ? parseKey(place) : undefined;
+}
+
+/** Uploads the blob even if nodes list it, because that replaces replicas whose damage nobody has noticed yet. */
+async function restoreOneBlob(key: Key, options: RestoreOptions): Promise<RestoreResult> {
+  const { cask, target, snapshot: wanted = "", atMs, onPlanned, onNote = () => undefined } = options;
+  const snapshot = await findSnapshotWithBlob(target, key, { wanted, atMs, onNote });
+  const rate = new RateLimit(options.bytesPerSecond, options.clock ?? new SystemClock());
+  await (onPlanned ? onPlanned(key) : new Sender(cask, target, rate).sendBlob(key));
+  return { snapshot, restored: 1, unchanged: 0, newer: 0, expired: 0, problems: 0 };
+}
+
 /** What the cluster has before the restore. */
 interface ClusterContents {
   readonly current: ListingCursor;
   readonly histories: ListingCursor<ListedHistory>;
   readonly settings: CurrentSettings;
   readonly blobs: KeyTable;
-  readonly lost: LostVersions;
+  readonly lost: Losses;
 }
 
 /** One restore, which walks through the snapshot and the cluster's listing side by side. */
@@ -137,15 +150,17 @@ export class Restore {
   private readonly bucketsLackingSettings = new Set<string>();
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
-  private readonly lost: LostVersions;
+  private readonly lost: Losses;
   /** The ids of lost versions whose object the snapshot has. */
   private readonly lostSeen = new Set<string>();
+  /** The lost standalone blobs that have not turned up in the snapshot so far. */
+  private readonly unsavedLostBlobs: Set<Key>;
   private readonly savedKeys = new Set<string>();
   /** Saved policies whose name means something else in the cluster, or nothing. */
   private readonly unrestoredPolicies = new Set<string>();
   private readonly guard: AccessGuard;
   private readonly clock: Clock;
-  private readonly rate: RateLimit;
+  private readonly sender: Sender;
   private readonly counts: Record<Outcome, number> = {
     restored: 0,
     unchanged: 0,
@@ -153,18 +168,18 @@ export class Restore {
     expired: 0,
     problems: 0,
   };
-  private bytes = 0;
 
   constructor(options: RestoreOptions, { current, histories, settings, blobs, lost }: ClusterContents) {
     this.options = options;
     this.current = current;
     this.histories = histories;
     this.lost = lost;
+    this.unsavedLostBlobs = new Set(lost.blobs);
     this.settings = settings;
     this.blobs = blobs;
     this.guard = new AccessGuard((text) => options.onNote?.(text));
     this.clock = options.clock ?? new SystemClock();
-    this.rate = new RateLimit(options.bytesPerSecond, this.clock);
+    this.sender = new Sender(options.cask, options.target, new RateLimit(options.bytesPerSecond, this.clock));
   }
 
   async run(snapshot: AsyncIterable<Saved>) {
@@ -173,7 +188,7 @@ export class Restore {
     const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
     for await (const outcome of inOrder(this.steps(snapshot), CONCURRENCY, ({ run }) => run(), weightOf)) {
       for (const each of [outcome ?? []].flat()) this.counts[each]++;
-      onProgress?.(this.bytes);
+      onProgress?.(this.sender.sentBytes);
     }
     for (const name of keys ? this.settings.keys.keys() : []) {
       if (!this.savedKeys.has(name))
@@ -183,6 +198,13 @@ export class Restore {
       const count = this.lost.count - this.lostSeen.size;
       this.counts.problems += count;
       onProblem(`the snapshot lacks ${formatCount(count, "lost or unavailable object")}; "cask lost" lists them`);
+    }
+    if (place === undefined && this.unsavedLostBlobs.size > 0) {
+      this.counts.problems += this.unsavedLostBlobs.size;
+      onProblem(
+        `the snapshot lacks ${formatCount(this.unsavedLostBlobs.size, "lost or unavailable blob")}; ` +
+          '"cask lost" lists them, and "cask restore TARGET sha1:…" searches all snapshots for one',
+      );
     }
     return this.counts;
   }
@@ -232,7 +254,7 @@ export class Restore {
       restoreCurrent: (object: SavedObject, isPlaced = false) => this.restoreObject(object, current, isPlaced),
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
         this.sendProtected(`${pathOf(saved)} (version ${id})`, line, hashes),
-      sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.send(line),
+      sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.sender.sendLine(line),
     };
     const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, sizeOf(line)), 0);
     return { run: () => restoreVersions(saved, restoring), sizeBytes };
@@ -254,7 +276,7 @@ export class Restore {
     if (!keys && !exists) onNote?.(`left out the policy ${name}; --keys restores it`);
     if (!keys || (exists && onPlanned)) return null;
     // Only a node can compare the texts.
-    const outcome = await this.attempt(`the policy ${name}`, () => this.send(saved));
+    const outcome = await this.attempt(`the policy ${name}`, () => this.sender.sendLine(saved));
     if (outcome !== "restored") this.unrestoredPolicies.add(name);
     if (outcome === "newer") onNote?.(`the policy ${name} differs from the saved one, and stays`);
     return outcome === "newer" || (exists && outcome === "restored") ? null : outcome;
@@ -286,7 +308,7 @@ export class Restore {
       );
       return "problems";
     }
-    const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.send(saved));
+    const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.sender.sendLine(saved));
     if (outcome !== "newer") return outcome;
     onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);
     return null;
@@ -303,7 +325,7 @@ export class Restore {
       ? "CASK_MINIO_COMPAT defaults to true"
       : "its applications may need CASK_MINIO_COMPAT=true";
     onNote?.(`the data was taken over from MinIO, so ${effect}`);
-    if (isCarried && !onPlanned) await this.send({ isFromMinio: true });
+    if (isCarried && !onPlanned) await this.sender.sendLine({ isFromMinio: true });
     this.settings.isFromMinio = isCarried;
   }
 
@@ -314,7 +336,7 @@ export class Restore {
     try {
       const settings = this.settings.choose(saved, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
       if (settings) {
-        await (onPlanned ? onPlanned(`the settings of ${bucket}`) : this.send({ bucket, settings }));
+        await (onPlanned ? onPlanned(`the settings of ${bucket}`) : this.sender.sendLine({ bucket, settings }));
         this.settings.set(bucket, settings);
       }
     } catch (error) {
@@ -334,7 +356,7 @@ export class Restore {
     const isLost = current !== null && this.noteIfLost(current.id);
     if (isLost && !replace) {
       const repair = repairLineFor(saved, current);
-      if (repair) return this.attempt(pathOf(saved), () => this.send(repair, hashesIn(saved)));
+      if (repair) return this.attempt(pathOf(saved), () => this.sender.sendLine(repair, hashesIn(saved)));
     }
 
     const isThere = current !== null && !isLost && isSame(saved, current);
@@ -396,7 +418,7 @@ export class Restore {
   ): Promise<Outcome> {
     try {
       const safe = "file" in line ? { ...line, file: this.guard.protect(line.file) } : line;
-      return this.attempt(what, () => this.send(safe, hashes), detail);
+      return this.attempt(what, () => this.sender.sendLine(safe, hashes), detail);
     } catch (error) {
       this.options.onProblem(`${what}: ${messageOf(error)}`);
       return "problems";
@@ -414,12 +436,9 @@ export class Restore {
 
   private async restoreBlob(sha1: string): Promise<Outcome> {
     const key = keyOfHex(sha1);
-    if (this.blobs.has(key)) return "unchanged";
-    return this.attempt(key, async () => {
-      const headers = { "content-type": "application/octet-stream" };
-      const stored = await this.request(pathTo("file", key), { method: "PUT", headers }, () => this.read([sha1]));
-      if (!stored) throw new CaskError("DELETED", "an operator deleted these bytes for ever");
-    });
+    const isLost = this.unsavedLostBlobs.delete(key);
+    if (this.blobs.has(key) && !isLost) return "unchanged";
+    return this.attempt(key, () => this.sender.sendBlob(key));
   }
 
   /** Restores one item, and reports its failure as a problem. Throws errors that would affect all items. */
@@ -434,53 +453,6 @@ export class Restore {
       if (!concernsOneItem || hasCode(error, "FORBIDDEN") || hasCode(error, "UNAUTHORIZED")) throw error;
       this.options.onProblem(`${what}: ${messageOf(error)}`);
       return "problems";
-    }
-  }
-
-  private async send(line: RestoreLine, contents: readonly string[] = []): Promise<void> {
-    const headers = { "content-type": "application/octet-stream" };
-    const first = Buffer.from(`${JSON.stringify(line)}\n`);
-    const read = this.read.bind(this);
-    async function* body() {
-      yield first;
-      yield* read(contents);
-    }
-    const response = await this.request(pathTo("backup"), { method: "POST", headers }, body);
-    if (!response) throw new CaskError("NOT_BUILT", "a node has no /backup/: upgrade all nodes");
-  }
-
-  /** If the target can't be read, rejects with its error, and the node stores nothing. */
-  private async request(
-    path: string,
-    request: { readonly method: string; readonly headers: Record<string, string> },
-    read: () => AsyncIterable<Uint8Array>,
-  ): Promise<boolean> {
-    let problem: CaskError | null = null;
-    async function* body() {
-      problem = null;
-      try {
-        yield* read();
-      } catch (error) {
-        problem = error as CaskError;
-        throw error;
-      }
-    }
-    const response = await this.options.cask.requests.send(path, {
-      ...request,
-      body,
-      readError: () => problem,
-      fetch: plainFetch,
-    });
-    await response?.arrayBuffer();
-    return response !== null;
-  }
-
-  private async *read(contents: readonly string[]): AsyncGenerator<Uint8Array> {
-    for (const sha1 of contents) {
-      for await (const chunk of paced(readContent(this.options.target, sha1), this.rate)) {
-        yield chunk;
-        this.bytes += chunk.length;
-      }
     }
   }
 }

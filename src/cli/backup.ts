@@ -222,7 +222,7 @@ export interface RestoreCommandOptions extends Options {
 interface RestoreSource {
   /** The backup's folder or S3 URL. */
   readonly from: string;
-  /** BUCKET or BUCKET/PREFIX. Default: all buckets. */
+  /** BUCKET, BUCKET/PREFIX or a blob hash. Default: everything. */
   readonly place: string | undefined;
 }
 

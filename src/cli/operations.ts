@@ -40,6 +40,7 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     "",
     ...lines,
     ...outlook,
+    ...describeBlobs(status),
     ...(status.space ? describeSpace(status.space) : []),
     ...keys,
     ...(status.continuous_backup ? describeBackup(status.continuous_backup) : []),
@@ -54,6 +55,15 @@ function describeBackup(backup: ContinuousBackupStatus): string[] {
   return [
     `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}`,
     `backup of blobs stored by hash, once a day: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
+  ];
+}
+
+function describeBlobs({ blobs }: StatusOfAll): string[] {
+  if (blobs === undefined) return [];
+  if (blobs === null) return ["stored by hash: unknown until enough nodes have answered"];
+  const amount = `${formatCount(blobs.count, "blob")}, ${formatBytes(blobs.bytes)}`;
+  return [
+    `stored by hash, without replicas: ${blobs.estimated ? `about ${amount} (estimated from a sample)` : amount}`,
   ];
 }
 

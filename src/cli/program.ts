@@ -17,7 +17,7 @@ import { retire } from "./retire.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
-import { get, list, putBlobs, remove, undelete } from "./transfers.ts";
+import { get, list, listBlobs, putBlobs, remove, undelete } from "./transfers.ts";
 
 export const USUAL_NODE = "http://127.0.0.1:8080";
 
@@ -128,7 +128,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
     .action((file, options) => share(client(), terminal(), file, options.for));
 }
 
-function addReading(cask: Command, { terminal, client }: CommandContext): void {
+function addReading(cask: Command, { terminal, client, admin }: CommandContext): void {
   const when = "such as '2 hours ago' or 2026-12-24T09:00";
   const timeOf = async (place: string | undefined, text: string | undefined) => {
     if (text === undefined) return undefined;
@@ -149,7 +149,14 @@ function addReading(cask: Command, { terminal, client }: CommandContext): void {
     .command("ls [place]")
     .description("list buckets, or the objects of <bucket>/<prefix>")
     .option("--at <time>", `as they were then, ${when}`)
-    .action(async (place, { at }) => list(client(), terminal(), place, await timeOf(place, at)));
+    .option("--by-hash", "list the blobs stored by hash, with their sizes in bytes (CASK_CLUSTER_SECRET)")
+    .option("--after <hash>", "with --by-hash, continue after this blob")
+    .action(async (place, { at, byHash, after }) => {
+      if (byHash && (place ?? at)) throw new CaskError("BAD_REQUEST", "--by-hash takes neither a bucket nor --at");
+      if (byHash) return listBlobs(admin(), terminal(), after);
+      if (after !== undefined) throw new CaskError("BAD_REQUEST", "--after is for --by-hash");
+      return list(client(), terminal(), place, await timeOf(place, at));
+    });
   cask
     .command("versions <object>")
     .description("list the versions of <bucket>/<key>, or of all objects in <bucket>/<prefix>/")
@@ -213,13 +220,13 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
     .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
   cask
     .command("lost")
-    .description("list objects whose bytes no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
+    .description("list objects and blobs that no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
     .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
   cask
     .command("verify [place]")
-    .description("read all objects, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
+    .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
     .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
-    .addHelpText("after", "\nThe exit code is 2 if any version is damaged, and otherwise 1 if any is unknown.")
+    .addHelpText("after", "\nThe exit code is 2 if any version or blob is damaged, and otherwise 1 if any is unknown.")
     .action(async (place, { recover }) =>
       (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
     );
@@ -237,7 +244,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option(...rate)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
-    .option("--accept-loss", "agree that the cluster lacks many objects of an earlier snapshot, so that --keep goes on")
+    .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep goes on")
     .action(async (target, options) =>
       (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
     );
@@ -263,7 +270,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     );
   cask
     .command("restore <target> [place]")
-    .description("restore all objects, or <bucket>/<prefix>, from a backup (CASK_CLUSTER_SECRET)")
+    .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (CASK_CLUSTER_SECRET)")
     .option(...endpoint)
     .option(...rate)
     .option("--snapshot <time>", "the snapshot whose name begins with this; its later changes only with --at")

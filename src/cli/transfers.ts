@@ -152,6 +152,11 @@ export async function list(cask: Cask, terminal: Terminal, place: string | undef
   }
 }
 
+/** Prints the hash and the size in bytes of each standalone blob, sorted, for `cut` and `comm`. */
+export async function listBlobs(cask: Cask, terminal: Terminal, after: string | undefined): Promise<void> {
+  for await (const blob of cask.blobs({ after })) await terminal.result(blob, `${blob.key} ${blob.size}`);
+}
+
 export async function remove(cask: Cask, terminal: Terminal, files: readonly string[]): Promise<void> {
   for (const file of files) {
     const { bucket, name } = placeIn(file);

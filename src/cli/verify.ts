@@ -2,7 +2,7 @@ import { requestList } from "../backup/cluster-lists.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { Finding, VerifyLine, VerifyProgress } from "../protocol/verify.ts";
+import type { BlobFinding, Finding, VerdictCounts, VerifyLine, VerifyProgress } from "../protocol/verify.ts";
 import type { Terminal } from "./terminal.ts";
 
 const NOTE_EVERY_MS = 5_000;
@@ -17,7 +17,7 @@ export interface VerifyOptions {
   readonly recover?: boolean | undefined;
 }
 
-/** Lets a node read all versions. Prints those that are damaged, unknown or recovered, and then the totals. */
+/** Lets a node read all versions and blobs. Prints those that are damaged, unknown or recovered, and then the totals. */
 export async function verify(cask: Cask, terminal: Terminal, { place = "", recover }: VerifyOptions): Promise<void> {
   const { clock } = cask.requests;
   const path = `${pathTo("verify")}?${new URLSearchParams({ place })}`;
@@ -25,6 +25,7 @@ export async function verify(cask: Cask, terminal: Terminal, { place = "", recov
   let notedMs = clock.nowMs();
   for await (const line of requestList<VerifyLine>(cask, path, recover ? "POST" : "GET")) {
     if ("state" in line) await terminal.result(line, describeFinding(line));
+    if ("blob" in line) await terminal.result(line.blob, describeBlob(line.blob));
     if ("checked" in line) totals = line;
     if (clock.nowMs() < notedMs + NOTE_EVERY_MS) continue;
     terminal.note(`until now: ${describeTotals(totals)}`);
@@ -35,10 +36,16 @@ export async function verify(cask: Cask, terminal: Terminal, { place = "", recov
   if (totals.damaged > 0) {
     const advice = recover ? "copy the damaged objects again, or restore them" : 'try "cask verify --recover"';
     terminal.note(`${advice}: see "Damaged objects" in docs/troubleshooting.md`);
-    process.exitCode = EXIT_DAMAGED;
-  } else if (totals.unknown > 0) {
-    process.exitCode = EXIT_UNKNOWN;
   }
+  const { blobs, blobs_unlisted: unlisted } = totals;
+  if (blobs?.damaged) terminal.note('restore each damaged blob with "cask restore TARGET sha1:…", or upload it again');
+  if (unlisted) terminal.note(`not all blobs stored by hash were checked: ${unlisted}`);
+  if (totals.damaged > 0 || blobs?.damaged) process.exitCode = EXIT_DAMAGED;
+  else if (totals.unknown > 0 || blobs?.unknown || unlisted) process.exitCode = EXIT_UNKNOWN;
+}
+
+function describeBlob({ key, state, reason }: BlobFinding): string {
+  return `${state.padEnd("recovered".length)}  ${key}: ${reason}`;
 }
 
 function describeFinding(finding: Finding): string {
@@ -48,7 +55,13 @@ function describeFinding(finding: Finding): string {
   return `${finding.state.padEnd("recovered".length)}  ${object}: ${finding.reason}`;
 }
 
-function describeTotals({ checked, good, damaged, unknown, recovered }: VerifyProgress): string {
-  const totals = `checked ${formatCount(checked, "version")}: ${good} good, ${damaged} damaged, ${unknown} unknown`;
-  return recovered > 0 ? `${totals}; recovered ${recovered}` : totals;
+function describeTotals(totals: VerifyProgress): string {
+  const parts = [describeCounts(totals, "version")];
+  if (totals.recovered > 0) parts.push(`recovered ${totals.recovered}`);
+  if (totals.blobs) parts.push(describeCounts(totals.blobs, "blob"));
+  return parts.join("; ");
+}
+
+function describeCounts({ checked, good, damaged, unknown }: VerdictCounts, unit: string): string {
+  return `checked ${formatCount(checked, unit)}: ${good} good, ${damaged} damaged, ${unknown} unknown`;
 }

@@ -60,6 +60,8 @@ class CaskOnNode extends Cask {
 // biome-ignore lint/performance/noBarrelFile: applications import only this file
 export { CaskError } from "../core/errors.ts";
 export type {
+  BlobEntry,
+  BlobListOptions,
   Bucket,
   ChangeEntry,
   DownloadOptions,

@@ -27,6 +27,18 @@ export interface StoredBlob {
   readonly wanted: number;
 }
 
+export interface BlobEntry {
+  /** `sha1:` and the hash of the bytes. */
+  readonly key: string;
+  readonly size: number;
+}
+
+export interface BlobListOptions {
+  /** Lists only greater hashes, as when an earlier listing is continued. */
+  readonly after?: string | undefined;
+  readonly signal?: AbortSignal;
+}
+
 export interface FileOptions extends UploadOptions {
   /** The content type. By default, it follows from the extension of the object key. */
   readonly type?: string;
@@ -163,6 +175,21 @@ export class Cask {
 
   async has(key: string, { signal }: { signal?: AbortSignal } = {}): Promise<boolean> {
     return (await this.requests.send(`/file/${key}`, { method: "HEAD", signal })) !== null;
+  }
+
+  /**
+   * Lists the blobs that were stored by their hash, in the order of the hashes. It needs an admin key. Rejects with
+   * DONT_KNOW if too few nodes respond for a complete list.
+   */
+  async *blobs({ after = "", signal }: BlobListOptions = {}): AsyncGenerator<BlobEntry> {
+    for (let next: string | null = after; next !== null; ) {
+      const query = new URLSearchParams(next === "" ? {} : { after: next });
+      const response = await this.requests.send(`/blobs/?${query}`, { signal });
+      if (!response) throw new CaskError("NOT_BUILT", "a node can't list blobs: upgrade all nodes");
+      const page = (await response.json()) as { blobs: BlobEntry[]; next: string | null };
+      yield* page.blobs;
+      next = page.next;
+    }
   }
 
   /** Returns nodes that probably have a blob. */

@@ -13,14 +13,16 @@ import type { ContinuousBackup } from "./backup/continuous-backup.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
 import type { NodeParts } from "./parts.ts";
+import type { buildStandaloneBlobs } from "./standalone-blobs.ts";
 
-export interface Parts extends NodeParts, ReturnType<typeof buildEvents> {
+export interface Parts extends NodeParts, ReturnType<typeof buildEvents>, ReturnType<typeof buildStandaloneBlobs> {
   readonly continuousBackup: ContinuousBackup;
   readonly declaredBuckets: DeclaredBuckets;
   /** Known after the start, because CASK_PORT may be 0. */
   readonly bound: { port: number };
   readonly guards: ReturnType<typeof buildAccess>;
   readonly lostFiles: StatusContext["lostFiles"];
+  readonly lostBlobs: StatusContext["lostBlobs"];
 }
 
 function pick<Source, Name extends keyof Source>(source: Source, ...names: Name[]): Pick<Source, Name> {
@@ -52,6 +54,8 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
       "orphans",
       "erasure",
       "lostFiles",
+      "lostBlobs",
+      "blobCounter",
       "webhooks",
       "auditFile",
       "declaredBuckets",
@@ -130,6 +134,7 @@ export function mainPortContexts(
       ...status,
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
+      ...pick(parts, "blobListing", "blobVerifier"),
       settings: config.shown,
       verifier: new Verifier({
         objects: base.objects,

@@ -1,3 +1,4 @@
+import type { BlobTotals } from "../blobs/counter.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
 import type { ClusterSpace } from "../protocol/status.ts";
@@ -25,6 +26,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
   addFiles(metrics, sources);
+  addBlobs(metrics, sources);
   addSpace(metrics, sources);
   addBackup(metrics, sources);
   addS3(metrics, sources);
@@ -37,6 +39,24 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void
   metrics.gauge("cask_files_lost", "Objects whose bytes no node has", () => lostFiles.counts?.lost ?? null);
   metrics.gauge("cask_files_unavailable", unavailable, () => lostFiles.counts?.unavailable ?? null);
   metrics.gauge("cask_stale_reads", "Reads that may have returned stale metadata", () => objects.status().stale_reads);
+}
+
+function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): void {
+  const total = (field: keyof BlobTotals) => async () => {
+    const totals = await blobCounter.totals();
+    return totals && Number(totals[field]);
+  };
+  const estimated = "1 if cask_blobs_stored and cask_blobs_bytes are estimated from a sample, else 0";
+  const unavailable = "Blobs stored by hash whose bytes only nodes that do not respond may have";
+  metrics.gauge("cask_blobs_stored", "Blobs stored by hash in the cluster", total("count"));
+  metrics.gauge("cask_blobs_bytes", "Size of the blobs stored by hash, without replicas", total("bytes"));
+  metrics.gauge("cask_blobs_estimated", estimated, total("estimated"));
+  metrics.gauge(
+    "cask_blobs_lost",
+    "Blobs stored by hash whose bytes no node has",
+    () => lostBlobs.counts?.lost ?? null,
+  );
+  metrics.gauge("cask_blobs_unavailable", unavailable, () => lostBlobs.counts?.unavailable ?? null);
 }
 
 function addSpace(metrics: Metrics, sources: StatusContext): void {

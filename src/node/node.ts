@@ -33,11 +33,12 @@ import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
-import { buildLostFiles } from "./lost-files.ts";
+import { buildLossSearches } from "./loss-searches.ts";
 import { thisMachine } from "./machine.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
+import { buildStandaloneBlobs } from "./standalone-blobs.ts";
 import type { Condition, Supervisable } from "./supervised.ts";
 
 /** A lone node often needs only the S3 API, so it loads the others at their first request. */
@@ -120,26 +121,22 @@ export async function withParts<T>(
 
 async function withServers(built: NodeParts): Promise<CaskNode> {
   const guards = buildAccess(built);
-  const { lostFiles, worker } = buildLostFiles(built);
+  const searches = buildLossSearches(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.objectLayer, cluster, hasGossip: gossip !== null });
   const continuousBackup = buildContinuousBackup(built, () => servers.contexts);
-  const workers = [...built.workers, guards.keysWorker, worker, ...continuousBackup.workers];
+  const workers = [...built.workers, guards.keysWorker, ...searches.workers, ...continuousBackup.workers];
   if (!declaredBuckets.isDone) {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
-  if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) {
-    for (const each of workers) if (CLUSTER_WORKERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
-    const scrub = workers.find(({ name }) => name === "scrub");
-    // With CASK_AAE_INTERVAL, the worker also waits between two blobs.
-    if (scrub && built.config.CASK_AAE_INTERVAL === 0) scrub.leastWaitMs = ALONE_SCRUB_WAIT_MS;
-  }
+  if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) slowDownAlone(workers, built);
   const parts: Parts = {
     ...built,
     ...buildEvents(built),
+    ...buildStandaloneBlobs(built),
+    ...searches,
     continuousBackup,
     guards,
-    lostFiles,
     declaredBuckets,
     workers,
     bound: { port: 0 },
@@ -182,10 +179,18 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
       await parts.continuousBackup.stop();
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
+      parts.blobCounter.stop();
       await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
       await parts.auditFile?.stop();
     },
   };
+}
+
+function slowDownAlone(workers: readonly Worker[], { config }: NodeParts): void {
+  for (const each of workers) if (CLUSTER_WORKERS.includes(each.name)) each.leastWaitMs = ALONE_WAIT_MS;
+  const scrub = workers.find(({ name }) => name === "scrub");
+  // With CASK_AAE_INTERVAL, the worker also waits between two blobs.
+  if (scrub && config.CASK_AAE_INTERVAL === 0) scrub.leastWaitMs = ALONE_SCRUB_WAIT_MS;
 }
 
 function conditionOf(status: StatusContext): Condition {

@@ -2,9 +2,10 @@ import type { BucketSettings } from "../buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { ParsedRow } from "../metadata/store/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
+import type { LostBlob } from "../objects/standalone/lost-blobs.ts";
 import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
-import type { Lack } from "../repair/lost-files.ts";
+import type { Lack } from "../repair/loss-search.ts";
 
 /** Identifies the state that a listing shows. */
 export interface ListingPosition {
@@ -71,4 +72,16 @@ export interface LostFile {
 }
 
 /** One line of `GET /files-lost/`. `checked` shows the progress. The last one has `done` or `error`. */
-export type LostLine = LostFile | { readonly checked: number } | { readonly done: true } | { readonly error: string };
+export type LostLine =
+  | LostFile
+  /** Nested, because a CLI before 0.7 takes any line with a `state` for an object. */
+  | { readonly blob: LostBlob }
+  | { readonly checked: number }
+  | { readonly done: true }
+  | { readonly error: string };
+
+/** The response of `POST /blobs/missing/`. */
+export interface MissingBlobsAnswer {
+  /** The hashes that an operator has deleted, or whose loss is accepted. A backup keeps all others. */
+  readonly given_up: readonly string[];
+}

@@ -35,7 +35,7 @@ const TABLE = {
   file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
   overview: { at: [PATH.overview], methods: { POST: "node" } },
   local: { at: [PATH.local], methods: { POST: "node" } },
-  has: { at: [PATH.has], methods: { POST: "node" } },
+  has: { at: [PATH.has, PATH.describe], methods: { POST: "node" } },
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
   repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
   directory: {
@@ -70,6 +70,8 @@ const TABLE = {
   workers: { at: ["/workers/<name>/<action>/"], methods: { POST: "operate" } },
   "files-found": { at: ["/files-found/"], methods: { GET: "operate", POST: "operate", DELETE: "operate" } },
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
+  blobs: { at: ["/blobs/"], methods: { GET: "operate" } },
+  "blobs-missing": { at: ["/blobs/missing/"], methods: { POST: "operate" } },
   verify: { at: ["/verify/"], methods: { GET: "operate", POST: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },

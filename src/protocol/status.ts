@@ -1,3 +1,4 @@
+import type { BlobTotals } from "../blobs/counter.ts";
 import type { Notice } from "../peer/overview-protocol.ts";
 import type { ContinuousBackupStatus } from "./continuous-backup.ts";
 
@@ -34,6 +35,8 @@ export interface StatusOfAll extends NodeStatus {
   readonly machines?: readonly ListedMachine[];
   /** The cluster's space usage. It is missing while the node fetches the metadata, and before version 0.6. */
   readonly space?: ClusterSpace | undefined;
+  /** The standalone blobs, or null if they could not be counted. Nodes before version 0.7 don't send it. */
+  readonly blobs?: BlobTotals | null;
 }
 
 /** Where the space of a cluster is. */

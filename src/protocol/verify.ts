@@ -12,14 +12,31 @@ export type Finding = Verdict & {
   readonly recovered: boolean;
 };
 
-/** Counts of versions. `checked` is the sum of the three states. */
-export interface VerifyProgress {
+/** A standalone blob that is not good. */
+export type BlobFinding = Exclude<Verdict, { state: "good" }> & { readonly key: string };
+
+/** `checked` is the sum of the three states. */
+export interface VerdictCounts {
   checked: number;
   good: number;
   damaged: number;
   unknown: number;
+}
+
+/** Counts of versions. */
+export interface VerifyProgress extends VerdictCounts {
   recovered: number;
+  /** Counts of standalone blobs, if there are any. */
+  blobs?: VerdictCounts;
+  /** Why there may be further standalone blobs. */
+  blobs_unlisted?: string;
 }
 
 /** One line of `GET /verify/` or `POST /verify/`. The last one has `done` or `error`. */
-export type VerifyLine = Finding | VerifyProgress | { readonly done: true } | { readonly error: string };
+export type VerifyLine =
+  | Finding
+  /** Nested, because a CLI before 0.7 takes any line with a `state` for a version. */
+  | { readonly blob: BlobFinding }
+  | VerifyProgress
+  | { readonly done: true }
+  | { readonly error: string };

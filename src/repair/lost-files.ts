@@ -1,15 +1,10 @@
-import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
-
-/** The pause between searches, as a multiple of the last one's duration: `soon` after a sign of loss, else `always`. */
-const PAUSE_FACTOR = { soon: 20, always: 1_000 };
-const PAUSE_MIN_MS = { soon: 1_000, always: 600_000 };
-const PAUSE_MAX_MS = 86_400_000;
+import { askNode, findLacks, type Lack, membersState, pauseMsAfter } from "./loss-search.ts";
 
 /** If objects are unavailable, search time beyond this much per object counts as waiting for silent nodes. */
 const FILE_MAX_MS = 10;
@@ -26,9 +21,6 @@ export interface NamedFile {
   readonly sizeBytes: number;
   readonly details: { readonly parts: readonly { readonly key: Key }[] };
 }
-
-/** `lost`: every member says that it has no replica. `unavailable`: a member that did not say so may have one. */
-export type Lack = "lost" | "unavailable";
 
 export interface SearchedPage {
   /** Objects in the page. */
@@ -67,9 +59,7 @@ export class LostFiles {
     const { clock } = this.options;
     const { state, endedMs, tookMs } = this.last;
     const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
-    const when = hasReason ? "soon" : "always";
-    const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(PAUSE_MIN_MS[when], PAUSE_FACTOR[when] * tookMs));
-    if (clock.nowMs() - endedMs < pauseMs) return "idle";
+    if (clock.nowMs() - endedMs < pauseMsAfter(tookMs, hasReason ? "soon" : "always")) return "idle";
     try {
       let begunMs = clock.nowMs();
       for await (const { found } of this.search(signal)) {
@@ -131,16 +121,14 @@ export class LostFiles {
     const open = new Set<Key>();
     for (const [node, keys] of Map.groupBy(files.flatMap(keysOf), likely)) {
       const lacks = new Map<Key, Lack>(keys.map((key) => [key, "lost"]));
-      await ask(node, lacks, signal);
+      await askNode(node, lacks, signal);
       for (const key of lacks.keys()) open.add(key);
     }
     return files.filter((file) => keysOf(file).some((key) => open.has(key)));
   }
 
   private async lacking(files: readonly NamedFile[], signal: AbortSignal): Promise<SearchedPage["found"]> {
-    const { nodes, ownNode, joined } = this.options.view();
-    const lacks = new Map<Key, Lack>(files.flatMap(keysOf).map((key) => [key, joined ? "lost" : "unavailable"]));
-    for (const node of [ownNode, ...nodes.filter((each) => each !== ownNode)]) await ask(node, lacks, signal);
+    const lacks = await findLacks(this.options.view(), files.flatMap(keysOf), signal);
     return files.flatMap((file) => {
       const ofParts = keysOf(file).flatMap((key) => lacks.get(key) ?? []);
       return ofParts.length === 0 ? [] : { file, lack: ofParts.includes("lost") ? "lost" : "unavailable" };
@@ -148,27 +136,10 @@ export class LostFiles {
   }
 
   private state(): string {
-    const { nodes, joined } = this.options.view();
-    const members = nodes.map(({ uuid, live, knownStore, unaware }) => [uuid, live, knownStore, unaware]);
-    return JSON.stringify([this.options.ownLosses(), joined, members]);
+    return `${this.options.ownLosses()} ${membersState(this.options.view())}`;
   }
 }
 
 function keysOf(file: NamedFile): Key[] {
   return file.details.parts.map(({ key }) => key);
-}
-
-/** Removes the keys that the node has, and marks those that it may have. */
-async function ask({ peer, live }: ViewNode, lacks: Map<Key, Lack>, signal: AbortSignal): Promise<void> {
-  const open = [...lacks.keys()];
-  for (let at = 0; at < open.length; at += HAS_KEYS_MAX_COUNT) {
-    const keys = open.slice(at, at + HAS_KEYS_MAX_COUNT);
-    const statuses = live ? await peer.has(keys, signal).catch(() => []) : [];
-    signal.throwIfAborted();
-    for (const [i, key] of keys.entries()) {
-      const status = statuses[i];
-      if (status?.state === "present") lacks.delete(key);
-      else if (status?.state !== "absent" && !status?.lacking) lacks.set(key, "unavailable");
-    }
-  }
 }

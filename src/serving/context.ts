@@ -6,7 +6,9 @@ import type { Logins } from "../access/logins.ts";
 import type { SecretCheck } from "../access/secret-check.ts";
 import type { TemporaryCredentials } from "../access/temporary-credentials.ts";
 import type { WebIdentities } from "../access/web-identity.ts";
+import type { BlobCounter } from "../blobs/counter.ts";
 import type { Get } from "../blobs/get.ts";
+import type { BlobListing } from "../blobs/listing.ts";
 import type { Put } from "../blobs/put.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Coordinator } from "../cluster/coordinator.ts";
@@ -37,6 +39,8 @@ import type { Erasure } from "../objects/gc/erasure.ts";
 import type { Orphans } from "../objects/gc/orphans.ts";
 import type { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../objects/objects.ts";
+import type { BlobVerifier } from "../objects/standalone/blob-verifier.ts";
+import type { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { Recovery } from "../objects/verify/recovery.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
@@ -187,6 +191,8 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly forget: Pick<Forget, "find" | "forget">;
   readonly verifier: Verifier;
   readonly recovery: Recovery;
+  readonly blobListing: BlobListing;
+  readonly blobVerifier: BlobVerifier;
   /** The buckets of build caches. */
   readonly cacheBuckets: readonly string[];
   readonly coordinator: Coordinator;
@@ -217,6 +223,8 @@ export interface StatusContext extends BaseContext {
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
+  readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report">;
+  readonly blobCounter: Pick<BlobCounter, "totals">;
   /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;
   /** Returns the state of the continuous backup, or null without CASK_BACKUP. */

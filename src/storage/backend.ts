@@ -133,6 +133,10 @@ export interface Backend {
   isQuarantined(key: Key): Promise<boolean>;
   /** Replicas in quarantine now, without those that the operator has removed. */
   quarantinedCount(): Promise<number>;
+  /** The blobs of which a replica was quarantined. The operator may have removed it since. */
+  quarantinedKeys(): Key[];
+  /** Returns the last `maxBytes` of each quarantined replica of a blob, unverified. */
+  quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]>;
   /** Yields the first `maxBytes` of each quarantined replica of a blob, unverified. Only for disks. */
   readQuarantined?(key: Key, maxBytes: number): AsyncIterable<Uint8Array>;
   /** Deletes the quarantined replicas of the chosen blobs. Only for volumes that outlast the process. */

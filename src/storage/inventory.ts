@@ -163,6 +163,14 @@ export class Inventory implements Backend {
     return this.inner.quarantinedCount();
   }
 
+  quarantinedKeys(): Key[] {
+    return this.inner.quarantinedKeys();
+  }
+
+  quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
+    return this.inner.quarantinedTails(key, maxBytes);
+  }
+
   keys(from?: Key, to?: Key): AsyncIterable<Key> {
     return this.inner.keys(from, to);
   }

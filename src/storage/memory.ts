@@ -54,6 +54,14 @@ export class MemoryBackend implements Backend {
     return [...this.quarantined.values()].reduce((sum, copies) => sum + copies.length, 0);
   }
 
+  quarantinedKeys(): Key[] {
+    return [...this.quarantined.keys()];
+  }
+
+  async quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
+    return (this.quarantined.get(key) ?? []).map((bytes) => bytes.subarray(-maxBytes));
+  }
+
   async *keys(from?: Key, to?: Key): AsyncGenerator<Key> {
     const sorted = [...this.copies.keys()].sort();
     for (const key of sorted) {

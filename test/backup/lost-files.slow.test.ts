@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { lostObjects } from "../../src/backup/cluster-lists.ts";
+import { requestLosses } from "../../src/backup/cluster-lists.ts";
 import { program } from "../../src/cli/program.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
@@ -108,9 +108,9 @@ test("a file on a node that is down is unavailable, not lost", async () => {
     await untilComplete(nodes);
     const admin = new Cask({ nodes: first.url, headers: { "x-cask-cluster-secret": SECRET } });
     await Promise.all(Array.from({ length: 30 }, (_, i) => admin.bucket("docs").put(String(i), "text")));
-    expect(await listOf(lostObjects(admin))).toEqual([]);
+    expect(await listOf(requestLosses(admin))).toEqual([]);
     await second.stop();
-    expect(new Set((await listOf(lostObjects(admin))).map(({ state }) => state))).toEqual(new Set(["unavailable"]));
+    expect(new Set((await listOf(requestLosses(admin))).map(({ state }) => state))).toEqual(new Set(["unavailable"]));
   } finally {
     await first.stop();
   }

@@ -372,10 +372,14 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         await backend.quarantine(key, (await seenOf(key)).generation);
         expect(await backend.get(key)).toBeNull();
         expect(await backend.quarantinedCount()).toBe(2); // both replicas are kept
+        expect(backend.quarantinedKeys()).toEqual([key]);
+        expect(await backend.quarantinedTails(key, 20)).toEqual([bytes.subarray(-20), bytes.subarray(-20)]);
+        expect(await backend.quarantinedTails(key, 6000)).toEqual([bytes, bytes]);
         if (!backend.deleteQuarantined) return;
         await backend.deleteQuarantined((each) => each !== key);
         expect(await backend.quarantinedCount()).toBe(2);
         await backend.deleteQuarantined((each) => each === key);
+        expect(await backend.quarantinedTails(key, 20)).toEqual([]);
         expect(await backend.isQuarantined(key)).toBe(false);
         expect(await backend.quarantinedCount()).toBe(0);
       });

@@ -143,7 +143,7 @@ function isJson({ headers }: IncomingMessage): boolean {
   return /^application\/json/i.test(headers["content-type"] ?? "");
 }
 
-function limitIn(text: string | null, max: number): number {
+export function limitIn(text: string | null, max: number): number {
   const limit = Number(text ?? max);
   if (Number.isInteger(limit) && limit >= 1 && limit <= max) return limit;
   throw new CaskError("BAD_REQUEST", `limit: expected a number from 1 to ${max}`);

@@ -6,13 +6,16 @@ import type { LostLine } from "../../protocol/backup.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
-/** Searches now, and sends the objects whose bytes no node has. */
+/** Searches now, and sends the objects and standalone blobs whose bytes no node has. */
 export async function answerLost(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   await sendLines(res, lostLines(context, closeSignal(res)));
 }
 
-export async function* lostLines({ lostFiles }: OperatorContext, signal: AbortSignal): AsyncGenerator<LostLine> {
+export async function* lostLines(
+  { lostFiles, lostBlobs }: OperatorContext,
+  signal: AbortSignal,
+): AsyncGenerator<LostLine> {
   let checked = 0;
   try {
     for await (const page of lostFiles.search(signal)) {
@@ -22,6 +25,7 @@ export async function* lostLines({ lostFiles }: OperatorContext, signal: AbortSi
       checked += page.checked;
       yield { checked };
     }
+    for (const blob of await lostBlobs.search(signal)) yield { blob };
     yield { done: true };
   } catch (error) {
     yield { error: messageOf(error) };

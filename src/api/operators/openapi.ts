@@ -161,6 +161,19 @@ const linesResponse = {
 const secret = { secret: text };
 const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
 
+const blobList = {
+  get: operation(
+    "List the blobs that were stored by their hash",
+    { 200: { description: "A page. Only `next: null` marks the end", content: json("BlobList") } },
+    {
+      parameters: [
+        inQuery("after", "`next` of the previous page", key),
+        inQuery("limit", "The most blobs in a page", { type: "integer", minimum: 1, maximum: 1_000 }),
+      ],
+    },
+  ),
+};
+
 const backupPaths = {
   [openApiPath("backup")]: {
     get: operation("List all objects and settings, or with `blobs` all blob hashes, for `cask backup`", linesResponse, {
@@ -186,9 +199,12 @@ const backupPaths = {
       200: { description: "The bytes without the footer", content: bytes },
     }),
   },
-  [openApiPath("files-lost")]: { get: operation("List objects whose bytes no node has", linesResponse) },
+  [openApiPath("files-lost")]: { get: operation("List objects and blobs whose bytes no node has", linesResponse) },
+  [openApiPath("blobs-missing")]: {
+    post: operation("Report saved blobs that no node lists, for `cask backup`", jsonResponse, upload),
+  },
   [openApiPath("verify")]: {
-    get: operation("Read all versions and list the damaged ones, for `cask verify`", linesResponse),
+    get: operation("Read all versions and blobs, and list the damaged ones, for `cask verify`", linesResponse),
     post: operation("Verify all versions, and recover blobs from quarantine", linesResponse),
   },
   [openApiPath("encryption")]: {
@@ -313,6 +329,7 @@ export function openApi(version: string) {
         parameters: [inPath("key", key)],
         get: operation("List the replicas of a blob", jsonResponse),
       },
+      [openApiPath("blobs")]: blobList,
       [openApiPath("buckets")]: {
         get: operation("List buckets", {
           200: { description: "All buckets that the request may read", content: json("Buckets") },

@@ -16,6 +16,12 @@ export const RESPONSES = {
     v.strictObject({ key, success: v.literal(true), copies: size, wanted: size }),
     v.description("`copies`: durable replicas. `wanted`: replicas that the cluster will have."),
   ),
+  BlobList: v.pipe(
+    v.strictObject({ blobs: v.array(v.strictObject({ key, size })), next: v.nullable(key) }),
+    v.description(
+      "`next`: the value of `after` for the next page. A page before the last may be short, or even empty.",
+    ),
+  ),
   StoredFile: v.pipe(
     v.strictObject({ bucket: text, name: text, size, sha1: v.union([sha1, v.literal("")]) }),
     v.description("`sha1` is empty for a multipart object."),

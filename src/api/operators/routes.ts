@@ -20,6 +20,7 @@ import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness
 import { statusJson } from "../../serving/status/status.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
 import { backupRoutes } from "./backup.ts";
+import { blobRoutes } from "./blobs.ts";
 import { answerEncryption } from "./encryption.ts";
 import { keyRoutes } from "./keys.ts";
 import { answerLost } from "./lost-objects.ts";
@@ -61,7 +62,13 @@ export function adminRoutes(context: OperatorContext): Router {
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(backupRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
+  router.use(
+    backupRoutes(context),
+    blobRoutes(context),
+    webhookRoutes(context),
+    keyRoutes(context),
+    policyRoutes(context),
+  );
   return router;
 }
 

@@ -1,25 +1,36 @@
 import type { Request, Response } from "express";
+import type { WalkStep } from "../../blobs/listing.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
-import type { Finding, VerifyLine, VerifyProgress } from "../../protocol/verify.ts";
+import { VERDICT_OF_LACK } from "../../objects/standalone/blob-verifier.ts";
+import type { Verdict } from "../../objects/verify/content-check.ts";
+import type { VerifyLine, VerifyProgress } from "../../protocol/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
 const PROGRESS_EVERY_MS = 1_000;
 
-/** `GET /verify/?place=BUCKET/PREFIX` reads all versions, until the client disconnects. POST also recovers some. */
+/**
+ * `GET /verify/?place=BUCKET/PREFIX` reads all versions, and without a place all standalone blobs too, until the client
+ * disconnects. POST also recovers some versions.
+ */
 export async function answerVerify(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
   const bucketAndPrefix = String(req.query["place"] ?? "");
   const [bucket = "", ...folders] = bucketAndPrefix.split("/");
   if (bucketAndPrefix !== "") await assertBucketExists(context, bucket);
   const buckets = bucketAndPrefix === "" ? await durableBuckets(context) : [bucket];
-  const pass = new VerifyPass(context, { recovers: req.method === "POST", signal: closeSignal(res) });
+  const pass = new VerifyPass(context, {
+    recovers: req.method === "POST",
+    coversBlobs: bucketAndPrefix === "",
+    signal: closeSignal(res),
+  });
   await sendLines(res, pass.run(buckets, folders.join("/")));
 }
 
@@ -37,6 +48,7 @@ async function durableBuckets({ objects, cacheBuckets }: OperatorContext): Promi
 
 interface VerifyOptions {
   readonly recovers: boolean;
+  readonly coversBlobs: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -46,7 +58,7 @@ class VerifyPass {
   private readonly options: VerifyOptions;
   private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
   /** The findings that are not sent yet, which are at most one page. */
-  private readonly findings: Finding[] = [];
+  private readonly findings: VerifyLine[] = [];
 
   constructor(context: OperatorContext, options: VerifyOptions) {
     this.context = context;
@@ -60,6 +72,7 @@ class VerifyPass {
           yield* this.reportDuring(this.verifyPage(page));
         }
       }
+      if (this.options.coversBlobs) yield* this.verifyBlobs();
       yield this.progress;
       yield { done: true };
     } catch (error) {
@@ -78,6 +91,33 @@ class VerifyPass {
       yield this.progress;
     }
     await work;
+  }
+
+  private async *verifyBlobs(): AsyncGenerator<VerifyLine> {
+    const { blobListing, blobVerifier, lostBlobs } = this.context;
+    const { signal } = this.options;
+    // A listing has only blobs of which a replica is left.
+    const lost = new Set<Key>();
+    const noteLost = async () => {
+      for (const { key, state } of await lostBlobs.search(signal)) {
+        lost.add(key);
+        this.noteBlob(key, VERDICT_OF_LACK[state]);
+      }
+    };
+    const verifyStep = async ({ blobs, unreadable, doubt }: WalkStep) => {
+      if (doubt) this.progress.blobs_unlisted = doubt.message;
+      const keys = [...blobs.map(({ key }) => key), ...unreadable].filter((key) => !lost.has(key));
+      for (const [key, verdict] of await blobVerifier.verify(keys, signal)) this.noteBlob(key, verdict);
+    };
+    yield* this.reportDuring(noteLost());
+    for await (const step of blobListing.walk(signal)) yield* this.reportDuring(verifyStep(step));
+  }
+
+  private noteBlob(key: Key, verdict: Verdict): void {
+    this.progress.blobs ??= { checked: 0, good: 0, damaged: 0, unknown: 0 };
+    this.progress.blobs.checked++;
+    this.progress.blobs[verdict.state]++;
+    if (verdict.state !== "good") this.findings.push({ blob: { key, ...verdict } });
   }
 
   private async verifyPage(page: readonly ListedVersion[]): Promise<void> {

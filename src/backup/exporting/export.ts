@@ -2,12 +2,13 @@ import { SystemClock } from "../../core/async/clock.ts";
 import { inOrder } from "../../core/async/concurrently.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
+import { hexOf } from "../../core/key.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
-import type { RestoreOptions } from "../restore.ts";
+import { blobNamedBy, type RestoreOptions } from "../restore.ts";
 import { notInState, type RestoredState } from "../restoring/restored-state.ts";
 import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
-import { findSnapshot } from "../snapshots/find-snapshot.ts";
+import { findSnapshot, findSnapshotWithBlob } from "../snapshots/find-snapshot.ts";
 import { weightOfSize } from "../transfer-weight.ts";
 import { ExportDatabase } from "./export-database.ts";
 import { inTheWay, OutputFolder } from "./output-folder.ts";
@@ -38,6 +39,14 @@ interface ExportItem {
 
 /** Writes the current objects of a snapshot as ordinary files. Needs no node, and may be killed and repeated. */
 export async function exportSnapshot(options: ExportOptions): Promise<ExportResult> {
+  const blob = blobNamedBy(options);
+  if (!blob) return exportChosen(options);
+  const { target, snapshot: wanted = "", atMs, onNote = () => undefined } = options;
+  const snapshot = await findSnapshotWithBlob(target, blob, { wanted, atMs, onNote });
+  return exportChosen({ ...options, snapshot, atMs: undefined, place: nameOf({ blob: hexOf(blob) }), exact: true });
+}
+
+async function exportChosen(options: ExportOptions): Promise<ExportResult> {
   const { target, keyring, snapshot: wanted = "", atMs, place, onNote = () => undefined } = options;
   const scratch = new ExportDatabase();
   const folder = new OutputFolder(options.to);

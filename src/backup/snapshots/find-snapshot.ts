@@ -1,5 +1,6 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
+import { hexOf, type Key } from "../../core/key.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
@@ -72,6 +73,30 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const names = catalog.slice(-SHOWN_COUNT).map(({ name }) => name);
   const what = Number.isFinite(query.atMs) ? "no snapshot from before that time" : "no such snapshot";
   throw new CaskError("NOT_FOUND", `${target.name} has ${what}: there are ${names.join(", ") || "none"}`);
+}
+
+/**
+ * Returns the newest snapshot that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
+ * with NOT_FOUND.
+ */
+export async function findSnapshotWithBlob(
+  target: Target,
+  key: Key,
+  { wanted, atMs = Number.POSITIVE_INFINITY, onNote }: Pick<SnapshotQuery<unknown>, "wanted" | "atMs" | "onNote">,
+): Promise<string> {
+  for (const entry of matchingName(await readCatalog(target), wanted).toReversed()) {
+    if (entry.blobs === 0 || stateMsOf(entry) > atMs) continue;
+    try {
+      for await (const saved of readSnapshot(target, entry.name)) {
+        if ("blob" in saved && saved.blob === hexOf(key)) return entry.name;
+      }
+    } catch (error) {
+      if (!(error instanceof DamagedFile)) throw error;
+      onNote(messageOf(error));
+    }
+  }
+  const which = wanted === "" && !Number.isFinite(atMs) ? "snapshot" : "such snapshot";
+  throw new CaskError("NOT_FOUND", `no ${which} in ${target.name} has the blob ${key}`);
 }
 
 /** Returns the snapshots that the query allows, each with the change files that it allows. */

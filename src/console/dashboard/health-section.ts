@@ -53,6 +53,7 @@ export function statusOfAll(snapshot: DashboardSnapshot): StatusOfAll {
     notices,
     outlook: outlookOf(snapshot.survey),
     space: snapshot.space,
+    blobs: snapshot.blobs ?? null,
     recovering: recoveryOfAll(snapshot),
     machines: snapshot.survey.machines.map((machine) => {
       const impact = impactOf(snapshot.survey, machine.nodes);
@@ -133,7 +134,7 @@ function noticeItem({ level, text, from }: ShownNotice): Html {
   return html`<li data-level="${level}">${isOwn ? null : html`${names}: `}<strong>${what}</strong> ${advice}</li>`;
 }
 
-function keyFigures({ status, nodes, buckets }: DashboardSnapshot): Html {
+function keyFigures({ status, nodes, buckets, blobs }: DashboardSnapshot): Html {
   const sum = (values: readonly (number | null | undefined)[]) =>
     values.reduce<number>((total, value) => total + (value ?? 0), 0);
   const disks = nodes.flatMap(({ name, overview }) => {
@@ -150,6 +151,12 @@ function keyFigures({ status, nodes, buckets }: DashboardSnapshot): Html {
     if (isAlone) return figure("Disk usage", percentage, `${formatBytes(free)} free`);
     return figure("Fullest disk", percentage, `${formatBytes(free)} free on ${name}`);
   };
+  const blobsFigure = () => {
+    const name = "Blobs by hash";
+    if (!blobs) return figure(name, "unknown", "until enough nodes have answered");
+    if (!blobs.estimated) return figure(name, formatNumber(blobs.count), formatBytes(blobs.bytes));
+    return figure(name, `about ${formatNumber(blobs.count)}`, `${formatBytes(blobs.bytes)}, estimated from a sample`);
+  };
   const metadataFigure = isFetchingMetadata(status)
     ? (name: string) => figure(name, "unknown", "until all metadata is here")
     : figure;
@@ -157,6 +164,7 @@ function keyFigures({ status, nodes, buckets }: DashboardSnapshot): Html {
 <dl class="facts">
 ${metadataFigure("Objects", formatNumber(sum(buckets.map(({ files }) => files))), `in ${formatCount(buckets.length, "bucket")}`)}
 ${metadataFigure("Size of objects", formatBytes(sum(buckets.map(({ bytes }) => bytes))), isAlone ? "current versions" : "without replicas")}
+${blobsFigure()}
 ${!isAlone && figure("Replicas", formatNumber(sum(nodes.map(({ overview }) => overview?.replicas))), "on all nodes")}
 ${fullest && diskFigure(fullest)}
 ${metadataFigure("Last backup", backup.value, backup.more)}

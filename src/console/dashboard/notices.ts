@@ -6,6 +6,7 @@ import type { MemberStatus, Status } from "../../serving/status/status.ts";
 import { aboutBackup } from "./backup-notices.ts";
 import { encryptionNotices } from "./encryption-notices.ts";
 import { aboutAuditLog, aboutEvents } from "./event-notices.ts";
+import { aboutLostBlobs, aboutLostObjects } from "./loss-notices.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 
@@ -37,6 +38,7 @@ export function ownNotices(status: Status): Notice[] {
     ...aboutNode(status),
     ...aboutMetadata(status),
     ...aboutLostObjects(status),
+    ...aboutLostBlobs(status),
     ...aboutOwnPurge(status),
     ...aboutUploads(status),
     ...aboutReplicas(status),
@@ -189,24 +191,6 @@ function aboutMetadata(status: Status): Notice[] {
     `Lost metadata: ${found} of ${formatCount(of, "replica")} that were checked belong to objects that no node lists. ` +
     "They are kept. POST /files-found/ restores their metadata; docs/troubleshooting.md describes it.";
   return [...notices, { level: "bad", text }];
-}
-
-function aboutLostObjects({ files_without_bytes: counts }: Status): Notice[] {
-  const notices: Notice[] = [];
-  if (counts?.lost) {
-    const text =
-      `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}. "cask lost" lists them. ` +
-      'Try "cask verify --recover" first. Restore the rest with "cask restore", upload them again, or delete them.';
-    notices.push({ level: "bad", text });
-  }
-  if (counts?.unavailable) {
-    const text =
-      "Unavailable objects: " +
-      `only nodes that do not respond may have the bytes of ${formatCount(counts.unavailable, "object")}. ` +
-      'Start these nodes before you remove any. "cask lost" lists the objects.';
-    notices.push({ level: "bad", text });
-  }
-  return notices;
 }
 
 /** Upload failures that clients saw, for any reason. */

@@ -19,6 +19,8 @@ const WORK: Readonly<Record<string, string>> = {
   compaction: "reclaims the space of deleted blobs",
   names: "fetches object metadata from the other nodes",
   "lost names": "looks for objects whose metadata was lost",
+  "lost files": "looks for objects without a replica",
+  "lost blobs": "looks for blobs stored by hash without a replica",
   sidecars: "stores delete markers as blobs, for a rebuild of lost metadata",
   index: "writes changes to the SQL index",
   removal: "removes the bytes of deleted objects",

@@ -1,3 +1,4 @@
+import type { BlobTotals } from "../../blobs/counter.ts";
 import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
@@ -31,6 +32,8 @@ export interface DashboardSnapshot {
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
   readonly ended?: EndedTotals;
+  /** The standalone blobs, or null if they could not be counted. */
+  readonly blobs?: BlobTotals | null;
   /** The cluster's capacity. It is missing until this node has all metadata. */
   readonly space?: ClusterSpace | undefined;
 }
@@ -50,7 +53,7 @@ export async function takeConclusiveSnapshot(context: StatusContext): Promise<Da
 /** Collects the dashboard's data from all live nodes. */
 export async function takeSnapshot(context: StatusContext): Promise<DashboardSnapshot> {
   const status = statusJson(context);
-  const survey = await takeSurvey(context);
+  const [survey, blobs] = await Promise.all([takeSurvey(context), context.blobCounter.totals()]);
   const { node, members } = status;
   const own = {
     ...shown(node),
@@ -82,6 +85,7 @@ export async function takeSnapshot(context: StatusContext): Promise<DashboardSna
     nodes,
     buckets,
     ended,
+    blobs,
     space: isFetchingMetadata(status) ? undefined : clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
   };
 }

@@ -15,7 +15,7 @@ const CACHED_MAX_COUNT = 10_000;
 
 /** What records need from `MetadataStore`. */
 interface Store {
-  readonly table: Pick<MetadataTable, "recordEntries" | "verifyRecords" | "onDamaged">;
+  readonly table: Pick<MetadataTable, "list" | "recordEntries" | "verifyRecords" | "onDamaged">;
   readonly recordChanges: number;
   readonly isComplete: boolean;
   newId(): string;
@@ -70,6 +70,12 @@ export class Records {
     const entries = this.entries(prefix, after(prefix) as string);
     const latest = new Map(entries.map((entry) => [entry.name.slice(prefix.length), decodeRecord(kind, entry)]));
     return [...latest].filter(([, { state }]) => state !== "absent");
+  }
+
+  /** Returns the first keys after `afterKey`, unverified. It is for collections that are too large for `list`. */
+  keys({ prefix }: Collection<unknown>, limit: number, afterKey = ""): string[] {
+    const { files } = this.store.table.list(SYSTEM_BUCKET, { prefix, from: `${prefix}${afterKey}\0`, limit });
+    return files.map(({ name }) => name.slice(prefix.length));
   }
 
   put<T extends object>(kind: Collection<T>, key: string, value: NoInfer<T>, yields = false): Promise<void> {

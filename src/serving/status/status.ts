@@ -46,6 +46,7 @@ export function statusJson(context: StatusContext) {
     audit_log: context.auditFile?.status() ?? null,
     files_without_names: context.orphans.lastCheck,
     files_without_bytes: context.lostFiles.counts,
+    blobs_without_bytes: context.lostBlobs.counts,
     failed_uploads: context.put.outcomes.status(),
     gossip,
     repair: context.antiEntropy.status(),

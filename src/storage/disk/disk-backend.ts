@@ -172,6 +172,14 @@ export class DiskBackend implements Backend {
     return this.track(() => this.disk.quarantined.count());
   }
 
+  quarantinedKeys(): Key[] {
+    return this.disk.quarantined.keys();
+  }
+
+  quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
+    return this.track(() => this.disk.quarantined.tails(key, maxBytes));
+  }
+
   readQuarantined(key: Key, maxBytes: number): AsyncIterable<Uint8Array> {
     return this.disk.quarantined.read(key, maxBytes);
   }

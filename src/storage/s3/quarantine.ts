@@ -1,3 +1,4 @@
+import { buffer } from "node:stream/consumers";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -81,6 +82,20 @@ export class S3Quarantine {
       if (await this.options.objects.look(name)) return true;
     }
     return false;
+  }
+
+  keys(): Key[] {
+    return [...this.names.keys()];
+  }
+
+  async tails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
+    const tails: Uint8Array[] = [];
+    for (const name of this.names.get(key) ?? []) {
+      const copy = await this.options.open(name);
+      if (copy)
+        tails.push(await buffer(copy.chunks(Math.max(0, copy.sizeBytes - maxBytes))).finally(() => copy.close()));
+    }
+    return tails;
   }
 
   async delete(isChosen: (key: Key) => boolean): Promise<void> {

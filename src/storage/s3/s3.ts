@@ -150,6 +150,14 @@ export class S3Backend implements Backend {
     return this.track("counting the quarantine", () => this.parts.quarantine.count());
   }
 
+  quarantinedKeys(): Key[] {
+    return this.parts.quarantine.keys();
+  }
+
+  async quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
+    return this.track(`reading ${key} in quarantine`, () => this.parts.quarantine.tails(key, maxBytes));
+  }
+
   async *keys(from?: Key, to?: Key): AsyncGenerator<Key> {
     this.assertOpen();
     const { objects, layout, traffic, fingerprints } = this.parts;

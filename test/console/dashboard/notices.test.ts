@@ -107,6 +107,7 @@ interface Said {
   readonly failed_uploads?: Status["failed_uploads"];
   readonly files_without_names?: Status["files_without_names"];
   readonly files_without_bytes?: Status["files_without_bytes"];
+  readonly blobs_without_bytes?: Status["blobs_without_bytes"];
   readonly purge?: Partial<Status["purge"]>;
   readonly names?: Status["names"];
 }
@@ -123,6 +124,7 @@ function statusOf({
   failed_uploads = null,
   files_without_names = { found: 0, of: 9 },
   files_without_bytes = null,
+  blobs_without_bytes = null,
   purge,
   names = NAMES,
 }: Said = {}): Status {
@@ -159,6 +161,7 @@ function statusOf({
     failed_uploads,
     files_without_names,
     files_without_bytes,
+    blobs_without_bytes,
     ...(purge && { purge: purge as NonNullable<Status["purge"]> }),
     names,
     members: [...members],
@@ -266,6 +269,9 @@ describe("notices", () => {
     ["an unfinished purge", { purge: { segments: 2, other_nodes: [] } }, "warn", /remains in 2 segments/],
     ["a purge elsewhere", { purge: { finished_here: true, other_nodes: ["b"] } }, "warn", /may remain on b/],
     ["lost files", { files_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost objects: .* of 2 objects/],
+    ["lost blobs", { blobs_without_bytes: { lost: 2, unavailable: 0 } }, "bad", /^Lost blobs: .* of 2 blobs/],
+    ["too many lost blobs", { blobs_without_bytes: { lost: 10_000, unavailable: 0 } }, "bad", /at least 10,000/],
+    ["unavailable blobs", { blobs_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 blob/],
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 object/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
     ["a birth in the future", { names: { ...NAMES, begins_in_future: true } }, "warn", /begins in the future/],

@@ -141,6 +141,8 @@ test("the dashboard asks the live members, and waits a second for them", async (
       },
       orphans: { lastCheck: { found: 0 } },
       erasure: { status: () => undefined },
+      lostBlobs: {},
+      blobCounter: { totals: async () => null },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },
       antiEntropy: { status: () => status.repair },

@@ -16,7 +16,7 @@ import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { Backups } from "../../../src/objects/gc/backups.ts";
-import { DeletedBlobs } from "../../../src/objects/gc/deleted-blobs.ts";
+import { DeletedBlobs } from "../../../src/objects/standalone/deleted-blobs.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";

@@ -3,25 +3,33 @@ import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
 import { isDeleteMarker } from "../metadata/object-version.ts";
 import type { Objects } from "../objects/objects.ts";
+import { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;
 
-export function buildLostFiles({ config, objectLayer, members, replicas, foreground, clock, random, log }: NodeParts) {
-  const { objects } = objectLayer;
+export function buildLossSearches(parts: NodeParts) {
+  const { config, metastore, members, foreground, clock, random, log } = parts;
+  const { objects, replicator } = parts.objectLayer;
+  const { localPeer, backend } = parts.replicas;
+  const shared = {
+    view: () => members.cluster.view(),
+    ownLosses: () => localPeer.quarantinedCount + backend.vanishedCount,
+    clock,
+    log,
+  };
   const lostFiles = new LostFiles({
     // Build caches are skipped: their entries need only one replica, and the next build replaces a lost one.
     pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
     isCurrent: ({ bucket, name, id }) => objects.current(bucket, name)?.id === id || objects.history.isOld(id),
-    view: () => members.cluster.view(),
-    ownLosses: () => replicas.localPeer.quarantinedCount + replicas.backend.vanishedCount,
     foreground,
-    clock,
-    log,
+    ...shared,
   });
-  const step = (signal: AbortSignal) => lostFiles.step(signal);
-  return { lostFiles, worker: new Worker({ name: "lost files", intervalMs: LOOK_EVERY_MS, step, clock, random, log }) };
+  const lostBlobs = new LostBlobs({ records: objects.blobLosses, metastore, replicator, backend, ...shared });
+  const worker = (name: string, search: LostFiles | LostBlobs) =>
+    new Worker({ name, intervalMs: LOOK_EVERY_MS, step: (signal) => search.step(signal), clock, random, log });
+  return { lostFiles, lostBlobs, workers: [worker("lost files", lostFiles), worker("lost blobs", lostBlobs)] };
 }
 
 async function* pagesOf(objects: Objects, leftOut: readonly string[]) {

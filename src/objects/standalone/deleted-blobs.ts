@@ -10,6 +10,7 @@ import { DELETED_BLOBS } from "../../metadata/store/gc.ts";
 import { type ObjectLocation, questionAbout } from "../../peer/metadata-protocol.ts";
 import { endsWithFooter, readFooter } from "../../replica/footer.ts";
 import type { Uses } from "../services.ts";
+import { ACCEPTED_LOSSES } from "./loss-records.ts";
 
 export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
   readonly get: Pick<Get, "size" | "openRange">;
@@ -58,7 +59,12 @@ export class DeletedBlobs {
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
   allow(blobHash: Key): Promise<number> {
     const { metastore, replicator } = this.options;
-    const store = () => metastore.records.delete(DELETED_BLOBS, blobHash);
+    const store = () =>
+      metastore.records.atomically((batch) => {
+        // Without its ban, the blob would look lost to a snapshot or a quarantine that still has it.
+        if (this.has(blobHash)) batch.put(ACCEPTED_LOSSES, blobHash, {});
+        batch.delete(DELETED_BLOBS, blobHash);
+      });
     return replicator.write({ needs: "current", store });
   }
 

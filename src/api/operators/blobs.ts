@@ -1,0 +1,40 @@
+import { type Request, type Response, Router } from "express";
+import { parseKey } from "../../core/key.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import type { Json } from "../../peer/protocol.ts";
+import { parseHasRequest } from "../../peer/repair-protocol.ts";
+import type { MissingBlobsAnswer } from "../../protocol/backup.ts";
+import { expressPath } from "../../protocol/routes.ts";
+import { authorize } from "../../serving/authorize.ts";
+import type { OperatorContext } from "../../serving/context.ts";
+import { limitIn } from "../objects/list-objects.ts";
+import { operation } from "./operation.ts";
+
+const PAGE_MAX_COUNT = 1_000;
+
+/** These routes are for operators, because whoever knows a hash can fetch its blob. */
+export function blobRoutes(context: OperatorContext): Router {
+  const router = Router();
+  router.get(expressPath("blobs"), (req, res) => listBlobs(context, req, res));
+  router.post(expressPath("blobs-missing"), async (req, res) => {
+    await answerMissingBlobs(context, await operation(context, req, res), res);
+  });
+  return router;
+}
+
+/** `GET /blobs/?after=&limit=` */
+async function listBlobs(context: OperatorContext, req: Request, res: Response): Promise<void> {
+  authorize(context, req, {});
+  assertKnown("parameter", Object.keys(req.query), ["after", "limit"]);
+  const after = req.query["after"] ? parseKey(String(req.query["after"])) : undefined;
+  const limit = limitIn(req.query["limit"]?.toString() ?? null, PAGE_MAX_COUNT);
+  sendJson(res, 200, await context.blobListing.page(after, limit, closeSignal(res)));
+}
+
+/** `POST /blobs/missing/`: a backup names blobs of its last snapshot that no node has listed. */
+export async function answerMissingBlobs({ lostBlobs }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["keys", "accept_loss", "secret"]);
+  const givenUp = await lostBlobs.report(parseHasRequest(given), given["accept_loss"] === true, closeSignal(res));
+  sendJson(res, 200, { given_up: givenUp } satisfies MissingBlobsAnswer);
+}

@@ -1,0 +1,21 @@
+import { BlobCounter } from "../blobs/counter.ts";
+import { BlobListing } from "../blobs/listing.ts";
+import { BlobVerifier } from "../objects/standalone/blob-verifier.ts";
+import type { NodeParts } from "./parts.ts";
+
+/** What operators use to list, count and verify the blobs that were stored by their hash. */
+export function buildStandaloneBlobs({ members, blobs, metastore, clock, log }: NodeParts) {
+  const { cluster } = members;
+  const { get } = blobs;
+  const view = () => cluster.view();
+  const rebuilding = () => {
+    const nodes = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
+    return nodes.filter(({ incomplete }) => incomplete).map(({ uuid }) => uuid);
+  };
+  const blobListing = new BlobListing({ view, rebuilding, get, isDeleted: (key) => metastore.isDeleted(key), clock });
+  return {
+    blobListing,
+    blobCounter: new BlobCounter({ listing: blobListing, clock, log }),
+    blobVerifier: new BlobVerifier({ metastore, view, get }),
+  };
+}
