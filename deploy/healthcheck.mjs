@@ -1,4 +1,5 @@
-// The health check of the container. It does not verify the certificate, which is not issued for 127.0.0.1.
+// For compose files and probes that name this file. The image itself runs image/healthcheck, which starts no Node.js.
+// It does not verify the certificate, which is not issued for 127.0.0.1.
 import { get as getHttp } from "node:http";
 import { get as getHttps } from "node:https";
 

@@ -47,6 +47,13 @@ serve -e CASK_DISK_BACKEND_ROOT=/data/a/b "$image"
 [ "$(status 8080/healthz)" = 200 ]
 [ "$(inside stat -c %U /data/a/b/node.json)" = node ]
 
+check 'the health check of a plain node follows its port and TLS, and ignores proxies'
+certify='openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=cask -keyout /tmp/key -out /tmp/cert'
+start -e CASK_PORT=8443 -e CASK_SSL_CERT=/tmp/cert -e CASK_SSL_KEY=/tmp/key -e https_proxy=http://127.0.0.1:1 \
+  "$image" sh -c "$certify && exec node /app/dist/main.js"
+await is_healthy
+if inside env CASK_PORT=8444 sh /app/deploy/image/healthcheck 2>/dev/null; then exit 1; fi
+
 check 'a file named node.json makes no plain node'
 serve --entrypoint sh "$image" -c 'mkdir /data/config; echo {} >/data/config/node.json; exec /usr/bin/docker-entrypoint.sh'
 await inside curl -fs localhost:9000/minio/health/live
