@@ -5,7 +5,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci
 COPY tsconfig.json tsconfig.build.json ./
 COPY src src
-COPY deploy/join-server.mjs deploy/
+COPY deploy/bundle.mjs deploy/
 # docker build --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" … shows the commit beside the version.
 ARG CASK_COMMIT
 # COPY keeps the modes of the clone, which a strict umask closes to other users.

@@ -1,11 +1,10 @@
 import "./core/check-node.ts";
+import { loadProgram } from "./core/bundles.ts";
 import { mapUncaughtErrors } from "./core/stack-traces.ts";
 import { restartIfMemoryIsSmall } from "./launch/small-container.ts";
 
 restartIfMemoryIsSmall();
 mapUncaughtErrors();
 
-// Imported only now: an old Node.js can't load the modules.
-const { runNode } = await import("./node/run-node.ts");
-const { SUPERVISED } = await import("./node/supervised.ts");
-await runNode({ isSupervised: process.argv[2] === SUPERVISED });
+const { runPlainNode } = await loadProgram<typeof import("./node/plain-node.ts")>("node/plain-node");
+await runPlainNode(process.argv.slice(2));

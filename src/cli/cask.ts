@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import "../core/check-node.ts";
-import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
+import { loadProgram } from "../core/bundles.ts";
 import { mapUncaughtErrors } from "../core/stack-traces.ts";
 import { restartIfMemoryIsSmall } from "../launch/small-container.ts";
 
@@ -10,17 +10,14 @@ mapUncaughtErrors();
 const args = process.argv.slice(process.argv[2] === "minio" ? 3 : 2);
 const commandAt = args.findIndex((arg) => !/^(-q|--quiet|--json|--anonymous|--(no-)?compat)$/.test(arg));
 
-// Imported only now: an old Node.js can't load the modules.
 if (args[commandAt] === "server") {
   restartIfMemoryIsSmall();
-  keepYoungGenerationSmall(); // until the node serves: loading modules or a takeover would leave it large
-  const { server } = await import("./server.ts");
+  const { server } = await loadProgram<typeof import("./server.ts")>("cli/server");
   await server(args.toSpliced(commandAt, 1));
 } else if (args[commandAt] === "mc") {
-  const { main } = await import("./mc/main.ts");
+  const { main } = await loadProgram<typeof import("./mc/main.ts")>("cli/mc/main");
   await main(args.toSpliced(commandAt, 1));
 } else {
-  keepYoungGenerationSmall();
-  const { run } = await import("./run.ts");
+  const { run } = await loadProgram<typeof import("./run.ts")>("cli/run");
   await run(process.argv);
 }

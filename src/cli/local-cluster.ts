@@ -1,17 +1,19 @@
 import type { ChildProcess } from "node:child_process";
 import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { fileURLToPath } from "node:url";
 import type { Environment } from "../config/config.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { silentLogger } from "../core/log.ts";
+import { programFile } from "../core/program-files.ts";
 import { localHost } from "../launch/planner.ts";
 import { type Child, type PlannedNode, Supervisor } from "../launch/supervisor.ts";
 import { SUPERVISED } from "../node/supervised.ts";
 
 /** After this time, `cask start` says which node it waits for. */
 const SLOW_START_MS = 30_000;
-const MAIN = path.resolve(import.meta.dirname, "..", "main.js");
+const MAIN = fileURLToPath(programFile("main.js").href);
 
 export interface LocalNode extends PlannedNode {
   readonly url: string;

@@ -1,10 +1,12 @@
 import { environment } from "../config/config.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { exitWhenOutputFails } from "./output.ts";
 import { program, USUAL_NODE } from "./program.ts";
 
 export async function run(argv: readonly string[]): Promise<void> {
+  keepYoungGenerationSmall();
   exitWhenOutputFails();
   const cask = program();
   try {

@@ -2,6 +2,7 @@ import { environment } from "../config/config.ts";
 import { readCommandLine, USAGE } from "../config/minio/command-line.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
+import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { runDrive, runServer } from "../launch/run-server.ts";
 import { EXIT } from "../node/exit-codes.ts";
 import { SUPERVISED } from "../node/supervised.ts";
@@ -20,6 +21,7 @@ export async function server(args: readonly string[]): Promise<void> {
     if (args[0] === SUPERVISED) return await runDrive(args.slice(1), environment());
     const { values: flags } = readCommandLine(args);
     if (flags["dry-run"]) {
+      keepYoungGenerationSmall();
       const { dryRun } = await import("../takeover/dry-run.ts");
       return await dryRun(args, environment(), (line) => process.stdout.write(`${line}\n`));
     }

@@ -1,15 +1,11 @@
-import { createRequire } from "node:module";
 import type * as client from "@prometheus-io/client";
+import { late } from "./late.ts";
 
-/** The package's main file loads 80 more files, which takes a tenth of a node's start. */
-function classOf<Name extends keyof typeof client>(name: Name): (typeof client)[Name] {
-  return createRequire(import.meta.url)(`@prometheus-io/client/lib/${name.toLowerCase()}.js`);
-}
-
-const Counter = classOf("Counter");
-const Gauge = classOf("Gauge");
-const Histogram = classOf("Histogram");
-const Registry = classOf("Registry");
+// The package's main file loads 80 more modules. These four have no type declarations, so they can't be imported.
+const Counter = late<typeof client.Counter>("@prometheus-io/client/lib/counter.js")();
+const Gauge = late<typeof client.Gauge>("@prometheus-io/client/lib/gauge.js")();
+const Histogram = late<typeof client.Histogram>("@prometheus-io/client/lib/histogram.js")();
+const Registry = late<typeof client.Registry>("@prometheus-io/client/lib/registry.js")();
 
 const SECONDS_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 

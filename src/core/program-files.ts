@@ -1,16 +1,38 @@
 /**
- * Finds cask's own files, whether it runs from `src/` or from `dist/`. Server code must not use `import.meta` for that: in the
- * bundle of `cask server`, all modules have the bundle's URL. This one works there too, because the bundle lies at the same depth.
+ * Finds cask's own files, whether it runs from `src/` or from `dist/`. Other code must not use `import.meta` for that: in a
+ * bundle, all modules have the bundle's URL. This one works there too, because the bundles lie at the same depth.
  */
 const ROOT = new URL("../", import.meta.url);
-const EXTENSION = import.meta.url.endsWith(".ts") ? ".ts" : ".js";
+
+export const RUNS_FROM_SOURCE = import.meta.url.endsWith(".ts");
+
+/** What `main.ts` and the CLI load. The build makes a bundle of each and loads it once, so loading must start nothing. */
+export const MAIN_PROGRAMS = ["node/plain-node", "cli/server", "cli/run", "cli/mc/main"] as const;
+
+/** What threads and child processes run. The build makes a bundle of each. */
+export const BACKGROUND_PROGRAMS = [
+  "backup/continuous/main",
+  "core/hashing/thread-entry",
+  "core/threads/read-thread-entry",
+  "metadata/store/writer/thread-entry",
+  "placement/table-thread-entry",
+  "protocol/argon-thread-entry",
+  "sql-index/thread-entry",
+] as const;
+
+export type MainProgram = (typeof MAIN_PROGRAMS)[number];
+type Program = MainProgram | (typeof BACKGROUND_PROGRAMS)[number];
 
 /** `path` is relative to `src/`. */
 export function programFile(path: string): URL {
   return new URL(path, ROOT);
 }
 
-/** Like `programFile`, for a module. `path` has no extension. */
-export function programModule(path: string): URL {
-  return programFile(path + EXTENSION);
+/** Returns the bundle of a program, or its first module if cask runs from its source. */
+export function programModule(program: Program): URL {
+  return programFile(RUNS_FROM_SOURCE ? `${program}.ts` : `bundles/${bundleName(program)}.cjs`);
+}
+
+export function bundleName(program: Program): string {
+  return program.replaceAll("/", "-");
 }

@@ -2,6 +2,7 @@ import { type Config, loadConfig } from "../config/config.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
+import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import type { Services } from "../core/services.ts";
 import { withOfflineNode } from "../node/offline-node.ts";
 import type { Takeover } from "../takeover/takeover.ts";
@@ -26,6 +27,7 @@ export class MinioVolumes {
   async begin(drives: readonly Drive[], config: Config): Promise<boolean> {
     const isAlone = drives.length === 1 && config.CASK_NEIGHBORS.length === 0;
     for (const { folder, stateFolder } of drives.filter(({ takeover }) => takeover)) {
+      keepYoungGenerationSmall(); // until the node serves, because a takeover would leave it large
       const { Takeover } = await import("../takeover/takeover.ts");
       this.takeover = new Takeover({ ...this.services, folder, stateFolder, config, isAlone });
       this.report(this.takeover, config);

@@ -6,6 +6,7 @@ import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import { affordableServingCount, type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
+import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { MachineAddress } from "../node/machine-address.ts";
@@ -84,6 +85,7 @@ export function runDrive(args: readonly string[], env: Environment): Promise<voi
 }
 
 async function supervise(machine: OpenMachine, services: Services): Promise<void> {
+  keepYoungGenerationSmall();
   const {
     CASK_HOST: host,
     CASK_PORT: port,

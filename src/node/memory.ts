@@ -15,21 +15,32 @@ const TOLERANCE_BYTES = 2 ** 20;
 /** The warning is repeated when the need has grown by this factor. */
 const WARN_AGAIN_FACTOR = 1.1;
 
-/** Fits Node.js to the budget, in a process that runs nothing but a node. */
+/**
+ * Fits Node.js to the budget, in a process that runs nothing but a node. Once a flag of V8 has changed, Node.js compiles its
+ * own modules from source, which doubles the start of a thread. So with ample memory, the flags wait for `fitHeap`.
+ */
 export function fitProcess(config: Config): void {
   setBudget(budgetOf(config));
-  const { hasReadThread, heapGrowthPercent, threadSemiSpaceMib, isAmple } = memorySizes();
+  const { hasReadThread, threadSemiSpaceMib, isAmple } = memorySizes();
   if (hasReadThread) readInThread();
-  // V8 counts buffers as growth, and by default would collect after about each 8 MiB of them.
-  if (!hasFlag("--heap-growing-percent")) setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
-  setFlagsFromString(`--max-semi-space-size=${threadSemiSpaceMib}`); // applies only to the threads that start from now on
-  if (!isAmple) runFrugally();
+  // This flag overrides the limit that `Thread` sets. Its new value applies only to the threads that start from now on.
+  if (hasFlag("--max-semi-space-size")) setFlagsFromString(`--max-semi-space-size=${threadSemiSpaceMib}`);
+  if (isAmple) return;
+  setHeapGrowth();
+  runFrugally();
 }
 
 /** Must be called once the node serves. */
-export function fitYoungGeneration(): void {
+export function fitHeap(): void {
+  setHeapGrowth();
   if (hasFlag("--max-semi-space-size")) letYoungGenerationGrow();
   else letYoungGenerationGrowTo(memorySizes().semiSpaceBytes);
+}
+
+/** V8 counts buffers as growth, and by default would collect after about each 8 MiB of them. */
+function setHeapGrowth(): void {
+  if (hasFlag("--heap-growing-percent")) return;
+  setFlagsFromString(`--heap-growing-percent=${memorySizes().heapGrowthPercent}`);
 }
 
 function hasFlag(name: string): boolean {

@@ -45,6 +45,12 @@ import type { Condition, Supervisable } from "./supervised.ts";
 const loadMainApi = () => import("../api/request-handler.ts");
 const loadCockatielApi = () => import("../api/objects/cockatiel.ts");
 
+/** Loads all that a lone node leaves until its first use. */
+export async function loadClusterModules(): Promise<void> {
+  await Promise.all([loadMainApi(), loadCockatielApi()]);
+  loadLateModules();
+}
+
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
 
@@ -96,10 +102,7 @@ export async function withParts<T>(
   setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
-  if (config.CASK_GOSSIP_PORT !== "off") {
-    await Promise.all([loadMainApi(), loadCockatielApi()]);
-    loadLateModules();
-  }
+  if (config.CASK_GOSSIP_PORT !== "off") await loadClusterModules();
   const opened = await openBackend(config, {
     uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
     clock,

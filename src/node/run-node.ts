@@ -6,7 +6,7 @@ import { createLogger, LogRing } from "../core/log.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { EXIT } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
-import { fitProcess, fitYoungGeneration } from "./memory.ts";
+import { fitHeap, fitProcess } from "./memory.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
 
@@ -75,7 +75,7 @@ async function main({
   const again = hasSettingFiles(env) ? () => loadConfig(env).config : undefined;
   process.on("SIGHUP", () => void node.renew(again));
   const { port, s3ApiPort } = await node.start(onListening);
-  fitYoungGeneration();
+  fitHeap();
   onStart?.({ port, s3ApiPort });
   if (isSupervised)
     serveSupervisor(

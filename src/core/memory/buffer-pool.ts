@@ -18,6 +18,9 @@ declare const WebAssembly: {
 const WEB_ASSEMBLY_PAGE_BYTES = 64 * 1024;
 const ERASED = 0xdb;
 
+/** Tests define this global before a real process loads cask, because they can't import the class from a bundle. */
+const IS_CHECKED = Symbol.for("cask.checksBuffers") in globalThis;
+
 /** Direct I/O writes whole blocks. This is a multiple of every disk's block size. */
 const DISK_BLOCK_BYTES = 4096;
 
@@ -74,9 +77,9 @@ function endUse(loan: Loan): void {
 /** Reusable buffers in shared memory. Their number is limited, because the garbage collector does not count it. */
 export class BufferPool {
   /** Set by tests: code that reads a buffer after its release then gets wrong bytes at once. */
-  static erasesReleased = false;
+  static erasesReleased = IS_CHECKED;
   /** Set by tests, because JavaScript has no read-only memory: the last release throws if a reader wrote to the buffer. */
-  static detectsWrites = false;
+  static detectsWrites = IS_CHECKED;
   readonly bufferBytes: number;
   readonly free: SharedArrayBuffer[] = [];
   isAligned: boolean;

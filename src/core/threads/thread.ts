@@ -1,4 +1,8 @@
 import { parentPort, Worker } from "node:worker_threads";
+import { memorySizes } from "../memory/budget.ts";
+
+/** V8 divides the limit of a young generation among two semi-spaces and a space for large objects. */
+const YOUNG_SPACES_COUNT = 3;
 
 /** Answers the questions of a `Thread`, from within it. If `answer` throws or rejects, the thread ends with that error. */
 export function answerEach<Question, Answer>(answer: (question: Question) => Answer | Promise<Answer>): void {
@@ -55,7 +59,8 @@ export class Thread<Question, Answer> {
   private start(): void {
     if (this.worker || this.ended) return;
     try {
-      this.worker = new Worker(this.program, { workerData: this.data });
+      const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_SPACES_COUNT * memorySizes().threadSemiSpaceMib };
+      this.worker = new Worker(this.program, { workerData: this.data, resourceLimits });
       this.listen(this.worker);
     } catch (invalidProgram) {
       this.end(invalidProgram as Error);

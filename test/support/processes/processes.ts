@@ -5,7 +5,6 @@ import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { pathToFileURL } from "node:url";
 import { StoredReplicas } from "../storage/stored-replicas.ts";
 import { freePorts } from "./free-ports.ts";
 
@@ -16,11 +15,7 @@ import { freePorts } from "./free-ports.ts";
 
 const MAIN = resolve("dist/main.js");
 /** A test then fails if code reads a buffer after its release, or writes into one that it was handed. */
-const ERASE_RELEASED = `data:text/javascript,${encodeURIComponent(
-  `import { BufferPool } from "${pathToFileURL(resolve("dist/core/memory/buffer-pool.js"))}";
-  BufferPool.erasesReleased = true;
-  BufferPool.detectsWrites = true;`,
-)}`;
+const CHECK_BUFFERS = 'globalThis[Symbol.for("cask.checksBuffers")] = true;';
 const POLL_MIN_MS = 25;
 const POLL_MAX_MS = 250;
 export const SECRET = "a secret for tests";
@@ -44,6 +39,8 @@ export class NodeProcess {
   main = MAIN;
   /** The Node.js that `start` runs. */
   program = process.execPath;
+  /** JavaScript that the process runs before cask. */
+  preload = "";
   /** The secret that `json` and `status` send to a node with access keys. */
   token: string | undefined;
   private readonly prefix: readonly string[];
@@ -63,7 +60,8 @@ export class NodeProcess {
   start(more: NodeSettings = {}): void {
     if (!existsSync(this.main)) throw new Error(`${this.main} is missing: npm run build`);
     const env = { ...INHERITED, ...this.settings, ...more };
-    const [command, ...args] = [...this.prefix, this.program, "--import", ERASE_RELEASED, this.main];
+    const preload = `data:text/javascript,${encodeURIComponent(CHECK_BUFFERS + this.preload)}`;
+    const [command, ...args] = [...this.prefix, this.program, "--import", preload, this.main];
     const child = spawn(command as string, args, { env, stdio: ["ignore", "pipe", "pipe"], cwd: tmpdir() });
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {

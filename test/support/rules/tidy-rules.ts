@@ -32,8 +32,8 @@ const BANS: readonly Ban[] = [
   },
   {
     pattern: /(?<!createRequire\()\bimport\.meta\b/,
-    reason: "in the server's bundle, only programFile finds a file",
-    allowed: ["src/core/program-files.ts", "src/cli/local-cluster.ts"],
+    reason: "in a bundle, only programFile finds a file",
+    allowed: ["src/core/program-files.ts"],
   },
   { pattern: /\bexport default\b/, reason: "use named exports", allowed: [] },
   { pattern: /\bexport \* from\b/, reason: "barrel files are not allowed", allowed: [] },
