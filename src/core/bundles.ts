@@ -21,11 +21,7 @@ export async function loadProgram<Exports>(program: MainProgram): Promise<Export
   if (RUNS_FROM_SOURCE) return import(url.href);
   const path = fileURLToPath(url.href);
   const source = readSource(path);
-  const bytecode = readBytecode(path, source);
-  const script = compile(path, source, bytecode);
-  free(source);
-  if (bytecode) free(bytecode);
-  return evaluate(path, script);
+  return evaluate(path, compile(path, source, readBytecode(path, source)));
 }
 
 /**
@@ -45,16 +41,8 @@ export async function writeCompileCache(program: MainProgram): Promise<void> {
 
 /** Returns the bundle as a function, as Node.js makes one of a CommonJS module. */
 function readSource(path: string): Buffer {
-  const body = readFileSync(path);
   const head = Buffer.from("(function (module, exports, require, __filename, __dirname) {");
-  const source = Buffer.concat([head, body, Buffer.from("\n})")]);
-  free(body);
-  return source;
-}
-
-/** An idle node would keep these megabytes until its first full garbage collection. Small buffers share their memory. */
-function free(bytes: Buffer): void {
-  if (bytes.length > Buffer.poolSize) (bytes.buffer as ArrayBuffer).transfer(0);
+  return Buffer.concat([head, readFileSync(path), Buffer.from("\n})")]);
 }
 
 function readBytecode(path: string, source: Buffer): Buffer | undefined {
