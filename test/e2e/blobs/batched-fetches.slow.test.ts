@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import { fetchFile, type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
+import { type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
+import { fetchWithoutStall } from "../../support/processes/stalls.ts";
 import { DAMAGES_OF_RECORDS, findRecord } from "../../support/storage/segment-records.ts";
 
 /**
@@ -21,15 +22,15 @@ async function storeMany(count: number): Promise<Map<Key, Buffer>> {
   return blobs;
 }
 
-async function fetchAll(node: NodeProcess, keys: readonly Key[], clients = CLIENTS) {
+async function fetchAll(node: NodeProcess, keys: readonly Key[], running = cluster.nodes) {
   const answers = new Map<Key, { status: number; bytes: Buffer }>();
   const left = [...keys];
   const client = async () => {
     for (let key = left.pop(); key !== undefined; key = left.pop()) {
-      answers.set(key, await fetchFile(node, key));
+      answers.set(key, await fetchWithoutStall(node, key, running));
     }
   };
-  await Promise.all(Array.from({ length: clients }, client));
+  await Promise.all(Array.from({ length: CLIENTS }, client));
   return answers;
 }
 
@@ -66,6 +67,6 @@ test("returns all blobs to many clients while one of two owners is suspended", a
   const blobs = await storeMany(200);
   await fetchAll(cluster.node(0), [...blobs.keys()]);
   cluster.node(3).signal("SIGSTOP");
-  const answers = await fetchAll(cluster.node(0), [...blobs.keys()]);
+  const answers = await fetchAll(cluster.node(0), [...blobs.keys()], cluster.nodes.slice(0, 3));
   for (const [key, bytes] of blobs) expect(answers.get(key)?.bytes.equals(bytes)).toBe(true);
 }, 60_000);

@@ -4,7 +4,8 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { Namespaces, whyNoNamespaces } from "../../support/processes/namespaces.ts";
-import { NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
+import { eventually, NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
+import { withoutStall } from "../../support/processes/stalls.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const SETTINGS = { CASK_REPLICATION: "all", CASK_WRITE_QUORUM: "1" } as const;
@@ -46,6 +47,17 @@ async function queues(member: Member) {
   return members.filter((other) => other !== member).map(({ node }) => queues[node.url]?.length);
 }
 
+/** Uploads through node0, and reads its queues at once. A repeated upload gets a prefix, so that it is a new object too. */
+function putWithoutStall(path: string, body: string) {
+  const untilQueuesAreEmpty = () => eventually(async () => expect(await queues(at(0))).toEqual([0, 0]));
+  return withoutStall(untilQueuesAreEmpty, async (attempt) => {
+    const prefix = attempt === 1 ? "" : `/attempt${attempt}`;
+    const stored = await put(at(0), prefix + path, body);
+    expect(stored.status).toBe(201);
+    return { ...stored, queued: await queues(at(0)) };
+  });
+}
+
 async function heldBlobs({ node }: Member): Promise<number> {
   return (await node.copies.sizes()).size;
 }
@@ -65,10 +77,9 @@ describe("three nodes", () => {
   afterAll(() => cluster.stop());
 
   test("every node has each uploaded file on its disk, and loses each deleted one", async () => {
-    const { status, path, copies } = await put(at(0), "/foo/bar.txt", "everywhere");
-    expect(status).toBe(201);
+    const { path, copies, queued } = await putWithoutStall("/foo/bar.txt", "everywhere");
     expect(copies).toBe("3/3");
-    expect(await queues(at(0))).toEqual([0, 0]);
+    expect(queued).toEqual([0, 0]);
     for (const member of members) {
       expect(await read(member, path)).toBe("everywhere");
       expect(await heldBlobs(member)).toBe(1);
@@ -80,10 +91,10 @@ describe("three nodes", () => {
   test("files with odd names reach all nodes, and hold nothing up", async () => {
     const sha1 = createHash("sha1").update("odd").digest("hex");
     for (const odd of ["a b", "%2e%2e", "http:%2f%2fhost%2f", "%F0%9F%A6%9C", "%22%27%5C%3Cb%3E", "x".repeat(900)]) {
-      const { path } = await put(at(0), `/${odd}_${sha1}.txt`, "odd");
+      const { path, queued } = await putWithoutStall(`/${odd}_${sha1}.txt`, "odd");
+      expect(queued).toEqual([0, 0]);
       for (const member of members) expect(await read(member, path)).toBe("odd");
     }
-    expect(await queues(at(0))).toEqual([0, 0]);
   });
 
   test("an upload that a crash interrupts leaves no file", async () => {

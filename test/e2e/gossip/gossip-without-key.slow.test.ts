@@ -7,7 +7,8 @@ import { ProcessCluster, SECRET, type Status, until } from "../../support/proces
 
 let cluster: ProcessCluster;
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(2, { CASK_REPLICATION: "2" });
+  // This profile gives a probe five seconds, so only a forged message, and no brief stall, can make a node suspect.
+  cluster = await ProcessCluster.start(2, { CASK_REPLICATION: "2", CASK_GOSSIP_PROFILE: "wan" });
 });
 afterAll(() => cluster.stop());
 

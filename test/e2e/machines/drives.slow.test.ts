@@ -27,6 +27,16 @@ const request = (machine: Machine, path: string, init: RequestInit = {}) =>
   });
 const upload = async (machine: Machine) => (await request(machine, "/files/docs/a", { method: "PUT", body: "a" })).ok;
 
+/** While that node stalls, another one answers at its address. */
+async function nodeOfFirstDrive(machine: Machine) {
+  let { node } = await machine.status();
+  await soon("the node of the first drive answers", async () => {
+    node = (await machine.status()).node;
+    return new URL(node.base_url).port === new URL(machine.url()).port;
+  });
+  return node;
+}
+
 async function recovered(machine: Machine, nodeCount: number): Promise<void> {
   await soon(`${nodeCount} nodes have recovered`, async () => {
     const { members, recovering } = await machine.status();
@@ -50,7 +60,7 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
       expect((await metrics()).match(/^cask_writeable.* 1$/gm)).toHaveLength(3);
     });
     const pid = Number(/"pid":(\d+)[^\n]*serves http:\S+:29001/.exec(machine.log())?.[1]);
-    const { node: first } = await machine.status();
+    const first = await nodeOfFirstDrive(machine);
 
     process.kill(pid, "SIGSTOP");
     await servesWithoutFirst();
