@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { type LoadedConfig, loadConfig } from "../../src/config/config.ts";
@@ -9,6 +9,7 @@ import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { SETTING_ROWS } from "../support/rules/setting-rows.ts";
 import { PROJECT_ROOT } from "../support/rules/source-files.ts";
+import { selfSignedFiles } from "../support/self-signed.ts";
 
 type Environment = Record<string, string>;
 const SECRET = "a-good-secret";
@@ -288,21 +289,12 @@ describe("unencrypted gossip for Go nodes", () => {
   });
 });
 
-const hasOpenssl = spawnSync("openssl", ["version"]).status === 0; // creates the certificates
-
-(hasOpenssl ? describe : describe.skip)("TLS", () => {
+describe("TLS", () => {
   const files = async () => {
     const folder = await folders.make();
-    const make = (name: string) => {
-      const cert = path.join(folder, `${name}.pem`);
-      const key = path.join(folder, `${name}.key`);
-      const args = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=localhost"];
-      execFileSync("openssl", [...args, "-out", cert, "-keyout", key], { stdio: "ignore" });
-      return { cert, key };
-    };
     const garbage = path.join(folder, "garbage.pem");
     writeFileSync(garbage, "this is no certificate\n");
-    return { one: make("one"), other: make("other"), garbage };
+    return { one: selfSignedFiles("one"), other: selfSignedFiles("other"), garbage };
   };
   let made: Awaited<ReturnType<typeof files>>;
   beforeAll(async () => {

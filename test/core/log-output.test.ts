@@ -23,6 +23,7 @@ test("drops lines while the log cannot be written, and reports their number afte
 });
 
 const onLinux = process.platform === "linux" ? test : test.skip;
+if (process.platform !== "linux") console.log("log-output: the full disk is skipped, /dev/full needs Linux");
 
 onLinux("drops a line without an error if the disk is full", () => {
   const fd = openSync("/dev/full", "w");

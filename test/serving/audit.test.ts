@@ -113,6 +113,7 @@ describe("the file", () => {
     await file.stop();
   });
 
+  if (!existsSync("/dev/full")) console.log("audit: the full disk is skipped, there is no /dev/full");
   (existsSync("/dev/full") ? test : test.skip)("drops and counts lines on a full disk, and says so later", async () => {
     const full = join(folder, "full");
     const file = fileAt("full");

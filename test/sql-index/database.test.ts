@@ -1,13 +1,12 @@
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { TLSSocket } from "node:tls";
 import pg from "pg";
 import { openDatabase } from "../../src/sql-index/database.ts";
 import { IndexTables } from "../../src/sql-index/tables.ts";
-import { Authority } from "../support/processes/certificates.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+import { selfSigned } from "../support/self-signed.ts";
 
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
@@ -17,12 +16,11 @@ const ACCEPTS_TLS = "S";
 const WELCOME = Buffer.from([..."R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I"].map((char) => char.charCodeAt(0)));
 
 test("sslmode=require encrypts without verifying the certificate, as in libpq, and verify-full verifies it", async () => {
-  const { cert, key } = new Authority(await folders.make(), "unknown").issue("database");
   const sockets: TLSSocket[] = [];
   const server = createServer((plain) => {
     plain.once("data", () => {
       plain.write(ACCEPTS_TLS);
-      const socket = new TLSSocket(plain, { isServer: true, cert: readFileSync(cert), key: readFileSync(key) });
+      const socket = new TLSSocket(plain, { isServer: true, ...selfSigned() });
       socket.on("error", () => undefined); // the client refuses the certificate
       socket.once("data", () => socket.write(WELCOME));
       sockets.push(socket);

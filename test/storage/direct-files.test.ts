@@ -1,6 +1,5 @@
 import { closeSync, constants, mkdtempSync, openSync, rmSync } from "node:fs";
 import { open, readdir, readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
 import { DirectFiles } from "../../src/storage/fs/direct-io.ts";
@@ -52,7 +51,8 @@ if (withDirect === test.skip)
   console.log("direct-files: partly skipped, the filesystem for temporary files does not support O_DIRECT");
 
 function hasDirectFiles(): boolean {
-  const root = mkdtempSync(join(tmpdir(), "cask-test-"));
+  if (constants.O_DIRECT === undefined) return false;
+  const root = mkdtempSync(join(folders.parent, "cask-test-"));
   try {
     closeSync(openSync(join(root, "probe"), constants.O_WRONLY | constants.O_CREAT | constants.O_DIRECT));
     return true;
@@ -91,7 +91,7 @@ describe("a file that is written with O_DIRECT", () => {
     releaseBuffer(bytes);
   });
 
-  test("is not created if the name exists", async () => {
+  withDirect("is not created if the name exists", async () => {
     const bytes = piece(bytesOf(5_000));
     await (await open(path, "w")).close();
     await expect(direct.create(path, bytes)).rejects.toMatchObject({ code: "EEXIST" });
@@ -100,7 +100,7 @@ describe("a file that is written with O_DIRECT", () => {
 });
 
 describe("on a filesystem without O_DIRECT", () => {
-  test.each(["open", "write"])("a failed %s leaves no file, and O_DIRECT is not tried again", async (name) => {
+  withDirect.each(["open", "write"])("a failed %s leaves no file, and O_DIRECT is not tried again", async (name) => {
     const bytes = piece(bytesOf(5_000));
     watched.fail = (call) => (call.name === name ? systemError("EINVAL") : undefined);
     expect(await direct.create(path, bytes)).toBeNull();
@@ -111,7 +111,7 @@ describe("on a filesystem without O_DIRECT", () => {
     releaseBuffer(bytes);
   });
 
-  test("a file that was created anyway must be deleted, otherwise its name stays blocked", async () => {
+  withDirect("a file that was created anyway must be deleted, otherwise its name stays blocked", async () => {
     const bytes = piece(bytesOf(5_000));
     watched.fail = ({ name }) =>
       name === "open" ? systemError("EINVAL") : name === "unlink" ? systemError("EIO") : undefined;
@@ -120,7 +120,7 @@ describe("on a filesystem without O_DIRECT", () => {
   });
 });
 
-test.each([
+withDirect.each([
   ["write", "ENOSPC"],
   ["write", "EIO"],
   ["truncate", "EIO"],

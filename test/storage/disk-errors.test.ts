@@ -64,7 +64,7 @@ describe("present, absent, unknown:", () => {
     await expectDontKnow(KEY);
     await expect(storeBlob(disk.backend, BYTES)).rejects.toMatchObject(DONT_KNOW);
     await rename(path, `${disk.layout.root}/away`);
-    await symlink("/etc/hostname", path);
+    await symlink("/etc/hosts", path);
     await expectDontKnow(KEY);
     await unlink(path);
     execFileSync("mkfifo", [path]);
@@ -97,8 +97,7 @@ describe("reading", () => {
 
   test("releases descriptors on close", async () => {
     const { key } = await storeBlob(disk.backend, BYTES);
-    const descriptors = async () => (await readdir("/proc/self/fd")).length;
-    if (process.platform !== "linux") return;
+    const descriptors = async () => (await readdir("/dev/fd")).length;
     const before = await descriptors();
     for (let i = 0; i < 10; i++) await fetchBlob(disk.backend, key);
     for (let i = 0; i < 10; i++) await (await disk.backend.get(key))?.close();

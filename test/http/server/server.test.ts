@@ -1,4 +1,3 @@
-import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
@@ -12,14 +11,9 @@ import type { ServerOptions } from "../../../src/http/server/server.ts";
 import { HttpServer } from "../../../src/http/server/server.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending } from "../../support/fakes/stub.ts";
-import { Authority } from "../../support/processes/certificates.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { selfSigned } from "../../support/self-signed.ts";
 
-const folders = new TemporaryFolders();
-afterAll(() => folders.removeAll());
-
-const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
 const AT = { host: "127.0.0.1", rejectUnauthorized: false };
 
 /** Connects without sending a request, over TCP, or over TLS after the handshake. */
@@ -52,16 +46,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 describe.each(["http", "https"] as const)("a server that shuts down (%s)", (protocol) => {
-  if (protocol === "https" && !hasOpenssl) {
-    test.skip("openssl is not installed", () => undefined);
-    return;
-  }
-  let pair: { cert: string; key: string } | undefined;
-  beforeAll(async () => {
-    if (protocol === "http") return;
-    const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
-    pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-  });
+  const pair = protocol === "https" ? selfSigned() : undefined;
 
   async function serving(handler: RequestListener) {
     const clock = new StopClock();
@@ -108,14 +93,9 @@ test("a client that closes its side after the request still receives the respons
   await server.stop();
 });
 
-(hasOpenssl ? test : test.skip)("new connections get a renewed certificate", async () => {
-  const authority = new Authority(await folders.make(), "authority");
-  const pairOf = (name: string) => {
-    const { cert, key } = authority.issue(name);
-    return { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-  };
+test("new connections get a renewed certificate", async () => {
   const options = { handler: () => undefined, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
-  const server = new HttpServer({ ...options, tls: pairOf("old") });
+  const server = new HttpServer({ ...options, tls: selfSigned("one") });
   const port = await server.start();
   const nameAt = async () => {
     const socket = await SILENT.https(port);
@@ -123,9 +103,9 @@ test("a client that closes its side after the request still receives the respons
     socket.destroy();
     return subject.CN;
   };
-  expect(await nameAt()).toBe("old");
-  server.renew(pairOf("new"));
-  expect(await nameAt()).toBe("new");
+  expect(await nameAt()).toBe("one");
+  server.renew(selfSigned("other"));
+  expect(await nameAt()).toBe("other");
   await server.stop();
 });
 
@@ -243,6 +223,7 @@ describe("a server with a manual clock", () => {
   });
 });
 
+if (process.platform !== "linux") console.log("server: several accept queues are skipped, they need Linux");
 (process.platform === "linux" ? test : test.skip)(
   "16 queues share the limit for connections, and a long request has no time limit",
   async () => {
@@ -266,8 +247,7 @@ describe("a server with a manual clock", () => {
   },
 );
 
-(hasOpenssl ? test : test.skip)("over TLS, an upload may arrive before the last response has drained", async () => {
-  const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
+test("over TLS, an upload may arrive before the last response has drained", async () => {
   const handler: RequestListener = async (req, res) => {
     if (req.method === "PUT") return void res.end(`got ${Buffer.concat(await req.toArray()).length}`);
     res.end(Buffer.alloc(2 ** 24));
@@ -278,7 +258,7 @@ describe("a server with a manual clock", () => {
   const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
   const server = new HttpServer({
     ...options,
-    tls: { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") },
+    tls: selfSigned(),
   });
   const socket = await SILENT.https(await server.start());
   socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
@@ -287,8 +267,7 @@ describe("a server with a manual clock", () => {
   expect(received.subarray(-9).toString()).toBe("got 40000");
 });
 
-(hasOpenssl ? test : test.skip)("over TLS, a client that pipelines without reading is not read either", async () => {
-  const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
+test("over TLS, a client that pipelines without reading is not read either", async () => {
   const request = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
   const isPaused = Promise.withResolvers<boolean>();
   const handler: RequestListener = (req, res) => {
@@ -296,7 +275,7 @@ describe("a server with a manual clock", () => {
     req.socket.once("pause", () => setImmediate(() => isPaused.resolve(req.socket.isPaused())));
     socket.write(request.repeat(2));
   };
-  const tls = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
+  const tls = selfSigned();
   const server = new HttpServer({
     handler,
     tls,

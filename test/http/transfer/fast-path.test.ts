@@ -1,20 +1,16 @@
-import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import * as tls from "node:tls";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import { FastPathServer, type FastPathServerOptions, fetchOf } from "../../support/fakes/fast-path-server.ts";
-import { Authority } from "../../support/processes/certificates.ts";
 import { until } from "../../support/processes/processes.ts";
 import { RawClient } from "../../support/processes/raw-client.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { selfSigned } from "../../support/self-signed.ts";
 import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const ABSENT = keyOfBytes(Buffer.from("nobody has this"));
-const folders = new TemporaryFolders();
 let fastPath: FastPathServer;
 const started: FastPathServer[] = [];
 
@@ -30,7 +26,6 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const server of started.splice(0)) await server.stop();
 });
-afterAll(() => folders.removeAll());
 
 /** Reads that wait until the test completes them. */
 function slowReads(): { readonly answers: Array<(bytes: Buffer | null) => void> } {
@@ -397,11 +392,8 @@ describe("responses are sent in the order of the requests for", () => {
   });
 });
 
-const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
-(hasOpenssl ? test : test.skip)("the fast path also works over TLS", async () => {
-  const { cert, key } = new Authority(await folders.make(), "authority").issue("node");
-  const pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
-  fastPath = await serving({ tls: pair });
+test("the fast path also works over TLS", async () => {
+  fastPath = await serving({ tls: selfSigned() });
   const socket = tls.connect({ host: "127.0.0.1", port: fastPath.port, rejectUnauthorized: false });
   await once(socket, "secureConnect");
   const client = new RawClient(socket);

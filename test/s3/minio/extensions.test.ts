@@ -83,12 +83,15 @@ describe("a forced deletion", () => {
 });
 
 describe("a snowball upload", () => {
-  const LONG = `in/${"ü".repeat(60)}`;
+  // Unicode normalization, which tar applies on macOS, leaves this letter alone.
+  const LONG = `in/${"ß".repeat(60)}`;
   async function archive(...flags: string[]) {
     const cwd = await folders.make();
     await mkdir(`${cwd}/in`);
     await Promise.all([writeFile(`${cwd}/empty`, ""), writeFile(`${cwd}/${LONG}`, "content")]);
-    return execFileSync("tar", [...flags, "-cf", "-", "./empty", "in"], { cwd });
+    // On macOS, tar would add a "._" file for each file with extended attributes.
+    const env = { ...process.env, COPYFILE_DISABLE: "1" };
+    return execFileSync("tar", [...flags, "-cf", "-", "./empty", "in"], { cwd, env });
   }
   const upload = (bucket: string, body: Buffer, more = {}) =>
     sendSigned(

@@ -18,7 +18,7 @@ function parent(): string {
 /** Temporary folders that are deleted after the test file, even if a test fails. */
 export class TemporaryFolders {
   private readonly made: string[] = [];
-  private readonly parent: string;
+  readonly parent: string;
 
   /** For programs, pass `tmpdir()`: those in memory may not be allowed to run. */
   constructor(within = parent()) {
