@@ -1,4 +1,4 @@
-import { rm, writeFile } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../src/core/key-range.ts";
 import type { Backend, Generation, Stat } from "../../src/storage/backend.ts";
@@ -78,13 +78,6 @@ for (const when of ["before", "never"] as const) {
     return { backend, damage: (key, bytes) => inner.damage(key, bytes) };
   });
 }
-
-backendConformance("inventory over disk", async () => {
-  const { backend: inner, layout } = await openDisk(await folders.make());
-  const backend = new Inventory({ inner });
-  await backend.load();
-  return { backend, damage: (key, bytes) => writeFile(layout.blob(key), bytes) };
-});
 
 describe("the key index", () => {
   test("returns unknown until it is loaded, even if it has some keys", async () => {

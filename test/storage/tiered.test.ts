@@ -1,61 +1,25 @@
-import { readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
-import { type Clock, SystemClock } from "../../src/core/async/clock.ts";
-import { RateLimit } from "../../src/core/async/rate-limit.ts";
+import { writeFile } from "node:fs/promises";
+import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { SystemRandom } from "../../src/core/random.ts";
-import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
-import { type FileSystem, systemFiles } from "../../src/storage/fs/file-system.ts";
+import { systemFiles } from "../../src/storage/fs/file-system.ts";
 import { Layout } from "../../src/storage/fs/layout.ts";
-import { Inventory } from "../../src/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-import { damagedSegment, recordAt } from "../support/storage/segment-records.ts";
 import { bytesOf, fetchBlob, storeBlob } from "../support/storage/store-blob.ts";
+import { openWithSegments, tiersUnderTest } from "../support/storage/tiers-under-test.ts";
 import { WatchedFiles } from "../support/storage/watched-files.ts";
 
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll(), 60_000); // each data folder has hundreds of folders
 
-function open(root: string, files: FileSystem = systemFiles, clock: Clock = new SystemClock()): Promise<DiskBackend> {
-  return DiskBackend.open({
-    root,
-    files,
-    random: new SystemRandom(),
-    clock,
-    onNotice: () => undefined,
-    segmentBlobMaxBytes: 256 * 1024,
-    compactionRate: new RateLimit(Number.POSITIVE_INFINITY, clock),
-  });
-}
-
-for (const [name, isInInventory] of [
-  ["segments and files", false],
-  ["inventory over segments and files", true],
-] as const) {
-  backendConformance(name, async () => {
-    const root = await folders.make();
-    const tiers = await open(root);
-    const backend = isInInventory ? new Inventory({ inner: tiers, known: tiers.known }) : tiers;
-    if (backend instanceof Inventory) await backend.load();
-    return {
-      backend,
-      damageIsHidden: true,
-      damage: async (key, bytes) => {
-        const stat = await tiers.stat(key);
-        const at = stat && recordAt(stat);
-        if (!at) return writeFile(new Layout(root).blob(key), bytes);
-        const path = join(root, at.file);
-        await writeFile(path, damagedSegment(await readFile(path), at, bytes));
-      },
-    };
-  });
-}
+backendConformance("inventory over segments and files", async () =>
+  tiersUnderTest(await folders.make(), { isInInventory: true }),
+);
 
 test("stores blobs although the clock is beyond 2106, or before 1970", async () => {
   for (const wallMs of [Date.UTC(2107, 0), -1]) {
     const clock = Object.assign(new SystemClock(), { wallMs: () => wallMs });
-    const backend = await open(await folders.make(), systemFiles, clock);
+    const backend = await openWithSegments(await folders.make(), systemFiles, clock);
     expect(await storeBlob(backend, bytesOf(100, 1))).toMatchObject({ outcome: "stored" });
     await backend.close();
   }
@@ -65,17 +29,17 @@ test("keeps blobs that are stored concurrently over two restarts", async () => {
   const root = await folders.make();
   const blobs = Array.from({ length: 300 }, (_, i) => bytesOf(1_000 + i, i + 1));
   for (const half of [blobs.slice(0, 150), blobs.slice(150)]) {
-    const backend = await open(root);
+    const backend = await openWithSegments(root);
     await Promise.all(half.map((blob) => storeBlob(backend, blob)));
     await backend.close();
   }
-  const backend = await open(root);
+  const backend = await openWithSegments(root);
   for (const blob of blobs) expect((await fetchBlob(backend, keyOfBytes(blob)))?.equals(blob)).toBe(true);
   await backend.close();
 });
 
 test("reads a replica with a single read up to the requested size", async () => {
-  const backend = await open(await folders.make());
+  const backend = await openWithSegments(await folders.make());
   const { key } = await storeBlob(backend, bytesOf(1_000, 1));
   expect((await backend.tryReadSmall(key, 1_000))?.bytes.length).toBe(1_000);
   expect(backend.tryReadSmall(key, 999)).toBeNull();
@@ -88,7 +52,7 @@ test("does not search for a replica of a new large blob after all files were lis
   const one = bytesOf(300_000, 1);
   const two = bytesOf(300_000, 2);
   const looks = () => watched.calls.filter(({ name, path }) => name === "open" && /sha1\/..\/./.test(path)).length;
-  const backend = await open(root, watched.files);
+  const backend = await openWithSegments(root, watched.files);
   await storeBlob(backend, one);
   expect(looks()).toBeGreaterThan(0);
   for await (const _key of backend.known.list());

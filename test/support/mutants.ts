@@ -41,7 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "plaintext-secret",
     what: "each drive holds the cluster secret in the clear, although there is a master key",
     edits: [{ file: "src/encryption/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" }],
-    test: "test/launch/secrets.test.ts",
+    test: "test/launch/secrets.slow.test.ts",
   },
   {
     name: "backup-needs-drive",
@@ -49,7 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       { file: "src/launch/cluster-secret.ts", from: "isGenerated: !given && !derived", to: "isGenerated: false" },
     ],
-    test: "test/launch/secrets.test.ts",
+    test: "test/launch/secrets.slow.test.ts",
   },
   {
     name: "purge-leaves-plaintext",

@@ -44,7 +44,6 @@ describe("in a file", () => {
   const folders = new TemporaryFolders();
   const newPath = async () => join(await folders.make(), "files.sqlite");
   afterAll(() => folders.removeAll());
-  metadataStoreConformance(async () => openMetadataStore(await newPath()));
 
   it("keeps what was written, and begins a new series of changes", async () => {
     const path = await newPath();

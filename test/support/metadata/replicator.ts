@@ -4,7 +4,7 @@ import type { Steps } from "../../conformance/steps.ts";
 
 /**
  * Stands for the three verbs in tests of what is above them. The step `catchUp` answers with the silent nodes, and
- * `spread` and `decide` with the number of copies. `test/sim/protocol.test.ts` tests the real ones.
+ * `spread` and `decide` with the number of copies. `test/sim/protocol-scenarios.slow.test.ts` tests the real ones.
  */
 export function replicatorStub(steps: Steps) {
   const catchUp = () => steps.take("catchUp", [], []) as Promise<string[]>;

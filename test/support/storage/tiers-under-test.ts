@@ -1,0 +1,48 @@
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
+import { RateLimit } from "../../../src/core/async/rate-limit.ts";
+import { SystemRandom } from "../../../src/core/random.ts";
+import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
+import { type FileSystem, systemFiles } from "../../../src/storage/fs/file-system.ts";
+import { Layout } from "../../../src/storage/fs/layout.ts";
+import { Inventory } from "../../../src/storage/inventory.ts";
+import type { BackendUnderTest } from "../../conformance/backend.ts";
+import { damagedSegment, recordAt } from "./segment-records.ts";
+
+export function openWithSegments(
+  root: string,
+  files: FileSystem = systemFiles,
+  clock: Clock = new SystemClock(),
+): Promise<DiskBackend> {
+  return DiskBackend.open({
+    root,
+    files,
+    random: new SystemRandom(),
+    clock,
+    onNotice: () => undefined,
+    segmentBlobMaxBytes: 256 * 1024,
+    compactionRate: new RateLimit(Number.POSITIVE_INFINITY, clock),
+  });
+}
+
+/** Segments and files in `root`, for the conformance tests. */
+export async function tiersUnderTest(
+  root: string,
+  { isInInventory }: { isInInventory: boolean },
+): Promise<BackendUnderTest> {
+  const tiers = await openWithSegments(root);
+  const backend = isInInventory ? new Inventory({ inner: tiers, known: tiers.known }) : tiers;
+  if (backend instanceof Inventory) await backend.load();
+  return {
+    backend,
+    damageIsHidden: true,
+    damage: async (key, bytes) => {
+      const stat = await tiers.stat(key);
+      const at = stat && recordAt(stat);
+      if (!at) return writeFile(new Layout(root).blob(key), bytes);
+      const path = join(root, at.file);
+      await writeFile(path, damagedSegment(await readFile(path), at, bytes));
+    },
+  };
+}
