@@ -4,6 +4,8 @@
 tools=$(mktemp -d)
 export PATH="$tools/python/bin:$tools/conda/bin:$tools/go:$PATH"
 export ALLOWED_SKIPS=.ci/allowed-skips
+# "npm ci" builds, so the tests and the campaigns need not.
+export SKIP_BUILD=1
 
 summary=""
 trap 'rm -rf "$tools"; printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT

@@ -2,7 +2,7 @@
 # The steps of `npm test`, or with an argument those of `npm run test:slow` or `npm run test:watch`.
 # The first one that fails ends the run.
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
-set -eu
+set -euf
 
 slow='[.]slow[.]'
 
@@ -17,19 +17,20 @@ if [ "${1-}" = watch ]; then
 fi
 
 if [ "${1-}" = slow ]; then
-  npm run --silent types
+  nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
+  [ "${LONG_RUN-}" != 1 ] || nightly=''
   # The ways to install cask take minutes, and need no cores of their own.
-  node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
+  node $heap node_modules/jest/bin/jest.js $nightly --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]'
-  jest --runInBand -- "$paced"
+  jest --runInBand $nightly -- "$paced"
   # Many of these wait for timers of real nodes, so three files share two cores.
-  exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts \
+  exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts $nightly \
     --testPathIgnorePatterns="test/e2e/deploy/package|$paced" -- "test/e2e/.*$slow"
 fi
 
 # The build checks the types of the source. Tests with real processes start its output.
-npm run --silent build
+[ "${SKIP_BUILD-}" = 1 ] || npm run --silent build
 npm run --silent lint
 tsc -p tsconfig.browser.json
 

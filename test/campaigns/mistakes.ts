@@ -27,6 +27,7 @@ import type { ReachedLines } from "../support/reached-lines.ts";
  * Each mistake gets `--seconds` of the tests that reach its line. Then all tests run once, with all
  * remaining mistakes together; `--quick` leaves that out. `--reached FILE` keeps which tests reach a
  * line, so that the next run measures only new test files. An old file makes the campaign slower.
+ * `--slow` adds the slow tests that CI runs, except those that need the Git history.
  */
 
 const { values } = parseArgs({
@@ -36,6 +37,7 @@ const { values } = parseArgs({
     folder: { type: "string", default: "src" },
     seconds: { type: "string", default: "15" },
     quick: { type: "boolean", default: false },
+    slow: { type: "boolean", default: false },
     reached: { type: "string" },
   },
 });
@@ -46,6 +48,7 @@ const JEST = [path.join(ROOT, "node_modules/jest/bin/jest.js"), "--runInBand", "
 const TIMEOUT_MS = 25_000;
 /** For test files that were not measured. */
 const UNKNOWN_MS = 15_000;
+const UNKNOWN_SLOW_MS = 120_000;
 /** If a mistake loses the address or the keys of a test's S3 server, the SDK must not look for others. */
 const ENV = { ...process.env, AWS_EC2_METADATA_DISABLED: "true", AWS_ENDPOINT_URL: "http://127.0.0.1:1" };
 const write = (line: string) => process.stdout.write(`${line}\n`);
@@ -109,7 +112,12 @@ function copyOfProject(): string {
   return folder;
 }
 
-/** Returns the test files of `npm test`, with what each reaches. Processes and threads are not measured. */
+function isChosen(test: string): boolean {
+  if (!test.includes(".slow.")) return true;
+  return values.slow && !test.includes(".nightly.") && !test.startsWith("test/e2e/deploy/package.");
+}
+
+/** Returns the chosen test files, with what each reaches. Processes and threads are not measured. */
 function allTests(): ReachedLines[] {
   const file = path.resolve(values.reached ?? path.join(folder, "reached.jsonl"));
   const read = () => {
@@ -118,7 +126,7 @@ function allTests(): ReachedLines[] {
   };
   const names = readdirSync(path.join(folder, "test"), { recursive: true })
     .map((name) => `test/${name}`)
-    .filter((name) => name.endsWith(".test.ts") && !name.includes(".slow."));
+    .filter((name) => name.endsWith(".test.ts") && isChosen(name));
   const known = read();
   const others = names.filter((name) => !known.has(name) && !name.startsWith("test/e2e/"));
   if (others.length > 0) {
@@ -137,7 +145,8 @@ function allTests(): ReachedLines[] {
     if (status !== 0) throw new Error(`tests fail without a mistake:\n${stderr}`);
   }
   const measured = read();
-  return names.map((test) => measured.get(test) ?? { test, ms: UNKNOWN_MS, lines: {} });
+  const guessedMs = (test: string) => (test.includes(".slow.") ? UNKNOWN_SLOW_MS : UNKNOWN_MS);
+  return names.map((test) => measured.get(test) ?? { test, ms: guessedMs(test), lines: {} });
 }
 
 function original(file: string): string {

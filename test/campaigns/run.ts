@@ -37,9 +37,9 @@ const [name, ...options] = process.argv.slice(2);
 const chosen = programs.find((program) => program.name === name);
 if (chosen) {
   const run = (command: string, args: readonly string[]) => spawnSync(command, args, { stdio: "inherit" }).status ?? 1;
+  const buildStatus = process.env["SKIP_BUILD"] === "1" ? 0 : run("npm", ["run", "--silent", "build"]);
   process.exitCode =
-    run("npm", ["run", "--silent", "build"]) ||
-    run(process.execPath, [...(NODE_OPTIONS[chosen.name] ?? []), chosen.file, ...options]);
+    buildStatus || run(process.execPath, [...(NODE_OPTIONS[chosen.name] ?? []), chosen.file, ...options]);
 } else {
   const sorted = programs.toSorted((a, b) => a.name.localeCompare(b.name));
   const lines = sorted.map(({ usage, summary }) => `npm run ${usage}\n    ${summary}\n`);

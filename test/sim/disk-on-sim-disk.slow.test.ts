@@ -4,6 +4,7 @@ import type { FileSystem } from "../../src/storage/fs/file-system.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { firstOrAll } from "../support/long-run.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";
@@ -11,10 +12,10 @@ import { openSimRoot, SIM_LAYOUT, SIM_ROOT } from "../support/sim/sim-root.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 import { bytesOf, fetchBlob, storeBlob } from "../support/storage/store-blob.ts";
 
-for (const [name, budget] of [
+for (const [name, budget] of firstOrAll(1, [
   ["disk, simulated", undefined],
   ["disk, simulated, without memory for staged writes", new ByteBudget(0)],
-] as const) {
+] as const)) {
   backendConformance(name, async () => {
     const disk = new SimDisk();
     const { files, takeLock } = disk.start();

@@ -6,7 +6,7 @@ import { runSeed } from "../support/sim/run-seed.ts";
 Error.stackTraceLimit = 0;
 
 // `npm run sim -- --seed N` replays a seed. 1 is for objects, 4 for blobs. The nightly workflow runs many more.
-test.each(firstOrAll(3, [1, 4, 2, 3, 5, 6]))(
+test.each(firstOrAll(2, [1, 4, 2, 3, 5, 6]))(
   "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
   async (seed) => {
     expect((await runSeed({ seed })).breaches).toEqual([]);
@@ -14,7 +14,7 @@ test.each(firstOrAll(3, [1, 4, 2, 3, 5, 6]))(
   180_000,
 );
 
-test.each([1, 2, 3])(
+test.each(firstOrAll(1, [1, 2, 3]))(
   "the same holds with a replica on every node and a write quorum of %i",
   async (writeQuorum) => {
     const settings = { replication: ALL_NODES, maxReplication: ALL_NODES, writeQuorum };
@@ -24,7 +24,7 @@ test.each([1, 2, 3])(
 );
 
 // 7 is for blobs, 8 for named files.
-test.each([7, 8])(
+test.each(firstOrAll(1, [7, 8]))(
   "seed %i always replays the same history, and the next one has another",
   async (seed) => {
     const first = await runSeed({ seed, blobs: 40 });

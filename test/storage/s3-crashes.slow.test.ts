@@ -1,3 +1,4 @@
+import { IS_LONG_RUN } from "../support/long-run.ts";
 import { type CrashResult, crashAtRandomCalls } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { CrashedS3, type S3CrashOptions } from "../support/sim/s3-crashes.ts";
@@ -7,7 +8,7 @@ import { CrashedS3, type S3CrashOptions } from "../support/sim/s3-crashes.ts";
  * `S3_CRASH_SEEDS=500` runs longer.
  */
 const only = process.env["SIM_SEED"];
-const SEEDS_COUNT = Number(process.env["S3_CRASH_SEEDS"] ?? 25);
+const SEEDS_COUNT = Number(process.env["S3_CRASH_SEEDS"] ?? (IS_LONG_RUN ? 25 : 8));
 
 async function crash(seed: number, options: S3CrashOptions = {}): Promise<CrashResult> {
   const storage = await CrashedS3.start(options);

@@ -1,4 +1,5 @@
 import { execFile } from "node:child_process";
+import { firstOrAll } from "../../support/long-run.ts";
 import { whyNoMachines } from "../../support/machines/machine.ts";
 
 const reason = whyNoMachines();
@@ -13,8 +14,16 @@ function runCampaign(args: string[]): Promise<string | null> {
   });
 }
 
-(reason ? test.skip : test)(
-  "a round of parallel use on one drive, four drives and three nodes causes no violation",
-  async () => expect(await runCampaign(["--operations", "1800", "--round", "600"])).toBeNull(),
+(reason ? test.skip : test).each(
+  firstOrAll(1, [
+    { topology: "three-nodes", seed: "3" },
+    { topology: "one-drive", seed: "1" },
+    { topology: "four-drives", seed: "2" },
+  ]),
+)(
+  "a round of parallel use on $topology causes no violation",
+  async ({ topology, seed }) => {
+    expect(await runCampaign(["--topology", topology, "--seed", seed, "--round", "600"])).toBeNull();
+  },
   600_000,
 );

@@ -3,7 +3,7 @@ import { type Mistake, randomSchedule } from "../../support/metadata/schedules.t
 
 test("metadata stores converge after random orders of changes, lost messages, purges and restored disks", () => {
   // Continues after the seeds of directory-schedules.test.ts.
-  for (let seed = 41; seed <= (IS_LONG_RUN ? 300 : 120); seed++) expect(randomSchedule(seed)).toBeNull();
+  for (let seed = 41; seed <= (IS_LONG_RUN ? 300 : 60); seed++) expect(randomSchedule(seed)).toBeNull();
 });
 
 test.each<[Mistake]>([["keep series"], ["purge early"], ["ignore purges"], ["apply in parts"]])(

@@ -1,4 +1,3 @@
-import { firstOrAll } from "../../support/long-run.ts";
 import { withUrls } from "../../support/machines/commands.ts";
 import { killEachInTurn } from "../../support/machines/kill-each.ts";
 import { whyNoMachines } from "../../support/machines/machine.ts";
@@ -17,7 +16,7 @@ if (reason) console.log(`identical line: skipped, ${reason}`);
       for (let i = 0; i < 4; i++) fleet.add(2).start(command);
       await judge.expectMembers();
       await judge.fill();
-      await killEachInTurn(trial, () => command, firstOrAll(1, fleet.machines));
+      await killEachInTurn(trial, () => command, [...fleet.machines]);
     });
     expect(failure).toBeNull();
   },
