@@ -191,6 +191,8 @@ describe("small blobs in memory", () => {
     return async (req, res) => {
       const body = await collect(req).catch(() => null);
       if (!body) return;
+      // On a busy machine, the timer alone could fire before `putAll` has begun all uploads.
+      for (let turns = 2 * PUTS_ALONE_COUNT; turns > 0; turns--) await new Promise(setImmediate);
       await new Promise((later) => setTimeout(later, 30));
       if (isBatch(req)) onBatch(decodeBatch(body), res);
       else answer(res, 201, stored, "{}");

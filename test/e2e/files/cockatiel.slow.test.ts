@@ -52,9 +52,10 @@ function putWithoutStall(path: string, body: string) {
   const untilQueuesAreEmpty = () => eventually(async () => expect(await queues(at(0))).toEqual([0, 0]));
   return withoutStall(untilQueuesAreEmpty, async (attempt) => {
     const prefix = attempt === 1 ? "" : `/attempt${attempt}`;
+    const oldBlobs = await at(0).node.copies.keys();
     const stored = await put(at(0), prefix + path, body);
     expect(stored.status).toBe(201);
-    return { ...stored, queued: await queues(at(0)) };
+    return { ...stored, oldBlobs, queued: await queues(at(0)) };
   });
 }
 
@@ -77,12 +78,13 @@ describe("three nodes", () => {
   afterAll(() => cluster.stop());
 
   test("every node has each uploaded file on its disk, and loses each deleted one", async () => {
-    const { path, copies, queued } = await putWithoutStall("/foo/bar.txt", "everywhere");
+    const { path, copies, oldBlobs, queued } = await putWithoutStall("/foo/bar.txt", "everywhere");
     expect(copies).toBe("3/3");
     expect(queued).toEqual([0, 0]);
     for (const member of members) {
       expect(await read(member, path)).toBe("everywhere");
-      expect(await heldBlobs(member)).toBe(1);
+      const newBlobs = [...(await member.node.copies.keys())].filter((key) => !oldBlobs.has(key));
+      expect(newBlobs).toHaveLength(1);
     }
     expect((await fetch(at(1).url + path, { method: "DELETE" })).status).toBe(200);
     for (const member of members) expect(await read(member, path)).toBe(404);

@@ -89,9 +89,9 @@ describe("a snowball upload", () => {
     const cwd = await folders.make();
     await mkdir(`${cwd}/in`);
     await Promise.all([writeFile(`${cwd}/empty`, ""), writeFile(`${cwd}/${LONG}`, "content")]);
-    // On macOS, tar would add a "._" file for each file with extended attributes.
+    // On macOS, tar would add headers and "._" files for extended attributes.
     const env = { ...process.env, COPYFILE_DISABLE: "1" };
-    return execFileSync("tar", [...flags, "-cf", "-", "./empty", "in"], { cwd, env });
+    return execFileSync("tar", [...flags, "--no-xattrs", "-cf", "-", "./empty", "in"], { cwd, env });
   }
   const upload = (bucket: string, body: Buffer, more = {}) =>
     sendSigned(
@@ -132,7 +132,7 @@ describe("a snowball upload", () => {
     expect((await upload(bucket, bytes, { "x-amz-content-sha256": sha256("other") })).status).toBe(400);
     expect((await upload(bucket, bytes.subarray(0, 700))).status).toBe(400);
     expect((await upload(bucket, Buffer.from(bytes).fill(0, 512, 1024))).status).toBe(400);
-    const notUtf8 = bytes.toString("latin1").replaceAll("\xc3\xbc", "\xbc\xc3"); // keeps the checksums
+    const notUtf8 = bytes.toString("latin1").replaceAll("\xc3\x9f", "\x9f\xc3"); // keeps the checksums
     expect((await upload(bucket, Buffer.from(notUtf8, "latin1"))).status).toBe(400);
     expect((await upload(bucket, Buffer.concat(Array(65).fill(gzipSync(Buffer.alloc(2 ** 20)))))).status).toBe(501);
     await setPolicy(bucket, ["Deny", "s3:PutObject", "/in/*"]);
