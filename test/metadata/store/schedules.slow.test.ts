@@ -2,7 +2,7 @@ import { IS_LONG_RUN } from "../../support/long-run.ts";
 import { type Mistake, randomSchedule } from "../../support/metadata/schedules.ts";
 
 test("metadata stores converge after random orders of changes, lost messages, purges and restored disks", () => {
-  // Continues after the seeds of directory-schedules.test.ts.
+  // Continues after the seeds of first-schedules.slow.test.ts.
   for (let seed = 41; seed <= (IS_LONG_RUN ? 300 : 60); seed++) expect(randomSchedule(seed)).toBeNull();
 });
 
