@@ -27,7 +27,9 @@ function explained({ code, message }: CaskError, hasToken: boolean): string {
     return "the node knows no access key with the secret in CASK_TOKEN or --token";
   if (code === "UNAUTHORIZED")
     return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
-  return code === "FORBIDDEN" && !hasToken ? `${message}; CASK_TOKEN is not set` : message;
+  // No access key may delete the data of an object by its hash.
+  const mayNeedToken = code === "FORBIDDEN" && !message.startsWith("sha1:");
+  return mayNeedToken && !hasToken ? `${message}; CASK_TOKEN is not set` : message;
 }
 
 function stackOf(error: unknown): string | undefined {
