@@ -2,20 +2,16 @@ import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { hexOf } from "../core/key.ts";
-import type { KeyTable } from "../storage/key-table.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
 import { findRollback } from "./changes/rollback.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
-import { reportMissing, unlistedBlobs } from "./missing-blobs.ts";
+import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
-import type { Header } from "./snapshot.ts";
-import { snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
-import type { CatalogEntry } from "./snapshots/catalog.ts";
-import { clusterWith, readCatalog } from "./snapshots/catalog.ts";
+import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
+import { type CatalogEntry, clusterWith, readCatalog } from "./snapshots/catalog.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import type { Target } from "./target.ts";
@@ -102,9 +98,13 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
     }
-    const missing = await unlistedBlobs(target, ownSnapshots, blobs);
-    for (const key of lost.blobs) missing.insert(key);
-    await keepMissingBlobs({ ...options, acceptsLoss: isAccepted }, missing, saver.contents, blobs);
+    await keepMissingBlobs(blobs, {
+      ...options,
+      snapshots: ownSnapshots,
+      contents: saver.contents,
+      reported: lost.blobs,
+      acceptsLoss: isAccepted,
+    });
     const lastWithPosition = ownSnapshots.findLast(({ position }) => position);
     const rolledBackFrom =
       lastWithPosition && !isAccepted ? await findRollback(cask, target, lastWithPosition) : undefined;
@@ -129,34 +129,6 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     noteCaveats(header, catalog, options);
     return { snapshot, ...saver.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
   });
-}
-
-/** Adds the missing blobs that the target has to `toSave`, unless an operator has deleted them or accepts their loss. */
-async function keepMissingBlobs(
-  { cask, acceptsLoss = false, onNote }: BackupOptions,
-  missing: KeyTable,
-  contents: Contents,
-  toSave: KeyTable,
-): Promise<void> {
-  let wanted = 0;
-  let kept = 0;
-  for await (const key of reportMissing(cask, missing, acceptsLoss)) {
-    wanted++;
-    if (!contents.has(hexOf(key))) continue;
-    kept++;
-    toSave.insert(key);
-  }
-  if (wanted > 0) {
-    onNote?.(
-      `WARNING: the cluster can't read ${formatCount(wanted, "blob")} stored by hash. ` +
-        `The snapshot keeps ${kept} of them from earlier backups, and "cask restore" restores those`,
-    );
-  }
-  if (acceptsLoss && wanted < missing.count) {
-    onNote?.(
-      `gave up ${formatCount(missing.count - wanted, "lost or deleted blob")}: only older snapshots may have them`,
-    );
-  }
 }
 
 function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote }: BackupOptions): void {

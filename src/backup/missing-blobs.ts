@@ -5,10 +5,13 @@
 
 import type { Cask } from "../client/cask-on-node.ts";
 import { hasCode } from "../core/errors.ts";
-import { type Key, keyOfHex } from "../core/key.ts";
+import { formatCount } from "../core/format.ts";
+import { hexOf, type Key, keyOfHex } from "../core/key.ts";
+import { MISSING_BLOBS_MAX_COUNT } from "../core/limits.ts";
 import type { MissingBlobsAnswer } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import type { Contents } from "./contents.ts";
 import { readSnapshot } from "./snapshot.ts";
 import type { CatalogEntry } from "./snapshots/catalog.ts";
 import type { Target } from "./target.ts";
@@ -16,12 +19,50 @@ import type { Target } from "./target.ts";
 /** The node asks all members twice about each hash before it answers. */
 const REPORT_COUNT = 500;
 
+export interface MissingBlobsOptions {
+  readonly cask: Cask;
+  readonly target: Target;
+  /** The snapshots of this cluster, the oldest first. */
+  readonly snapshots: readonly CatalogEntry[];
+  readonly contents: Contents;
+  /** The blobs that `cask lost` lists. */
+  readonly reported: readonly Key[];
+  readonly acceptsLoss: boolean;
+  readonly onNote?: ((text: string) => void) | undefined;
+}
+
+/** Adds the missing blobs that the target has to `listed`, unless an operator has deleted them or accepts their loss. */
+export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOptions): Promise<void> {
+  const { cask, target, snapshots, contents, reported, acceptsLoss, onNote } = options;
+  const missing = await unlistedBlobs(target, snapshots, listed);
+  for (const key of reported) missing.insert(key);
+
+  // Operators also pass --accept-loss after deleting on purpose, so it covers only what they could have known. A full
+  // report says "at least", and so stands for all.
+  const isReportFull = reported.length >= MISSING_BLOBS_MAX_COUNT;
+  if (acceptsLoss) {
+    const countBefore = missing.count;
+    for await (const key of givenUp(cask, isReportFull ? missing.keys() : reported, true)) missing.delete(key);
+    const count = countBefore - missing.count;
+    if (count > 0) onNote?.(`gave up ${formatCount(count, "lost blob")}, which only older snapshots may still have`);
+  }
+  for await (const key of givenUp(cask, missing.keys(), false)) missing.delete(key);
+  if (missing.count === 0) return;
+
+  let kept = 0;
+  for (const key of missing.keys()) {
+    if (!contents.has(hexOf(key))) continue;
+    listed.insert(key);
+    kept++;
+  }
+  onNote?.(
+    `WARNING: the cluster can't read ${formatCount(missing.count, "blob")} stored by hash. ` +
+      `The snapshot keeps ${kept} of them from earlier backups, and "cask restore" restores those`,
+  );
+}
+
 /** Returns the blobs of the newest intact snapshot that the cluster has not listed. */
-export async function unlistedBlobs(
-  target: Target,
-  snapshots: readonly CatalogEntry[],
-  listed: KeyTable,
-): Promise<KeyTable> {
+async function unlistedBlobs(target: Target, snapshots: readonly CatalogEntry[], listed: KeyTable): Promise<KeyTable> {
   for (const { name, blobs: count } of snapshots.toReversed()) {
     if (count === 0) break;
     try {
@@ -39,32 +80,30 @@ export async function unlistedBlobs(
   return new KeyTable();
 }
 
-/** Tells the cluster which blobs are missing. Yields those that no operator has deleted or given up. */
-export async function* reportMissing(cask: Cask, missing: KeyTable, acceptsLoss: boolean): AsyncGenerator<Key> {
+/** Tells the cluster which blobs are missing. Yields those that an operator has deleted, or whose loss is accepted. */
+async function* givenUp(cask: Cask, missing: Iterable<Key>, acceptsLoss: boolean): AsyncGenerator<Key> {
   let batch: Key[] = [];
-  for (const key of missing.keys()) {
+  for (const key of missing) {
     if (batch.push(key) < REPORT_COUNT) continue;
-    yield* await reportBatch(cask, batch, acceptsLoss);
+    yield* await report(cask, batch, acceptsLoss);
     batch = [];
   }
-  if (batch.length > 0) yield* await reportBatch(cask, batch, acceptsLoss);
+  if (batch.length > 0) yield* await report(cask, batch, acceptsLoss);
 }
 
-async function reportBatch(cask: Cask, keys: readonly Key[], acceptsLoss: boolean): Promise<Key[]> {
+async function report(cask: Cask, keys: readonly Key[], acceptsLoss: boolean): Promise<readonly Key[]> {
   const body = () => new Blob([JSON.stringify({ keys, accept_loss: acceptsLoss })], { type: "application/json" });
   const response = await cask.requests.send(pathTo("blobs-missing"), { method: "POST", body });
-  if (!response) return acceptsLoss ? [] : withoutDeleted(cask, keys);
-  const givenUp = new Set(((await response.json()) as MissingBlobsAnswer).given_up);
-  return keys.filter((key) => !givenUp.has(key));
+  return response ? ((await response.json()) as MissingBlobsAnswer).given_up : deletedAmong(cask, keys);
 }
 
 /** A node before 0.7 takes no report, but answers 410 for a deleted blob. */
-async function withoutDeleted(cask: Cask, keys: readonly Key[]): Promise<Key[]> {
+async function deletedAmong(cask: Cask, keys: readonly Key[]): Promise<Key[]> {
   const statusOnly = async (url: string, init: RequestInit) => Response.json((await fetch(url, init)).status);
-  const kept: Key[] = [];
+  const deleted: Key[] = [];
   for (const key of keys) {
     const status = await cask.requests.json<number>(pathTo("file", key), { method: "HEAD", fetch: statusOnly });
-    if (status !== 410) kept.push(key);
+    if (status === 410) deleted.push(key);
   }
-  return kept;
+  return deleted;
 }

@@ -48,6 +48,8 @@ export const VOUCH_MIN_BYTES_PER_MS = 10_000;
 export const DIGEST_RANGES_MAX_COUNT = 1_000;
 /** Keys per page when a range is listed. */
 export const KEYS_PAGE_MAX_COUNT = 2_000;
+/** Lost standalone blobs that are reported at a time. Each takes a record on every node. */
+export const MISSING_BLOBS_MAX_COUNT = 10_000;
 /** JSON and form bodies of routes that accept no blobs. */
 export const SMALL_BODY_MAX_BYTES = 256 * KIB;
 /** New members contacted over HTTP concurrently. */

@@ -3,6 +3,7 @@ import { Worker } from "../core/async/worker.ts";
 import { hasCode } from "../core/errors.ts";
 import { isDeleteMarker } from "../metadata/object-version.ts";
 import type { Objects } from "../objects/objects.ts";
+import { LossRecords } from "../objects/standalone/loss-records.ts";
 import { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import { LostFiles } from "../repair/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
@@ -26,7 +27,9 @@ export function buildLossSearches(parts: NodeParts) {
     foreground,
     ...shared,
   });
-  const lostBlobs = new LostBlobs({ records: objects.blobLosses, metastore, replicator, backend, ...shared });
+  const records = new LossRecords({ metastore, replicator });
+  const lostBlobs = new LostBlobs({ records, metastore, replicator, backend, ...shared });
+  backend.onQuarantine = (key) => void lostBlobs.noteQuarantined(key);
   const worker = (name: string, search: LostFiles | LostBlobs) =>
     new Worker({ name, intervalMs: LOOK_EVERY_MS, step: (signal) => search.step(signal), clock, random, log });
   return { lostFiles, lostBlobs, workers: [worker("lost files", lostFiles), worker("lost blobs", lostBlobs)] };

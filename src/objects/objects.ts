@@ -30,7 +30,6 @@ import { ObjectContent } from "./object-content.ts";
 import { Reencryption } from "./reencrypt.ts";
 import type { Uses } from "./services.ts";
 import { DeletedBlobs } from "./standalone/deleted-blobs.ts";
-import { LossRecords } from "./standalone/loss-records.ts";
 import { type StoredObject, Uploads, type UploadsOptions } from "./uploads.ts";
 import { History } from "./versions/history.ts";
 import { LostData } from "./versions/lost-data.ts";
@@ -72,7 +71,6 @@ export class Objects {
   readonly uploads: Uploads;
   readonly lookup: Lookup;
   readonly reencryption: Reencryption;
-  readonly blobLosses: LossRecords;
   readonly lostData: LostData;
   readonly events: EventReader;
   readonly feed: ChangeFeed;
@@ -94,7 +92,6 @@ export class Objects {
     this.reencryption = new Reencryption(options);
     this.lostData = new LostData({ ...options, reencryption: this.reencryption });
     this.deletedBlobs = new DeletedBlobs(options);
-    this.blobLosses = new LossRecords(options);
     this.backups = new Backups(options.metastore);
     const expiry = new Expiry(options.buckets, options.metastore.clock);
     this.lookup = new Lookup({ ...options, expiry });

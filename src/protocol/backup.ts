@@ -1,4 +1,5 @@
 import type { BucketSettings } from "../buckets/settings.ts";
+import type { Key } from "../core/key.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import type { ParsedRow } from "../metadata/store/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
@@ -83,5 +84,5 @@ export type LostLine =
 /** The response of `POST /blobs/missing/`. */
 export interface MissingBlobsAnswer {
   /** The hashes that an operator has deleted, or whose loss is accepted. A backup keeps all others. */
-  readonly given_up: readonly string[];
+  readonly given_up: readonly Key[];
 }

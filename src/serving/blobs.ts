@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type PutResult, tooFewReplicas } from "../blobs/put.ts";
 import { askEverybody } from "../blobs/search.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { logUnavailable } from "../http/transfer/responses.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
@@ -24,13 +24,7 @@ export async function store(
   const upload = await uploadOf(req, context, named);
   const storing = context.put.put(upload, closeSignal(res));
   const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
-  if (!result.success) {
-    logUnavailable(context.log, tooFewReplicas(result).message);
-    return result;
-  }
-  await context.objects.blobLosses.noteStored(result.key).catch((error: unknown) => {
-    context.log.warn({ err: error }, `a blob is stored, but its earlier loss may stay accepted: ${messageOf(error)}`);
-  });
+  if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
   return result;
 }
 

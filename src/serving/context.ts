@@ -223,7 +223,7 @@ export interface StatusContext extends BaseContext {
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
-  readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report">;
+  readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report" | "noteWitnessed">;
   readonly blobCounter: Pick<BlobCounter, "totals">;
   /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;

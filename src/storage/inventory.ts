@@ -51,6 +51,8 @@ export class Inventory implements Backend {
   ready = false;
   /** Called after each change of a key. */
   onChange: (key: Key) => void = () => undefined;
+  /** Called after a replica has gone to quarantine without a replacement. */
+  onQuarantine: (key: Key) => void = () => undefined;
   private readonly inner: Backend;
   private readonly pause: () => Promise<unknown>;
   private readonly known: KnownKeys;
@@ -152,7 +154,9 @@ export class Inventory implements Backend {
   }
 
   async quarantine(key: Key, generation: Generation): Promise<boolean> {
-    return this.remove(key, () => this.inner.quarantine(key, generation));
+    const isMoved = await this.remove(key, () => this.inner.quarantine(key, generation));
+    if (isMoved) this.onQuarantine(key);
+    return isMoved;
   }
 
   isQuarantined(key: Key): Promise<boolean> {

@@ -68,12 +68,15 @@ function versionLine(version: SavedVersion, query: Query): BackupLine {
 }
 
 export async function* blobLines(
-  { cluster, objects }: OperatorContext,
+  { cluster, objects, lostBlobs }: OperatorContext,
   signal: AbortSignal,
 ): AsyncGenerator<BackupLine> {
   let doubt: CaskError | undefined;
   try {
-    for await (const keys of allKeys(cluster.view(), signal)) yield { keys };
+    for await (const keys of allKeys(cluster.view(), signal)) {
+      await lostBlobs.noteWitnessed(keys);
+      yield { keys };
+    }
   } catch (error) {
     if (!hasCode(error, "DONT_KNOW")) throw error;
     doubt = error;

@@ -1,5 +1,5 @@
 import { formatCount } from "../../core/format.ts";
-import { MISSING_BLOBS_MAX_COUNT } from "../../objects/standalone/lost-blobs.ts";
+import { MISSING_BLOBS_MAX_COUNT } from "../../core/limits.ts";
 import type { Notice } from "../../peer/overview-protocol.ts";
 import type { Status } from "../../serving/status/status.ts";
 

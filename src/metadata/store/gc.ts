@@ -302,12 +302,12 @@ export function* deletedBlobs(db: SqliteFile): Generator<Key> {
   yield* deletedByKey(db);
 }
 
-/** Blobs that an operator deleted. */
+/** Blobs that an operator deleted. The pages are small, because `MetadataStore.isDeleted` only looks for the first. */
 export function* deletedByKey(db: SqliteFile): Generator<Key> {
   for (let next: string | null = ""; next !== null; ) {
-    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 1_000 });
+    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 20 });
     const hashes = page.files.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
-    yield* hashes.filter((blobHash) => readRecord(db, DELETED_BLOBS, blobHash).state === "present");
+    for (const blobHash of hashes) if (readRecord(db, DELETED_BLOBS, blobHash).state === "present") yield blobHash;
     next = page.next;
   }
 }

@@ -17,7 +17,7 @@ export type LossRecordsOptions = Uses<"metastore" | "replicator">;
 /** Shares what one node or one backup has found out about standalone blobs with all nodes. Intact blobs have no record. */
 export class LossRecords {
   private readonly options: LossRecordsOptions;
-  /** Cached, because each upload asks. */
+  /** Cached, because a backup asks for each blob. */
   private readonly existing: () => { readonly missing: boolean; readonly accepted: boolean };
 
   constructor(options: LossRecordsOptions) {
@@ -57,9 +57,9 @@ export class LossRecords {
     return this.write(keys, (batch, key) => batch.put(ACCEPTED_LOSSES, key, {}));
   }
 
-  /** Must be called after each upload, so that the next loss of a blob that was given up is reported again. */
-  async noteStored(key: Key): Promise<void> {
-    if (this.isAccepted(key)) await this.write([key], (batch) => batch.delete(ACCEPTED_LOSSES, key));
+  forgetAccepted(keys: readonly Key[]): Promise<void> {
+    const accepted = keys.filter((key) => this.isAccepted(key));
+    return this.write(accepted, (batch, key) => batch.delete(ACCEPTED_LOSSES, key));
   }
 
   private async write(keys: readonly Key[], change: (batch: RecordBatch, key: Key) => void): Promise<void> {

@@ -4,15 +4,13 @@ import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import type { Key } from "../../core/key.ts";
+import { MISSING_BLOBS_MAX_COUNT } from "../../core/limits.ts";
 import { findReferences } from "../../metadata/store/blob-references.ts";
 import { findLacks, type Lack, membersState, pauseMsAfter } from "../../repair/loss-search.ts";
 import { END_BYTES, endsWithFooter } from "../../replica/footer.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { Uses } from "../services.ts";
 import type { LossRecords } from "./loss-records.ts";
-
-/** Each missing blob takes a record on every node. Further ones are found when some of these are settled. */
-export const MISSING_BLOBS_MAX_COUNT = 10_000;
 
 const BATCH_COUNT = 200;
 
@@ -82,6 +80,19 @@ export class LostBlobs {
     const lost = new Set((await this.lacking(keys, signal)).flatMap(({ key, state }) => (state === "lost" ? key : [])));
     if (lost.size > 0) await (acceptsLoss ? this.acceptLoss(lost) : this.noteLoss(lost));
     return keys.filter((key) => this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
+  }
+
+  /**
+   * Must be called when a witness learns of blobs: when a replica is quarantined, or a backup lists it. One that was given
+   * up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
+   */
+  noteWitnessed(keys: readonly Key[]): Promise<void> {
+    return this.tryToRecord(keys, (some) => this.options.records.forgetAccepted(some));
+  }
+
+  /** The search that the damage causes must not overtake this. Never rejects. */
+  noteQuarantined(key: Key): Promise<void> {
+    return this.mutex.run("search", () => this.noteWitnessed([key]));
   }
 
   private async noteLoss(lost: ReadonlySet<Key>): Promise<void> {

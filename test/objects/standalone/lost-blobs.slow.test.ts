@@ -37,6 +37,12 @@ function backUpAndPrune(): Promise<string> {
   return nodes.run(`backup ${target} --keep 1d`);
 }
 
+async function loseBetweenBackups(): Promise<void> {
+  await nodes.run(`backup ${target}`);
+  await nodes.loseWithoutTrace(key);
+  await nodes.run(`backup ${target}`);
+}
+
 async function expectLost(node = 0): Promise<void> {
   expect(await nodes.run("lost", node)).toMatch(new RegExp(`^lost +${key}\n.*\nexit 1$`));
 }
@@ -64,9 +70,9 @@ describe("on one node", () => {
   });
 
   describe.each([
-    { witness: "quarantine", lose: () => nodes.quarantine(key) },
-    { witness: "last snapshot", lose: () => nodes.loseWithoutTrace(key) },
-  ])("a lost blob that is known from the $witness", ({ lose }) => {
+    { witness: "quarantine", lose: () => nodes.quarantine(key), loseAgain: () => nodes.quarantine(key) },
+    { witness: "last snapshot", lose: () => nodes.loseWithoutTrace(key), loseAgain: loseBetweenBackups },
+  ])("a lost blob that is known from the $witness", ({ lose, loseAgain }) => {
     beforeEach(async () => {
       await nodes.run(`backup ${target}`);
       await lose();
@@ -85,12 +91,13 @@ describe("on one node", () => {
     });
 
     test("is released by --accept-loss, and is reported again if it comes back and is lost again", async () => {
-      expect(await nodes.run(`backup ${target} --accept-loss`)).toContain("gave up 1 lost or deleted blob");
+      expect(await nodes.run(`backup ${target} --accept-loss`)).toContain("gave up 1 lost blob");
       await expectNoLoss();
       expect(await backUpAndPrune()).not.toContain("WARNING");
       expect(isInBackup()).toBe(false);
-      await nodes.cask.store(CONTENT);
-      await nodes.quarantine(key);
+      // A replica arrives as it does from repair, or from an upload through an older node.
+      await fetch(`${nodes.urls[0]}/local/${key}/`, { method: "PUT", headers: AS_OPERATOR, body: CONTENT });
+      await loseAgain();
       await expectLost();
     });
 
@@ -112,6 +119,13 @@ describe("on one node", () => {
     expect((await nodes.run("lost")).match(/sha1:\w+/g)).toEqual(missing);
   });
 
+  test("--accept-loss gives up no blob whose loss was not reported before", async () => {
+    await nodes.run(`backup ${target}`);
+    await nodes.loseWithoutTrace(key);
+    expect(await nodes.run(`backup ${target} --accept-loss`)).toMatch(/^WARNING.* 1 blob .*\n.*and 3 blobs/);
+    await expectLost();
+  });
+
   test("a damaged last snapshot hides no loss", async () => {
     await nodes.run(`backup ${target}`);
     await nodes.run(`backup ${target}`);
@@ -130,9 +144,8 @@ describe("on one node", () => {
   });
 
   test("a restore by hash finds the blob in an older snapshot, replaces unnoticed damage, and obeys a ban", async () => {
-    await nodes.run(`backup ${target}`);
-    await nodes.loseWithoutTrace(key);
-    await nodes.run(`backup ${target} --accept-loss`);
+    await loseBetweenBackups();
+    expect(await nodes.run(`backup ${target} --accept-loss`)).toContain("and 2 blobs");
     const folder = await folders.make();
     await nodes.run(`restore ${target} ${key} --to ${folder}`);
     expect(readdirSync(join(folder, "_blobs"))).toEqual([key.slice(5)]);
