@@ -15,7 +15,7 @@ function runCampaign(args: string[]): Promise<string | null> {
 }
 
 (reason ? test.skip : test).each(
-  firstOrAll(1, [
+  firstOrAll(2, [
     { topology: "three-nodes", seed: "3" },
     { topology: "one-drive", seed: "1" },
     { topology: "four-drives", seed: "2" },
