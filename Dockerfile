@@ -3,7 +3,7 @@ FROM node:24-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci
-COPY tsconfig.json tsconfig.build.json ./
+COPY tsconfig.json tsconfig.build.json LICENSE ./
 COPY src src
 COPY deploy/bundle.mjs deploy/
 # docker build --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" … shows the commit beside the version.

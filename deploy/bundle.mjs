@@ -1,6 +1,6 @@
 // The step of the build after tsc: bundles each program with its packages, into dist/bundles/.
 // docs/decisions/127-start-from-bundles.md has the reasons.
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 
@@ -69,13 +69,27 @@ function licensesOf(files) {
     const texts = readdirSync(folder)
       .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
       .map((file) => readFileSync(join(folder, file), "utf8").trim());
-    if (texts.length === 0) texts.push(`By ${author?.name ?? author}. The package has no license file.`);
-    return [`===== ${name} ${version} (${license}) =====`, ...texts].join("\n\n");
+    if (texts.length === 0)
+      texts.push(
+        `By ${author?.name ?? author}. The package has no license file, but names its license.`,
+        standardText(license),
+      );
+    return [`===== ${name} ${version} (${license ?? "see below"}) =====`, ...texts].join("\n\n");
   });
   return `The bundles in this folder contain code of these packages.\n\n${sections.join("\n\n")}\n`;
 }
 
-rmSync(FOLDER, { recursive: true, force: true });
+/**
+ * Returns the terms of a license. Those of cask's own serve for MIT.
+ * @param {string} license
+ */
+function standardText(license) {
+  if (license !== "MIT") return `See https://spdx.org/licenses/${license}.html`;
+  const own = readFileSync("LICENSE", "utf8");
+  return own.slice(own.indexOf("Permission is hereby granted")).trim();
+}
+
+// The folder is not emptied first, because running nodes start their threads from it.
 const programs = [...MAIN_PROGRAMS, ...BACKGROUND_PROGRAMS];
 const { metafile } = await build({
   entryPoints: programs.map((program) => ({ in: `src/${program}.ts`, out: bundleName(program) })),
@@ -97,7 +111,7 @@ const { metafile } = await build({
 "use strict"; const bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
   },
   logOverride: { "empty-import-meta": "error" },
-  // Saves memory. The names stay, for stack traces and profiles.
+  // Saves memory. Names are not shortened, for stack traces and profiles.
   minifyWhitespace: true,
   lineLimit: 200,
   legalComments: "external",
