@@ -329,6 +329,7 @@ test.each<[string, () => Html]>([
       healthSection(
         stub({
           survey: surveyOf("abC", 2),
+          blobs: { count: 5_000, bytes: 2_048, estimated: true },
           status: {
             ...STATUS,
             members: [member("b", "alive"), member("c", "alive"), member("d", "left"), member("e", "suspect")],

@@ -35,6 +35,8 @@ function metricsOf(sources: object = {}): Metrics {
     cache: { figures: () => ({ blobs: 1, bytes: 2, max_bytes: 3, hits: 4, misses: 5 }) },
     s3Figures: () => null,
     lostFiles: { counts: null },
+    lostBlobs: { counts: null },
+    blobCounter: { totals: async () => null },
     objects: { status: () => ({ stale_reads: 0 }), backups: { schedules: { list: () => [] }, last: () => null } },
     ...sources,
   };

@@ -199,6 +199,8 @@ test("the metrics show the figures of all parts", async () => {
         backups: { schedules: { list: () => [] }, last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
       },
       lostFiles: { counts: { lost: 101, unavailable: 102 } },
+      lostBlobs: { counts: { lost: 106, unavailable: 107 } },
+      blobCounter: { totals: async () => ({ count: 108, bytes: 109, estimated: true }) },
       s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),
       antiEntropy: {
         status: () => ({

@@ -2,6 +2,8 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { LIVE, MARKER_SIZE, NONCURRENT, OPEN } from "../../src/metadata/store/stored-row.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 import { buildIndex } from "../../src/node/sql-index.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { SqlIndex } from "../../src/sql-index/sql-index.ts";
@@ -43,6 +45,10 @@ test("the index follows what a node stores and deletes, except blobs that it can
   const reading = jest.spyOn(Inventory.prototype, "stat").mockImplementation(function (this: Inventory, key) {
     return key === unreadable ? Promise.reject(new Error("EIO")) : stat.call(this, key);
   });
+  const get = Inventory.prototype.get;
+  const opening = jest.spyOn(Inventory.prototype, "get").mockImplementation(function (this: Inventory, key) {
+    return key === unreadable ? Promise.reject(new Error("EIO")) : get.call(this, key);
+  });
   for (const body of ["unreadable", "a blob"]) {
     expect((await fetch(node.url, { method: "POST", body })).status).toBe(200);
   }
@@ -56,12 +62,14 @@ test("the index follows what a node stores and deletes, except blobs that it can
   await until("all replicas are there", async () => query("SELECT key FROM cask_replicas").length === 3);
   const key = keyOfBytes(Buffer.from("a blob"));
   expect(query(`SELECT bytes FROM cask_replicas WHERE key = '${key}'`)).toEqual([[6]]);
+  expect(query("SELECT key FROM cask_blobs")).toEqual([[key]]);
   expect(query("SELECT url, zone, replication FROM cask_nodes")).toEqual([[expect.any(String), "here", 1]]);
   expect(query("SELECT state FROM cask_node_states")).toEqual([["alive"]]);
   await send("DELETE", "docs/a");
   await until("the file is gone", async () => files().length === 1);
   await node.stop();
   reading.mockRestore();
+  opening.mockRestore();
 });
 
 describe("what the index copies", () => {
@@ -102,17 +110,16 @@ describe("what the index copies", () => {
 
   test.each([
     [{}, 1],
-    [{ state: "open" }, 0],
-    [{ kind: "deleteMarker" }, 0],
+    [{ state: OPEN }, 0],
+    [{ state: NONCURRENT }, 0],
+    [{ size: MARKER_SIZE }, 0],
     [{ bucket: "" }, 0],
   ])("has an empty file with %j in %i rows", async (more, count) => {
-    const version = () => ({
-      state: "live",
-      bucket: "docs",
-      sizeBytes: 0,
-      details: { modifiedMs: 0, parts: [{}] },
-      ...more,
-    });
-    expect(await setUp({ version }).files.rows("id")).toHaveLength(count);
+    const { bucket, state, size } = { bucket: "docs", state: LIVE, size: 0, ...more };
+    const table = openTable(":memory:", "series");
+    const details = JSON.stringify({ modifiedMs: 0, parts: [{}] });
+    table.run("INSERT INTO versions VALUES ('id', ?, 'a', ?, 0, NULL, ?, ?, 1, 1, 0)", bucket, state, size, details);
+    expect(await setUp(table).files.rows("id")).toHaveLength(count);
+    table.close();
   });
 });
