@@ -7,7 +7,6 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
-import { MISSING_BLOBS_MAX_COUNT } from "../core/limits.ts";
 import type { MissingBlobsAnswer } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
@@ -37,12 +36,10 @@ export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOp
   const missing = await unlistedBlobs(target, snapshots, listed);
   for (const key of reported) missing.insert(key);
 
-  // Operators also pass --accept-loss after deleting on purpose, so it covers only what they could have known. A full
-  // report says "at least", and so stands for all.
-  const isReportFull = reported.length >= MISSING_BLOBS_MAX_COUNT;
+  // Operators also pass --accept-loss after deleting on purpose, so it covers only what they could have known.
   if (acceptsLoss) {
     const countBefore = missing.count;
-    for await (const key of givenUp(cask, isReportFull ? missing.keys() : reported, true)) missing.delete(key);
+    for await (const key of givenUp(cask, reported, true)) missing.delete(key);
     const count = countBefore - missing.count;
     if (count > 0) onNote?.(`gave up ${formatCount(count, "lost blob")}, which only older snapshots may still have`);
   }

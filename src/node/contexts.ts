@@ -104,14 +104,14 @@ export function mainPortContexts(
   status: StatusContext,
   dashboard: LivePage,
 ): MainPortContexts {
-  const { config, members, replicas, objectLayer, guards } = parts;
+  const { config, members, replicas, objectLayer, guards, lostBlobs } = parts;
   const { cluster } = members;
   const { get, put, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
     browsers,
-    blobs: { ...base, cluster, get, put },
+    blobs: { ...base, cluster, get, put, lostBlobs },
     files: {
       ...page,
       get,
@@ -120,7 +120,7 @@ export function mainPortContexts(
       s3Origins: config.CASK_S3_API_ORIGINS,
       ...pick(objectLayer, "multipart", "accessTimes", "cacheObjects", "uniqueObjects"),
     },
-    pages: { ...page, get, put, dashboard, status, logins, sessions, logRing: parts.logRing },
+    pages: { ...page, get, put, lostBlobs, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,
       ...pick(members, "cluster", "placements"),

@@ -24,14 +24,19 @@ export async function store(
   const upload = await uploadOf(req, context, named);
   const storing = context.put.put(upload, closeSignal(res));
   const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
-  if (!result.success) logUnavailable(context.log, tooFewReplicas(result).message);
+  if (result.success) await context.lostBlobs.noteWitnessed([result.key]);
+  else logUnavailable(context.log, tooFewReplicas(result).message);
   return result;
 }
 
 export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
 
 /** Asks all nodes for their replica of a blob. An `owner` should have one. Rejects with NOT_FOUND or DONT_KNOW. */
-export async function findReplicas({ cluster, get, clock }: Omit<BlobContext, "put">, key: Key, signal: AbortSignal) {
+export async function findReplicas(
+  { cluster, get, clock }: Omit<BlobContext, "put" | "lostBlobs">,
+  key: Key,
+  signal: AbortSignal,
+) {
   const view = cluster.view();
   const answers = await askEverybody(key, view, clock, signal);
   const owners = new Set(

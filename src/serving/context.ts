@@ -137,6 +137,7 @@ export interface BlobContext extends BaseContext {
   readonly cluster: Cluster;
   readonly get: Get;
   readonly put: Put;
+  readonly lostBlobs: Pick<LostBlobs, "noteWitnessed">;
 }
 
 /** Any route that can answer a browser with a console page. */

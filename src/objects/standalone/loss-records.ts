@@ -17,7 +17,7 @@ export type LossRecordsOptions = Uses<"metastore" | "replicator">;
 /** Shares what one node or one backup has found out about standalone blobs with all nodes. Intact blobs have no record. */
 export class LossRecords {
   private readonly options: LossRecordsOptions;
-  /** Cached, because a backup asks for each blob. */
+  /** Cached, because each upload asks. */
   private readonly existing: () => { readonly missing: boolean; readonly accepted: boolean };
 
   constructor(options: LossRecordsOptions) {

@@ -83,7 +83,7 @@ export class LostBlobs {
   }
 
   /**
-   * Must be called when a witness learns of blobs: when a replica is quarantined, or a backup lists it. One that was given
+   * Must be called when a client uploads a blob, a replica of it is quarantined, or a backup lists it. One that was given
    * up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
    */
   noteWitnessed(keys: readonly Key[]): Promise<void> {

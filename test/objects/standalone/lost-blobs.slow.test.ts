@@ -126,6 +126,16 @@ describe("on one node", () => {
     await expectLost();
   });
 
+  test("a blob that is restored after a lifted ban is reported if it vanishes before the next backup", async () => {
+    await nodes.run(`backup ${target}`);
+    await nodes.run(`rm ${key}`);
+    await fetch(`${nodes.urls[0]}/file/${key}/?lift`, { method: "DELETE", headers: AS_OPERATOR });
+    await nodes.run(`restore ${target} ${key}`);
+    await nodes.loseWithoutTrace(key);
+    expect(await nodes.run(`backup ${target}`)).toContain("and 3 blobs");
+    await expectLost();
+  });
+
   test("a damaged last snapshot hides no loss", async () => {
     await nodes.run(`backup ${target}`);
     await nodes.run(`backup ${target}`);
