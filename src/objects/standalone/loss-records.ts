@@ -54,7 +54,10 @@ export class LossRecords {
   }
 
   accept(keys: readonly Key[]): Promise<void> {
-    return this.write(keys, (batch, key) => batch.put(ACCEPTED_LOSSES, key, {}));
+    return this.write(keys, (batch, key) => {
+      batch.put(ACCEPTED_LOSSES, key, {});
+      batch.delete(MISSING, key); // makes room at once for further losses that the same backup reports
+    });
   }
 
   forgetAccepted(keys: readonly Key[]): Promise<void> {
