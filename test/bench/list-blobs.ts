@@ -26,7 +26,12 @@ for (const count of options.counts.split(",").map(Number)) {
   try {
     const root = join(folder, "data");
     await fillFolder(root, { count, bytes: Number(options.bytes), say: () => undefined });
-    const settings = { CASK_DISK_BACKEND_ROOT: root, CASK_ACCESS_KEYS: `operator:${TOKEN}:admin` };
+    // With ample memory, V8 lets garbage pile up, which would hide what the listing holds.
+    const settings = {
+      CASK_MEMORY: "384MiB",
+      CASK_DISK_BACKEND_ROOT: root,
+      CASK_ACCESS_KEYS: `operator:${TOKEN}:admin`,
+    };
     const server = await startNode({ name: "node", main: "dist/main.js", folder, settings });
     await measure(server, count).finally(() => server.stop());
   } finally {
