@@ -3,6 +3,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { patient } from "../../core/async/patient-clock.ts";
 import { beginSlice } from "../../core/async/slice.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
@@ -139,6 +140,11 @@ export class MetadataStore {
   /** Starts a time slice for a long read. The result says when to yield to other requests. */
   beginSlice(): () => boolean {
     return beginSlice(this.options.clock);
+  }
+
+  /** Paces one long read, which `signal` cancels. */
+  pacer(signal?: AbortSignal): Pacer {
+    return new Pacer(this.options.clock, signal);
   }
 
   /** Returns an object's current version from a cache that each write invalidates. Downloads use it. */

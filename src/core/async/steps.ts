@@ -1,0 +1,48 @@
+import { setImmediate as turn } from "node:timers/promises";
+import type { Clock } from "./clock.ts";
+import { beginSlice } from "./slice.ts";
+
+/** A step also ends after so many items, so that it is bounded whatever the clock says. */
+export const STEP_ITEMS_MAX = 1_000;
+
+/**
+ * Splits long work on the main thread into steps of a few milliseconds, and lets requests run between them:
+ *
+ *     for (const item of items) {
+ *       if (pacer.mustPause()) await pacer.pause();
+ *       handle(item);
+ *     }
+ *
+ * Never pause within a running SQL statement. It would pin an old snapshot for all other readers of the connection.
+ */
+export class Pacer {
+  /** The progress of the work: how often `mustPause` was called. */
+  itemCount = 0;
+  private readonly clock: Pick<Clock, "nowMs">;
+  private readonly signal: AbortSignal | undefined;
+  private isSliceOver: () => boolean;
+  private countAtPause = 0;
+  private isStepOver = false;
+
+  constructor(clock: Pick<Clock, "nowMs">, signal?: AbortSignal) {
+    this.clock = clock;
+    this.signal = signal;
+    this.isSliceOver = beginSlice(clock);
+  }
+
+  /** Call it before each item. Once it has returned true, it does so until the next `pause`. */
+  readonly mustPause = (): boolean => {
+    this.itemCount++;
+    this.isStepOver ||= this.itemCount - this.countAtPause > STEP_ITEMS_MAX || this.isSliceOver();
+    return this.isStepOver;
+  };
+
+  /** Lets other work run, and begins the next step. Rejects with the signal's reason if the work is cancelled. */
+  async pause(): Promise<void> {
+    await turn();
+    this.signal?.throwIfAborted();
+    this.isSliceOver = beginSlice(this.clock);
+    this.countAtPause = this.itemCount;
+    this.isStepOver = false;
+  }
+}
