@@ -45,4 +45,12 @@ export class Pacer {
     this.countAtPause = this.itemCount;
     this.isStepOver = false;
   }
+
+  /** Yields the items with pauses between them. It costs a promise for each, so it suits thousands, not millions. */
+  async *each<Item>(items: Iterable<Item>): AsyncGenerator<Item> {
+    for (const item of items) {
+      if (this.mustPause()) await this.pause();
+      yield item;
+    }
+  }
 }

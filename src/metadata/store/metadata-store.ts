@@ -14,6 +14,7 @@ import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import type { BackupItem, BackupQuery } from "./backup-listing.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { type Condition, PROPOSAL_ID } from "./decisions.ts";
+import { missingIndexes } from "./optional-indexes.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
@@ -111,7 +112,12 @@ export class MetadataStore {
       log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
       return WriterThread.start(path, series);
     });
-    return new MetadataStore(options, openTable(path), writer);
+    const table = openTable(path);
+    const indexes = missingIndexes(table);
+    if (indexes.length > 0) {
+      log.warn({ indexes }, "could not index the metadata, so some listings are slow: free disk space, then restart");
+    }
+    return new MetadataStore(options, table, writer);
   }
 
   private guarded(writer: TableWriter): TableWriter {

@@ -54,3 +54,13 @@ export const RANK = `(CASE
     THEN printf('%012x%-32s%08x', details ->> '$.order[0]', details ->> '$.order[1]', details ->> '$.order[2]')
   WHEN details ->> '$.shownMs' IS NOT NULL THEN printf('%012x%s00000000', details ->> '$.shownMs', id)
   ELSE substr(id, 1, 12) || id || '00000000' END || id)`;
+
+/**
+ * Like `RANK`, for sorting ended rows among the others. A conditional write to an unused key has the lowest order, so
+ * its time counts instead. A malformed row can't prevent building the index, and sorts as the latest, where readers
+ * notice it. A stored index uses this text, so it must not change.
+ */
+export const ENDED_RANK = `(CASE
+  WHEN NOT json_valid(details) THEN 'z' || id
+  WHEN details ->> '$.order[0]' IS 0 THEN printf('%012x%s00000000', details ->> '$.shownMs', id) || id
+  ELSE ${RANK} END)`;

@@ -1,6 +1,6 @@
 /**
  * Named SQL conditions and expressions over the table `versions`. SQLite uses a partial or an expression index only for
- * a query that repeats its definition, so those that `schema.ts` uses must not change.
+ * a query that repeats its definition, so those that an index uses must not change.
  */
 
 import { ALL_PARTS, ALL_SIDECARS } from "../internal-objects.ts";
@@ -35,6 +35,15 @@ export const HAS_ENDED = `state = ${GONE} AND removed = 0 AND ${IS_VERSION}`;
 
 /** An upload that was never published, and is not garbage-collected yet. */
 export const WAS_ABORTED = `state = ${GONE} AND removed = 0 AND ${IS_ABORTED}`;
+
+/**
+ * A claim of `UploadClaims`. It tests the length of the system bucket's name, because with `bucket = ''` in an index,
+ * SQLite would plan statements with `bucket = ?` again for each call.
+ */
+export const IS_CLAIM = `state = ${LIVE} AND length(bucket) = 0 AND name GLOB '${PARTS}*/-*'`;
+
+/** An upload that has not ended, or a claim to complete one. */
+export const IS_PENDING = `(state = ${OPEN} OR (${IS_CLAIM}))`;
 
 /** An object to which its bucket's TTL applies. */
 export const FOLLOWS_RULE = `${COUNTED} AND expires_ms IS NULL`;

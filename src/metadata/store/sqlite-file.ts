@@ -93,6 +93,7 @@ export class SqliteFile {
   }
 
   close(): void {
+    this.statements.clear();
     this.db.close();
   }
 
@@ -174,11 +175,24 @@ export class SqliteFile {
   /** Rebuilds the file without its unused space, by way of a temporary copy. */
   rebuild(copyIn: "FILE" | "MEMORY"): void {
     const vacuum = () => this.withPragma("cache_size", -VACUUM_CACHE_KIB, () => this.db.exec("VACUUM"));
+    this.withTemporaryData(copyIn, vacuum);
+  }
+
+  /** Runs CREATE INDEX, which sorts in temporary files, and frees the space that it took in the write-ahead log. */
+  buildIndex(sql: string): void {
+    try {
+      this.withTemporaryData("FILE", () => this.db.exec(sql));
+    } finally {
+      this.truncateLog();
+    }
+  }
+
+  private withTemporaryData(place: "FILE" | "MEMORY", work: () => void): void {
     // The system's temporary folder may be in memory, read-only, or on a disk whose space nobody has checked.
-    const isBeside = copyIn === "FILE" && this.opened !== undefined;
+    const isBeside = place === "FILE" && this.opened !== undefined;
     if (isBeside) this.db.exec(`PRAGMA temp_store_directory = '${dirname(this.path).replaceAll("'", "''")}'`);
     try {
-      this.withPragma("temp_store", copyIn, vacuum);
+      this.withPragma("temp_store", place, work);
     } finally {
       if (isBeside) this.db.exec("PRAGMA temp_store_directory = ''");
     }
@@ -252,8 +266,11 @@ export class SqliteFile {
   }
 
   /** Reads rows one by one as arrays, for listings. As with `getColumns`, use no other method with the same SQL. */
-  iterateColumns<Columns>(sql: string, ...values: SQLInputValue[]): Iterable<Columns> {
-    return this.statement(sql, true).iterate(...values) as Iterable<Columns>;
+  iterateColumns<Columns>(
+    sql: string,
+    ...values: SQLInputValue[] | [Record<string, SQLInputValue>]
+  ): Iterable<Columns> {
+    return this.statement(sql, true).iterate(...(values as SQLInputValue[])) as Iterable<Columns>;
   }
 
   /** Reports damage that `work` meets as CORRUPT. */
@@ -263,6 +280,19 @@ export class SqliteFile {
     } catch (error) {
       throw this.problem(error);
     }
+  }
+
+  /** Like `checked`, and all statements of `read` see the same snapshot, which a running statement holds for them. */
+  inSnapshot<T>(read: () => T): T {
+    return this.checked(() => {
+      const holder = this.statement("SELECT 1 FROM sqlite_schema").iterate();
+      try {
+        holder.next();
+        return read();
+      } finally {
+        holder.return?.();
+      }
+    });
   }
 
   /**

@@ -7,6 +7,7 @@ import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as localState from "./local-state.ts";
+import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
 import * as rowRepair from "./row-repair.ts";
@@ -89,4 +90,5 @@ function prepare(db: SqliteFile): void {
   if (format === 0) db.exec("PRAGMA user_version = 1");
   db.exec("DELETE FROM staged; DELETE FROM series WHERE seen = 0;");
   vectors.dropBareMarks(db);
+  buildMissingIndexes(db);
 }
