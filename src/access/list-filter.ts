@@ -52,6 +52,7 @@ export class ListFilter {
       const page = await this.listBelowPrefixes(all, rest);
       const files = page.files.filter(({ name }) => isVisible(name));
       const folders = page.folders.filter(isVisible);
+      if (page.isShort) return { ...page, files, folders };
       const ends = [files.at(-1)?.name ?? "", folders.at(-1) ?? ""];
       const last = ends.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))[1] as string;
       if (page.next === null || page.next === last) return { ...page, files, folders, last };
@@ -80,10 +81,13 @@ export class ListFilter {
       if (commonPrefix === page.last) continue;
       const left = limit - page.files.length - page.folders.length;
       const found = await all({ ...query, prefix: part, limit: commonPrefix === null ? Math.max(left, 1) : 1 });
-      if (found.files.length + found.folders.length === 0) continue;
+      const isEmpty = found.files.length + found.folders.length === 0;
+      if (isEmpty && !found.isShort) continue;
       if (left === 0) return { ...page, next: keyAfter(page.last, prefix, delimiter) };
       const more =
-        commonPrefix === null ? found : { files: [], folders: [commonPrefix], next: null, last: commonPrefix };
+        commonPrefix === null || isEmpty
+          ? found
+          : { files: [], folders: [commonPrefix], next: null, last: commonPrefix };
       page = { ...more, files: [...page.files, ...more.files], folders: [...page.folders, ...more.folders] };
       if (page.next !== null) break;
     }

@@ -29,8 +29,8 @@ export class BucketRequests {
     return buckets.exists(bucket) || replicator.read(() => buckets.exists(bucket), { what: "the bucket" });
   }
 
-  list(): Promise<string[]> {
-    return this.options.replicator.read(() => this.options.buckets.list());
+  list(isWanted?: (bucket: string) => boolean): Promise<string[]> {
+    return this.options.replicator.read(() => this.options.buckets.listInSteps(isWanted));
   }
 
   /** Returns a bucket's settings. They may be stale if CASK_STALE_READS allows that for the S3 API. */
@@ -42,7 +42,7 @@ export class BucketRequests {
   describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {
     const { replicator, buckets } = this.options;
     return replicator.read(() => {
-      const totals = buckets.totals().find((each) => each.bucket === bucket) ?? { bucket, files: 0, bytes: 0 };
+      const totals = this.options.metastore.table.totalsOf(bucket);
       const settings = buckets.settings(bucket);
       return { ...totals, settings: { ...settings, ttlSeconds: effectiveTtl(settings) } };
     });

@@ -69,10 +69,30 @@ export class Buckets {
     });
   }
 
-  /** Returns the names of all buckets. */
+  /** Returns the names of all buckets. With thousands of them, it holds up other requests, so prefer `each`. */
   list(): string[] {
-    const withSettings = OF_EXISTING.flatMap((kind) => this.bucketsWith(kind));
-    return [...new Set([...this.metastore.table.buckets(), ...withSettings, ...this.implicit.list()])].sort();
+    return [...new Set(this.unsortedNames())].sort();
+  }
+
+  /** Yields what `list` returns, and lets other requests run, also between the caller's work on the buckets. */
+  async *each(signal?: AbortSignal): AsyncGenerator<string> {
+    const pacer = this.metastore.pacer(signal);
+    const names = new Set<string>();
+    for await (const name of pacer.each(this.unsortedNames())) names.add(name);
+    yield* pacer.each([...names].sort());
+  }
+
+  /** Like `list`, with pauses, also between the calls of `isWanted`. */
+  async listInSteps(isWanted: (bucket: string) => boolean = () => true): Promise<string[]> {
+    const wanted: string[] = [];
+    for await (const bucket of this.each()) if (isWanted(bucket)) wanted.push(bucket);
+    return wanted;
+  }
+
+  private *unsortedNames(): Generator<string> {
+    yield* this.metastore.table.usedBuckets();
+    for (const kind of OF_EXISTING) yield* this.metastore.records.allKeys(kind);
+    yield* this.implicit.names();
   }
 
   /** Like `list`, with the buckets that do not exist but have a quota. */
@@ -89,7 +109,7 @@ export class Buckets {
   }
 
   private bucketsWith(kind: SettingsRecord): string[] {
-    return this.metastore.records.list(kind).map(([bucket]) => bucket);
+    return [...this.metastore.records.allKeys(kind)];
   }
 
   /** The number and size of the objects in each bucket that has some. */
@@ -212,8 +232,8 @@ export class Buckets {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
     if (quotaBytes === null) return;
-    const used = this.totals().find((each) => each.bucket === bucket);
-    const usedBytes = (used?.bytes ?? 0) + (used?.old?.bytes ?? 0) + reservedBytes;
+    const used = this.metastore.table.totalsOf(bucket);
+    const usedBytes = used.bytes + (used.old?.bytes ?? 0) + reservedBytes;
     const replaced = isVersioned(this.stored(bucket)) ? null : this.metastore.table.nullVersion(bucket, name);
     const addedBytes = sizeBytes - (replaced?.kind === "object" ? Math.max(0, replaced.sizeBytes) : 0);
     if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;

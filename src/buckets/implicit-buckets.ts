@@ -29,9 +29,8 @@ export class ImplicitBuckets {
     this.read = metastore.records.cached((bucket) => metastore.records.get(IMPLICIT, bucket));
   }
 
-  list(): string[] {
-    const recorded = this.metastore.records.list(IMPLICIT).map(([bucket]) => bucket);
-    return recorded.filter((bucket) => this.has(bucket));
+  *names(): Generator<string> {
+    for (const bucket of this.metastore.records.allKeys(IMPLICIT)) if (this.has(bucket)) yield bucket;
   }
 
   has(bucket: string): boolean {

@@ -39,6 +39,7 @@ export const SEPARATE = RECORDS.filter((each) => each !== COMMON);
 /** While the policy's record is corrupt, `Buckets.statements` refuses all requests. */
 export const POLICY = recordOf("policy");
 export const QUOTA = recordOf("quotaBytes");
+export const LIFECYCLE = recordOf("lifecycle");
 export const KEEP = recordOf("keep");
 
 /** The records that can refuse a request which something else allows. */

@@ -121,7 +121,7 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
 
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
-  const items = some(deletedFiles(cask, bucket, prefix), place, "deleted objects that can be restored");
+  const items = some(deletedFiles(cask, terminal, bucket, prefix), place, "deleted objects that can be restored");
   await runWithProgress(terminal, { done: "restored", place, items }, async ({ name }) => {
     try {
       const restored = await cask.bucket(bucket).undelete(name);
@@ -133,13 +133,20 @@ export async function undeleteFolder(cask: Cask, terminal: Terminal, place: stri
   });
 }
 
-async function* deletedFiles({ requests }: Cask, bucket: string, prefix: string): AsyncGenerator<Item> {
+async function* deletedFiles(
+  { requests }: Cask,
+  terminal: Terminal,
+  bucket: string,
+  prefix: string,
+): AsyncGenerator<Item> {
+  const onSearched = terminal.searchProgress("deleted objects");
   for (let after: string | null = ""; after !== null; ) {
     const query: URLSearchParams = new URLSearchParams({ deleted: "", prefix, after });
     const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
     const page = await requests.json<{ files: Item[]; next: string | null }>(path);
     yield* page.files;
     after = page.next;
+    if (after !== null) onSearched(after);
   }
 }
 

@@ -58,7 +58,8 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const { now } = await files.times(prefix);
   const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
   const isFile = prefix !== "" && !prefix.endsWith("/");
-  const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, { prefix, until, isFile });
+  const search = { prefix, until, isFile, onSearched: terminal.searchProgress("changes") };
+  const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, search);
   for (const { name } of spared) leaveOut(terminal, `${bucket}/${name}`, "it has changed meanwhile");
   for (const { name } of unknown)
     leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");

@@ -1,7 +1,10 @@
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Presets, SingleBar } from "cli-progress";
+import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
+
+const SEARCH_NOTE_EVERY_MS = 2_000;
 
 /** Results go to the standard output, everything else that commands print to standard error. */
 export class Terminal {
@@ -30,6 +33,16 @@ export class Terminal {
     const { value = "" } = await lines[Symbol.asyncIterator]().next();
     lines.close();
     return /^y(es)?$/i.test(value.trim());
+  }
+
+  /** Returns a function that reports every few seconds which object key a search has reached. A quick one stays silent. */
+  searchProgress(wanted: string, clock: Pick<Clock, "nowMs"> = new SystemClock()): (name: string) => void {
+    let lastMs = clock.nowMs();
+    return (name) => {
+      if (clock.nowMs() < lastMs + SEARCH_NOTE_EVERY_MS) return;
+      lastMs = clock.nowMs();
+      this.note(`looking for ${wanted}: checked up to ${name}`);
+    };
   }
 
   /** Shows a bar while `work` runs, if a person is watching. `total`: null if it is unknown. */

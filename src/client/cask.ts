@@ -121,6 +121,8 @@ export interface ChangeEntry extends FileEntry {
 export interface RollbackOptions extends ListOptions {
   /** Spares the objects that have changed after this time. Give each attempt the time at which the first one began. */
   readonly until?: Date | undefined;
+  /** Called between the requests of a long search for changes, with the last object key that was checked. */
+  readonly onSearched?: (name: string) => void;
 }
 
 /**
@@ -319,6 +321,7 @@ export class Bucket {
     // List the changes first, because the conditions of `undo` cover only what changes after that.
     const changes = new Map<string, ChangeEntry>();
     for await (const change of listed) changes.set(change.name, change);
+    if (changes.size === 0) return;
     const spare = ({ name }: { readonly name: string }) => {
       const change = changes.get(name);
       if (change) changes.set(name, { ...change, spared: true });
@@ -397,7 +400,7 @@ export class Bucket {
 
   private async *pages<Entry>(
     kind: Record<string, string>,
-    { prefix = "", signal }: ListOptions,
+    { prefix = "", signal, onSearched }: Omit<RollbackOptions, "until">,
   ): AsyncGenerator<Entry> {
     for (let place: Record<string, string> | null = { after: "" }; place !== null; ) {
       const query = new URLSearchParams({ ...kind, prefix, ...place });
@@ -405,6 +408,7 @@ export class Bucket {
         signal,
       });
       yield* files;
+      if (next !== null) onSearched?.(next);
       place = next === null ? null : { after: next, ...(next_version && { after_version: next_version }) };
     }
   }

@@ -43,3 +43,16 @@ export function keyAfter(last: string, prefix: string, delimiter: string): strin
   const at = delimiter === "" || !last.startsWith(prefix) ? -1 : last.indexOf(delimiter, prefix.length);
   return at < 0 ? `${last}\0` : (after(last.slice(0, at + delimiter.length)) ?? BEHIND_ALL);
 }
+
+/**
+ * Like `keyAfter`, for listings with short pages. Such a page may end inside a common prefix that it has not listed. Its
+ * position then ends with a zero byte, which no object key has, and the rest of that prefix is not skipped.
+ */
+export function resumeAfter(position: string, prefix: string, delimiter: string): string {
+  return position.endsWith("\0") ? position : keyAfter(position, prefix, delimiter);
+}
+
+/** The options that restrict a listing of the past to one object key. */
+export function onlyKey(name: string): { readonly prefix: string; readonly end: string } {
+  return { prefix: name, end: `${name}\0` };
+}

@@ -1,9 +1,11 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { keyAfter } from "../../metadata/object-key.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { resumeAfter } from "../../metadata/object-key.ts";
 import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
+import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import type { ChangedObject, EarlierObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
@@ -18,7 +20,7 @@ export function asksForHistory(query: URLSearchParams): boolean {
 
 /** `GET /files/<bucket>/<name>?version_id=…` or `?as_of=…`. Public read access does not extend to earlier versions. */
 export async function findEarlier(
-  { context, req }: ObjectExchange,
+  { context, req, res }: ObjectExchange,
   { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
   query: URLSearchParams,
 ): Promise<ObjectVersion> {
@@ -27,7 +29,7 @@ export async function findEarlier(
   const id = query.get(VERSION_ID);
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
   const found = await (id === null
-    ? history.findAt(bucket, name, timeIn(query))
+    ? history.findAt(bucket, name, timeIn(query), closeSignal(res))
     : history.findKept({ bucket, name, id }));
   if (!context.access.history.mayRead(context.access.callerOf(req), found)) throw ofDeletedBucket();
   return { ...found, expiresMs: null };
@@ -53,9 +55,11 @@ export async function listHistory(
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
   const times = { now: isoOf(context.objects.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
-  const from = below ? after : keyAfter(after, prefix, delimiter);
+  const from = below ? after : resumeAfter(after, prefix, delimiter);
   const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
-  const { files, folders, next, last } = await visible.list(all, { prefix, delimiter, from, limit });
+  const budget = query.has("versions") ? undefined : new ScanBudget(context.clock);
+  const asked = { prefix, delimiter, from, limit, budget, signal: closeSignal(res) };
+  const { files, folders, next, last } = await visible.list(all, asked);
   const lastVersion = next !== null && query.has("versions") ? files.at(-1) : undefined;
   const more = {
     next: next === null ? null : last,

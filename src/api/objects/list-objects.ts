@@ -16,8 +16,11 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { compareKeys } from "../../metadata/store/lists.ts";
+import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { AS_OF } from "../../protocol/files.ts";
@@ -88,7 +91,7 @@ async function listBuckets(exchange: ObjectExchange, query: URLSearchParams): Pr
   const { context, req, res } = exchange;
   const { access, objects } = context;
   const caller = access.callerOf(req);
-  const names = (await objects.bucketRequests.list()).filter((name) => access.isBucketVisible(caller, name));
+  const names = await objects.bucketRequests.list((name) => access.isBucketVisible(caller, name));
   if (wantsPage(req)) return showBuckets(exchange, names, query);
   sendJson(res, 200, { buckets: names });
 }
@@ -107,7 +110,7 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
   const isDeleted = query.has("deleted");
   const delimiter = query.get("delimiter") ?? (isPage && !isDeleted ? "/" : "");
   const part = {
-    from: keyAfter(after, prefix, delimiter),
+    from: keyAfter(after, prefix, isDeleted ? "" : delimiter),
     limit: limitIn(query.get("limit"), isPage ? PAGE_MAX_COUNT : LIMIT_MAX_COUNT),
   };
   const { access } = context;
@@ -116,16 +119,20 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     delimiter: isDeleted ? "" : delimiter,
   });
   const all = (asked: ListQuery) => context.objects.lookup[isDeleted ? "listDeleted" : "list"](bucket, asked);
-  const list: ListPage = (some) => visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, ...some });
+  const signal = closeSignal(res);
+  const list: ListPage = (some) =>
+    visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, signal, ...some });
   if (isPage) return showObjects(exchange, { bucket, list, ...part }, query);
-  const { files, folders, next, last } = await list(part);
+  const { files, folders, next, last } = await list({ ...part, budget: new ScanBudget(context.clock) });
   const ofReplaced = (some: ListQuery) => context.objects.history.listReplaced(bucket, some);
+  const samePart = { ...part, prefix, end: next ?? undefined, signal, budget: new ScanBudget(context.clock) };
   const replaced =
-    isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, { prefix, ...part }) : null;
+    isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, samePart) : null;
   // The page ends where the first of its two lists does.
-  const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(byName);
+  const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(compareKeys);
   const nextAfter = ends[0] ?? null;
-  const isOnPage = ({ name }: ObjectVersion) => ends.length === 0 || !replaced || byName(name, ends[0] as string) <= 0;
+  const isOnPage = ({ name }: ObjectVersion) =>
+    ends.length === 0 || !replaced || compareKeys(name, ends[0] as string) <= 0;
   const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(versionJson) };
   // A node that is out of date gets the objects from another one, but not the settings.
   const isHidden =
@@ -133,10 +140,6 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(objectJson), ...more, folders, next: nextAfter });
-}
-
-function byName(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
 function isJson({ headers }: IncomingMessage): boolean {

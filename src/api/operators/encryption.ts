@@ -64,7 +64,7 @@ class EncryptionPass {
     // Uploads come first, so that one which is completed meanwhile is either counted or encrypted.
     const hasOtherKey = (upload: MultipartUpload) =>
       !hasCustomerKey(upload) && upload.details.encryption?.key !== progress.key;
-    const uploads = (await multipart.list(bucket)).filter(({ name }) => name.startsWith(prefix));
+    const uploads = await multipart.list(bucket, { prefix });
     progress.unfinished_uploads += uploads.filter(hasOtherKey).length;
     for await (const page of objects.reencryption.versions(bucket, prefix)) {
       this.signal.throwIfAborted();

@@ -58,7 +58,7 @@ async function list(context: OperatorContext, req: Request, res: Response): Prom
 
 async function choicesOf({ objects, policies }: OperatorContext): Promise<KeyChoices> {
   // Access keys must stay manageable while too few nodes respond for a consistent bucket listing.
-  return { buckets: objects.buckets.list(), policies: [...(await policies.list()).keys()] };
+  return { buckets: await objects.buckets.listInSteps(), policies: [...(await policies.list()).keys()] };
 }
 
 async function showKey(context: OperatorContext, res: Response, keys: KeyList["keys"], name: string): Promise<void> {

@@ -18,6 +18,7 @@ const begin = /** @type {HTMLButtonElement | null} */ (document.getElementById("
 const field = /** @type {HTMLInputElement} */ (document.querySelector("[name=as_of]"));
 const files = new Bucket(new PageRequests(), bucket);
 let isRunning = false;
+let isPlanning = false;
 
 /**
  * Maps the target time of each rollback that is unfinished, or has spared objects, to the start of its first attempt.
@@ -37,7 +38,7 @@ async function ask(time) {
   const { now } = await files.times(prefix);
   // A repetition spares what has changed since the first attempt.
   const until = begun.get(time);
-  const { steps, unknown, spared, summary } = await files.planRollback(new Date(time), { prefix, until });
+  const { steps, unknown, spared, summary } = await plan(time, until);
   const listed = (await files.times(prefix)).now.toISOString();
   const old =
     (unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "") +
@@ -65,6 +66,24 @@ async function ask(time) {
     " ",
     confirm,
   );
+}
+
+/**
+ * Finds the changes to undo. In a large folder, that takes many requests, so it shows its progress and can be stopped.
+ *
+ * @param {string} time
+ * @param {Date | undefined} until
+ */
+function plan(time, until) {
+  const stopping = new AbortController();
+  const stop = button("Stop", () => stopping.abort(new Error("the search was stopped")));
+  const progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
+  const onSearched = (/** @type {string} */ name) => {
+    stopping.signal.throwIfAborted();
+    progress.textContent = `Checked up to ${name}`;
+    if (!progress.isConnected) say("Counting… ", stop, " ", progress);
+  };
+  return files.planRollback(new Date(time), { prefix, until, onSearched });
 }
 
 /** Whether the folder had no objects at that time, apart from empty folders. @param {string} time */
@@ -140,7 +159,13 @@ async function rollBack(changes, now, old) {
 
 /** @param {string} time */
 function askSafely(time) {
-  if (!isRunning) ask(time).catch((error) => say(`Nothing was changed: ${messageOf(error)}.`));
+  if (isRunning || isPlanning) return;
+  isPlanning = true;
+  ask(time)
+    .catch((error) => say(`Nothing was changed: ${messageOf(error)}.`))
+    .finally(() => {
+      isPlanning = false;
+    });
 }
 
 begin?.addEventListener("click", () => askSafely(at));

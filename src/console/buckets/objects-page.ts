@@ -6,6 +6,9 @@ import { time } from "../time.ts";
 import { type BucketSummary, bucketBadges } from "./badges.ts";
 import { type ObjectTable, objectTable, type SortOrder } from "./object-table.ts";
 
+/** The text of a short page without entries. */
+export const NONE_SO_FAR = "Nothing was found so far. The search continues on the next page.";
+
 export interface ObjectsPage extends Pick<ObjectTable, "bucket" | "entries" | "mayWrite" | "publicRead"> {
   readonly prefix: string;
   readonly order: SortOrder;
@@ -81,7 +84,7 @@ ${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted objects" : "Obje
 ${summary && html`<p class="badges">${bucketBadges(summary)}</p>`}
 ${mayAdd && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
-${entries.length === 0 ? html`<p class="empty">${empty}</p>` : [toolbar(page), table]}
+${entries.length === 0 ? html`<p class="empty">${next === null ? empty : NONE_SO_FAR}</p>` : [toolbar(page), table]}
 ${next !== null && html`<p><a href="${next}">Next page</a></p>`}
 </section>
 ${MESSAGE}`;

@@ -4,7 +4,7 @@ import type { ChangedObject, EarlierObject } from "../../metadata/store/versions
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 import { detailsPath, download } from "./history-page.ts";
-import { bucketTabs, crumbs, MESSAGE, query } from "./objects-page.ts";
+import { bucketTabs, crumbs, MESSAGE, NONE_SO_FAR, query } from "./objects-page.ts";
 
 /** Changes that followed each other without a pause. */
 export interface ChangeBurst {
@@ -69,7 +69,7 @@ ${page.moments.length > 0 && momentSection(page)}
 ${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`)}
 ${problem && warning(problem)}
 <div id="files">${wasEmpty && html`<p class="empty">There were no objects here at that time.</p>`}
-${entries.length > 0 && table}
+${entries.length > 0 ? table : !wasEmpty && html`<p class="empty">${NONE_SO_FAR}</p>`}
 ${after !== undefined && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>
 </section>
 ${MESSAGE}`;

@@ -101,7 +101,7 @@ async function namesIn(
     const lister = withConditions(caller, { prefix: prefix + folder });
     const visible = access.listFilter(lister, { action: "s3:ListBucket", bucket, without: "bucket" });
     const list: ListPage = (part) =>
-      visible.list((asked) => objects.list(bucket, asked), { ...part, prefix: prefix + folder });
+      visible.list((asked) => objects.list(bucket, asked), { ...part, prefix: prefix + folder, signal });
     const steps = stepsOf(list, OBJECTS_MAX_COUNT + 1);
     for await (const step of steps) step.files.forEach(add);
     signal.throwIfAborted();

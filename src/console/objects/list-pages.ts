@@ -4,12 +4,14 @@ import { type Caller, withConditions } from "../../access/caller.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { administersAll } from "../../core/access-key.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import type { Html } from "../../http/html.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
@@ -45,7 +47,7 @@ export async function showBuckets(
   // the bucket of a key may have no objects yet
   const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
   // Administrators must find a bucket whose policy denies them everything.
-  const shownNames = caller.key && administersAll(caller.key) ? objects.buckets.list() : names;
+  const shownNames = caller.key && administersAll(caller.key) ? await objects.buckets.listInSteps() : names;
   for (const bucket of [...new Set([...shownNames, ...own])].sort()) {
     const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
       ? summaryOf(context, caller, bucket)
@@ -88,8 +90,9 @@ export async function showObjects(
   const order = ORDERS.find((each) => each === (query.get("sort") ?? "name"));
   if (!order) throw new CaskError("BAD_REQUEST", `sort: expected one of ${ORDERS.join(", ")}`);
   const after = name === null ? null : { name, rank: Number(query.get("rank")) };
+  const budget = new ScanBudget(context.clock);
   const { entries, last } = await (order === "name"
-    ? pageByName(list, limit, from)
+    ? pageByName((part) => list({ ...part, budget }), limit, from)
     : sortedPage(list, limit, order, after));
   const next =
     last && `?${new URLSearchParams({ ...Object.fromEntries(query), after: last.name, rank: `${last.rank}` })}`;
@@ -148,14 +151,14 @@ async function search(
   const found: ObjectTable[] = [];
   let left = SCANNED_MAX_COUNT;
   let isComplete = true;
-  for (const bucket of buckets) {
+  for await (const bucket of new Pacer(context.clock, signal).each(buckets)) {
     const visible = access.listFilter(withConditions(caller, { prefix }), {
       action: "s3:ListBucket",
       bucket,
       without: "bucket",
     });
     if (!visible.overlaps(prefix)) continue;
-    const list: ListPage = (part) => visible.list((some) => objects.list(bucket, some), { ...part, prefix });
+    const list: ListPage = (part) => visible.list((some) => objects.list(bucket, some), { ...part, prefix, signal });
     const entries: TableEntry[] = [];
     let hasEnded = false;
     for await (const step of stepsOf(list, asked.isAnywhere ? left : FOUND_MAX_COUNT)) {

@@ -15,7 +15,7 @@ const STEP_COUNT = 500;
 export const SCANNED_MAX_COUNT = 200_000;
 
 /** Reads a part of one list. */
-export type ListPage = (part: Pick<ListQuery, "from" | "limit">) => Promise<Listing>;
+export type ListPage = (part: Pick<ListQuery, "from" | "limit" | "budget">) => Promise<Listing>;
 
 /** A position in a sorted listing. `rankOf` defines the rank. */
 export interface ListCursor {
@@ -29,12 +29,13 @@ export interface EntriesPage {
   readonly last: ListCursor | null;
 }
 
-/** Yields up to `limit` entries, in the order of their object keys. */
+/** Yields up to `limit` entries, in the order of their object keys. A short page is the last. */
 export async function* stepsOf(list: ListPage, limit: number, first = ""): AsyncGenerator<Listing> {
   let left = limit;
   for (let from: string | null = first; from !== null && left > 0; ) {
     const step: Listing = await list({ from, limit: Math.min(STEP_COUNT, left) });
     yield step;
+    if (step.isShort) return;
     left -= step.files.length + step.folders.length;
     from = step.next;
     await turn();

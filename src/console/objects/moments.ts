@@ -17,10 +17,16 @@ interface ObjectChange {
 }
 
 /** Returns when objects below a folder have changed, the latest first. Null if it has too many versions. */
-export async function momentsIn(history: Pick<History, "list">, visible: ListFilter, bucket: string, prefix: string) {
+export async function momentsIn(
+  history: Pick<History, "list">,
+  visible: ListFilter,
+  bucket: string,
+  prefix: string,
+  signal?: AbortSignal,
+) {
   const changes: ObjectChange[] = [];
   let below: Version | undefined;
-  const all = (some: ListQuery) => history.list(bucket, { ...some, below, withEnded: true });
+  const all = (some: ListQuery) => history.list(bucket, { ...some, below, signal, withEnded: true });
   for (let count = 0; count < VERSIONS_MAX_COUNT; count += STEP_COUNT) {
     const { files, next } = await visible.list(all, { prefix, from: below?.name ?? "", limit: STEP_COUNT });
     for (const object of files) {

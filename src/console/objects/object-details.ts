@@ -13,7 +13,7 @@ import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
-import { checkObjectKey } from "../../metadata/object-key.ts";
+import { checkObjectKey, onlyKey } from "../../metadata/object-key.ts";
 import { etagOf } from "../../metadata/object-version.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -130,7 +130,7 @@ async function show(
   const may = (action: Action) =>
     access.may(withConditions(caller, { prefix: name }), { action, bucket, scope: name, ...NEVER_PUBLIC });
   const history = may("s3:ListBucketVersions")
-    ? await historyOf(context, caller, { bucket, name })
+    ? await historyOf(context, caller, { bucket, name }, signal)
     : { versions: [], hasMore: false };
   const offers = (form: ObjectAction) => {
     if (isVersionAction(form) && !objects.buckets.hasVersioning(bucket)) return false;
@@ -156,11 +156,9 @@ async function show(
     hasObjectLock: objects.buckets.history(bucket).objectLock !== undefined,
     history,
     offers,
-    targets: objects.buckets
-      .list()
-      .filter((each) =>
-        access.may(caller, { action: "s3:PutObject", bucket: each, scope: ANY_PREFIX, isNew: true, without: "bucket" }),
-      ),
+    targets: await objects.buckets.listInSteps((each) =>
+      access.may(caller, { action: "s3:PutObject", bucket: each, scope: ANY_PREFIX, isNew: true, without: "bucket" }),
+    ),
     replicas: replicas ? await Promise.all(replicas) : null,
     ...outcome,
   });
@@ -171,15 +169,16 @@ async function historyOf(
   { objects, access }: ObjectExchange["context"],
   caller: Caller,
   { bucket, name }: ObjectLocation,
+  signal: AbortSignal,
 ): Promise<ObjectHistory> {
   const isHidden = access.history.hiddenFrom(withConditions(caller, { prefix: name }));
-  const page = await objects.history.list(bucket, {
-    prefix: name,
+  const { files: versions } = await objects.history.list(bucket, {
+    ...onlyKey(name),
     isHidden,
+    signal,
     withEnded: true,
     limit: VERSIONS_MAX_COUNT + 1,
   });
-  const versions = page.files.filter((version) => version.name === name);
   return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
 }
 

@@ -1,7 +1,9 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { keyAfter } from "../../metadata/object-key.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { resumeAfter } from "../../metadata/object-key.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
+import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import type { ChangedObject } from "../../metadata/store/versions/point-in-time.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF } from "../../protocol/files.ts";
@@ -34,10 +36,11 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
   const part = {
     prefix: folder,
     delimiter: "/",
-    from: keyAfter(query.get("after") ?? "", folder, "/"),
+    from: resumeAfter(query.get("after") ?? "", folder, "/"),
     limit: PAGE_COUNT,
+    signal: closeSignal(res),
   };
-  const moments = await momentsIn(objects.history, visible, bucket, folder);
+  const moments = await momentsIn(objects.history, visible, bucket, folder, part.signal);
   let changes = NO_CHANGES;
   let problem = moments ? undefined : TOO_LARGE;
   try {
@@ -47,9 +50,11 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
     if (!hasCode(error, "DONT_KNOW")) throw error;
     problem = `Changes are not marked: ${messageOf(error)}.`;
   }
+  // With moments, the folder is known to be small.
+  const budget = moments ? undefined : new ScanBudget(context.clock);
   const body = pastPage({
     ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: objects.history.keptSinceMs(bucket) },
-    ...merged(await visible.list(all, part), changes as Listing<ChangedObject>),
+    ...merged(await visible.list(all, { ...part, budget }), changes as Listing<ChangedObject>),
     moments: moments ?? [],
     mayWrite: access.may(caller, { action: "s3:PutObject", bucket, scope: folder }),
     hasSettings: access.may(caller, { action: "s3:GetBucketPolicy", bucket }),

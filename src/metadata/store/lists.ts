@@ -1,4 +1,5 @@
 /** Looks up and lists current versions. */
+
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import {
@@ -17,18 +18,20 @@ import {
   isObjectSize,
   withoutParts,
 } from "./codec.ts";
-import { RANK } from "./order.ts";
+import { indexOr } from "./optional-indexes.ts";
+import { ENDED_RANK, RANK } from "./order.ts";
 import {
   COUNTED,
   HAS_ENDED,
+  IS_CLAIM,
   IS_MARKER,
-  IS_NOT_MARKER,
   IS_OBJECT,
+  IS_PENDING,
   LAST_USE,
   LIVE_OF_KEY,
   PARTS,
-  PUBLISHED_MS,
 } from "./predicates.ts";
+import type { ScanBudget } from "./scan-budget.ts";
 import { NONCURRENT_TOTALS } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { GONE, LIVE, NONCURRENT, OPEN, type RankedRow, type VersionRow } from "./stored-row.ts";
@@ -39,6 +42,8 @@ export interface ListOptions {
   readonly delimiter?: string;
   /** The first object key to consider, inclusive. */
   readonly from?: string;
+  /** Listings of the past end before this object key. */
+  readonly end?: string | undefined;
   /** Whether to fill `details.parts`. It is empty by default, because an object may have 10,000 parts. */
   readonly withParts?: boolean;
   /** Selects the objects to leave out. It is only called for objects with an expiry, unless `hasRule` is true. */
@@ -49,8 +54,12 @@ export interface ListOptions {
   readonly hasRule?: boolean;
   /** Stop early after a few milliseconds of work, which many expired objects or parts can take. */
   readonly inSteps?: boolean;
-  /** Called before each key until the page is full. True stops the listing early. See `beginSlice`. */
+  /** `Pacer.mustPause`. True stops the listing early. */
   readonly mustPause?: () => boolean;
+  /** Cancels a listing between its steps. */
+  readonly signal?: AbortSignal | undefined;
+  /** Allows a listing of the past to return a short page. S3 requests get none, because some clients would stop there. */
+  readonly budget?: ScanBudget | undefined;
   readonly limit: number;
 }
 
@@ -62,6 +71,13 @@ export interface Listing<Entry = ObjectVersion> {
   readonly next: string | null;
   /** The last object key or common prefix in the page, or "". */
   readonly last: string;
+  /** The budget is spent. The page may even be empty, and `last` is the position that it has reached: see `resumeAfter`. */
+  readonly isShort?: true;
+}
+
+export interface ListStep<Entry = ObjectVersion> extends Listing<Entry> {
+  /** Set if `mustPause` has interrupted the step, which has no entries yet. Call it after the pause. */
+  readonly resume?: () => ListStep<Entry>;
 }
 
 interface Listed {
@@ -139,28 +155,34 @@ export function list(db: SqliteFile, bucket: string, options: ListOptions): List
   const charsLeft = inSteps ? STEP_CHARS : Number.POSITIVE_INFINITY;
   const listed: Listed = { files: [], folders: [], last: "", charsLeft };
   const { files, folders } = listed;
-  let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
+  let next: string | null = compareKeys(from, prefix) > 0 ? from : prefix;
   db.checked(() => {
     while (next !== null && files.length + folders.length < limit && listed.charsLeft > 0) {
       next = listSome(db, bucket, next, options, listed);
     }
   });
   // If the page ends with a common prefix, it is not known yet whether more follows.
-  if (next !== null && !hasMore(db, bucket, prefix, next)) next = null;
+  if (next !== null && nextObjectKey(db, bucket, prefix, next) === null) next = null;
   return { files, folders, next, last: listed.last };
 }
 
-function hasMore(db: SqliteFile, bucket: string, prefix: string, from: string): boolean {
-  const sql = `SELECT 1 FROM versions WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? AND ${IS_NOT_MARKER} LIMIT 1`;
-  return db.all(sql, bucket, from, after(prefix) ?? new Uint8Array()).length > 0;
+/** Seeks past any number of delete markers. */
+function nextObjectKey(db: SqliteFile, bucket: string, prefix: string, from: string): string | null {
+  const sql = `SELECT name FROM versions INDEXED BY ${indexOr(db, "live_objects", "live")}
+    WHERE ${COUNTED} AND bucket = ? AND name >= ? AND name < ? ORDER BY name LIMIT 1`;
+  return db.get<{ name: string }>(sql, bucket, from, after(prefix) ?? new Uint8Array())?.name ?? null;
 }
 
-/** Lists up to the next common prefix, or until the page is full. Returns where to continue. */
+/**
+ * Lists up to the next common prefix or run of delete markers, or until the page is full. Returns where to continue.
+ * It reads the index `live`, because anti-entropy verifies that one.
+ */
 function listSome(db: SqliteFile, bucket: string, from: string, options: ListOptions, into: Listed): string | null {
   const { prefix = "", delimiter = "", isExpired, hasRule = false, withParts = false, limit } = options;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
   const rows = db.iterateColumns<ListedColumns>(LIST, bucket, from, end);
   let last: string | undefined;
+  let markerCount = 0;
   for (const [id, name, changed_ms, expires_ms, size, details] of rows) {
     if (name === last) continue; // an older version, left by a concurrent write
     last = name;
@@ -169,6 +191,8 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
     if (into.charsLeft <= 0) return name;
     into.charsLeft -= details.length + ROW_CHARS;
     const row = { id, bucket, name, state: LIVE, changed_ms, expires_ms, size, details };
+    markerCount = isMarkerRow(row) ? markerCount + 1 : 0;
+    if (markerCount === MARKERS_BEFORE_SEEK) return nextObjectKey(db, bucket, prefix, `${name}\0`);
     if (isMarkerRow(row)) continue;
     const object = () => decodeObject(row, withParts ? details : withoutParts(details));
     if ((hasRule || expires_ms !== null) && isExpired?.(object())) continue;
@@ -188,8 +212,8 @@ function listSome(db: SqliteFile, bucket: string, from: string, options: ListOpt
 
 /** Returns the last version of a deleted object, unless it was garbage-collected. */
 export function deletedVersion(db: SqliteFile, bucket: string, name: string): ObjectVersion | null {
-  const deleted = `state = ${GONE} AND removed = 0 AND ${IS_OBJECT}`;
-  const sql = `SELECT * FROM versions WHERE ${deleted} AND bucket = ? AND name = ? ORDER BY ${PUBLISHED_AT} DESC LIMIT 1`;
+  const sql = `SELECT * FROM versions INDEXED BY ${indexOr(db, "ended_ranks", "deleted_names")}
+    WHERE ${HAS_ENDED} AND ${IS_OBJECT} AND bucket = ? AND name = ? ORDER BY ${ENDED_RANK} DESC LIMIT 1`;
   const noncurrent = `SELECT * FROM versions WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? AND ${IS_OBJECT} ORDER BY ${RANK} DESC`;
   const row = db.get<VersionRow>(noncurrent, bucket, name) ?? db.get<VersionRow>(sql, bucket, name);
   return row ? db.checked(() => decodeObject(row)) : null;
@@ -241,10 +265,23 @@ function deletionOf(db: SqliteFile, bucket: string, name: string): string | unde
   return ids.sort().at(-1);
 }
 
-/** Returns a bucket's pending versions, including multipart uploads, oldest first. */
-export function uploads(db: SqliteFile, bucket: string): MetadataRow[] {
-  const sql = `SELECT * FROM versions WHERE state = ${OPEN} AND bucket = ? ORDER BY id`;
-  return db.all<VersionRow>(sql, bucket).map((row) => db.checked(() => decodeRow(row)));
+export type UploadCursor = Pick<MetadataRow, "name" | "id">;
+
+/**
+ * Returns the first pending versions of a bucket after a cursor, including multipart uploads. They are sorted by object
+ * key and id. The result is empty only at the end.
+ */
+export function uploads(db: SqliteFile, bucket: string, cursor: UploadCursor = { name: "", id: "" }): MetadataRow[] {
+  const sql = `SELECT * FROM versions INDEXED BY ${indexOr(db, "pending", "open")}
+    WHERE ${IS_PENDING} AND state = ${OPEN} AND bucket = ? AND (name, id) > (?, ?) ORDER BY name, id LIMIT 20`;
+  return db.all<VersionRow>(sql, bucket, cursor.name, cursor.id).map((row) => db.checked(() => decodeRow(row)));
+}
+
+/** Returns the names of all claims of `UploadClaims`. An upload has one only while it is being completed. */
+export function claimNames(db: SqliteFile): string[] {
+  const sql = `SELECT name FROM versions INDEXED BY ${indexOr(db, "pending", "live")}
+    WHERE ${IS_PENDING} AND ${IS_CLAIM} AND ${IS_OBJECT} AND bucket = ?`;
+  return db.all<{ name: string }>(sql, SYSTEM_BUCKET).map(({ name }) => name);
 }
 
 /** Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count. */
@@ -254,13 +291,16 @@ export function greatestId(db: SqliteFile): string | null {
 
 /** Returns the names of all buckets with objects or versions. */
 export function buckets(db: SqliteFile): string[] {
-  const names = new Set<string>();
-  for (const set of [`live WHERE ${COUNTED}`, `kept WHERE state = ${NONCURRENT}`]) {
+  return [...new Set(usedBuckets(db))].sort();
+}
+
+/** Yields what `buckets` returns, unsorted and with duplicates. The caller may pause between them. */
+export function* usedBuckets(db: SqliteFile): Generator<string> {
+  for (const set of [`${indexOr(db, "live_objects", "live")} WHERE ${COUNTED}`, `kept WHERE state = ${NONCURRENT}`]) {
     const next = `SELECT bucket FROM versions INDEXED BY ${set} AND bucket > ? ORDER BY bucket LIMIT 1`;
     for (let row = db.get<{ bucket: string }>(next, ""); row; row = db.get<{ bucket: string }>(next, row.bucket))
-      names.add(row.bucket);
+      yield row.bucket;
   }
-  return [...names].sort();
 }
 
 /**
@@ -289,7 +329,15 @@ export function countObjects(db: SqliteFile): number {
 
 /** Returns the number and size of the objects in each bucket. */
 export function totals(db: SqliteFile): BucketTotals[] {
-  const rows = db.all<BucketTotals>("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET);
+  return joinTotals(db.all<BucketTotals>("SELECT * FROM totals WHERE files > 0 AND bucket != ?", SYSTEM_BUCKET));
+}
+
+export function totalsOf(db: SqliteFile, bucket: string): BucketTotals {
+  const sql = "SELECT * FROM totals WHERE files > 0 AND bucket IN (?, ?)";
+  return joinTotals(db.all<BucketTotals>(sql, bucket, NONCURRENT_TOTALS + bucket))[0] ?? { bucket, files: 0, bytes: 0 };
+}
+
+function joinTotals(rows: readonly BucketTotals[]): BucketTotals[] {
   const found = new Map<string, BucketTotals>();
   for (const { bucket: key, files, bytes } of rows) {
     const isOld = key.startsWith(NONCURRENT_TOTALS);
@@ -312,9 +360,6 @@ const LAST_ROWS = [
   .map((rows) => `SELECT * FROM (SELECT * FROM versions INDEXED BY ${rows})`)
   .join(" UNION ALL ");
 
-/** Orders an object's ended versions by publication time. */
-const PUBLISHED_AT = `printf('%015d', ifnull(${PUBLISHED_MS}, 0)) || id`;
-
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
 const ALL_WITH_NONCURRENT = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
@@ -326,6 +371,14 @@ const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versio
 /** The work limit of one listing step, in characters of details. Each row costs `ROW_CHARS` extra. */
 export const STEP_CHARS = 750_000;
 export const ROW_CHARS = 1_000;
+
+/** A seek costs about as much as reading so many delete markers. */
+const MARKERS_BEFORE_SEEK = 8;
+
+/** Compares object keys as SQLite and S3 do, by their UTF-8 bytes. */
+export function compareKeys(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}
 
 /** Returns the least string that sorts after all strings with this prefix, in SQLite's order. */
 export function after(prefix: string): string | null {
@@ -340,9 +393,11 @@ export function after(prefix: string): string | null {
 
 /** Sums the parts of a bucket's multipart uploads by object key, leaving out the part named `except`. */
 export function unfinishedBytes(db: SqliteFile, bucket: string, except: string): Map<string, number> {
+  const pending = `SELECT id, name FROM versions INDEXED BY ${indexOr(db, "pending", "open")}
+    WHERE ${IS_PENDING} AND state = ${OPEN} AND bucket = ?`;
   const sql = `SELECT upload.name AS name, total(part.size) AS bytes
-    FROM versions AS upload INDEXED BY open CROSS JOIN versions AS part INDEXED BY live
-    WHERE upload.state = ${OPEN} AND upload.bucket = ? AND part.state = ${LIVE} AND part.bucket = '${SYSTEM_BUCKET}'
+    FROM (${pending}) AS upload CROSS JOIN versions AS part INDEXED BY live
+    WHERE part.state = ${LIVE} AND part.bucket = '${SYSTEM_BUCKET}'
       AND part.name > '${PARTS}' || upload.id || '/' AND part.name < '${PARTS}' || upload.id || '0' AND part.name <> ?
     GROUP BY upload.name`;
   return new Map(db.all<{ name: string; bytes: number }>(sql, bucket, except).map(({ name, bytes }) => [name, bytes]));

@@ -64,6 +64,13 @@ export function recordEntries(db: SqliteFile, from: string, end: string | null =
   return rows.map((row) => entryOf(row, row.entry_id, row.entry_name)).sort(byNameAndId);
 }
 
+/** Returns where to end a range of names so that it has about a hundred records. */
+export function recordPageEnd(db: SqliteFile, from: string, end: string): string {
+  const sql = `SELECT name FROM versions INDEXED BY live
+    WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name > ? AND name < ? ORDER BY name LIMIT 1 OFFSET 100`;
+  return db.get<{ name: string }>(sql, from, end)?.name ?? end;
+}
+
 function entryOf(row: VersionRow, id = row.id, name = row.name): Entry {
   const address = { id: String(id), name: String(name) };
   if (row.state !== LIVE || typeof row.details !== "string") return { ...address, row: null, isLost: true };

@@ -4,7 +4,7 @@ import type { Logger } from "../../core/log.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { encodeOrder, markerOf } from "./codec.ts";
+import { encodeOrder, isMarkerRow, markerOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
 import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-rows.ts";
@@ -15,7 +15,7 @@ const CACHED_MAX_COUNT = 10_000;
 
 /** What records need from `MetadataStore`. */
 interface Store {
-  readonly table: Pick<MetadataTable, "list" | "recordEntries" | "verifyRecords" | "onDamaged">;
+  readonly table: Pick<MetadataTable, "list" | "recordEntries" | "recordPageEnd" | "verifyRecords" | "onDamaged">;
   readonly recordChanges: number;
   readonly isComplete: boolean;
   newId(): string;
@@ -70,6 +70,17 @@ export class Records {
     const entries = this.entries(prefix, after(prefix) as string);
     const latest = new Map(entries.map((entry) => [entry.name.slice(prefix.length), decodeRecord(kind, entry)]));
     return [...latest].filter(([, { state }]) => state !== "absent");
+  }
+
+  /** Yields the keys that `list` returns, without decoding the values. The caller may pause between them. */
+  *allKeys({ prefix }: Collection<unknown>): Generator<string> {
+    const end = after(prefix) as string;
+    for (let from = prefix; from !== end; ) {
+      const pageEnd = this.corrupt.length > 0 ? end : this.store.table.recordPageEnd(from, end);
+      const latest = new Map(this.entries(from, pageEnd).map(({ name, row }) => [name, row]));
+      for (const [name, row] of latest) if (!row || !isMarkerRow(row)) yield name.slice(prefix.length);
+      from = pageEnd;
+    }
   }
 
   /** Returns the first keys after `afterKey`, unverified. It is for collections that are too large for `list`. */

@@ -1,53 +1,81 @@
 /** Splits long listings into steps of a few milliseconds, so that other requests run in between. */
+
 import { setImmediate as turn } from "node:timers/promises";
-import type { Version } from "../object-version.ts";
+import type { Pacer } from "../../core/async/steps.ts";
+import type { MetadataRow, Version } from "../object-version.ts";
 import { blobsOf } from "./codec.ts";
-import type { Listing, ListOptions } from "./lists.ts";
+import type { Listing, ListOptions, ListStep, UploadCursor } from "./lists.ts";
 import type { MetadataStore } from "./metadata-store.ts";
 
-type Timed = Pick<MetadataStore, "beginSlice">;
+type Timed = Pick<MetadataStore, "pacer">;
 
 /** A page of `allPages` is full with so many objects, or so many parts. */
 const PAGE_COUNT = 200;
 const PAGE_PARTS_COUNT = 5_000;
 
-/** Joins steps until the page is full. */
+/** Joins steps until the page is full or the query's budget is spent. Rejects if its signal is aborted. */
 export async function inSteps<Entry>(
   metastore: Timed,
-  step: (rest: ListOptions) => Listing<Entry>,
+  step: (rest: ListOptions) => ListStep<Entry>,
   query: ListOptions,
 ): Promise<Listing<Entry>> {
-  let listing = step({ ...query, mustPause: metastore.beginSlice() });
-  while (listing.next !== null && countOf(listing) < query.limit) {
-    await turn();
-    const rest = { ...query, from: listing.next, limit: query.limit - countOf(listing) };
-    const { files, folders, next, last } = step({ ...rest, mustPause: metastore.beginSlice() });
+  query.signal?.throwIfAborted();
+  const pacer = metastore.pacer(query.signal);
+  const { mustPause } = pacer;
+  let listing = await finish(pacer, step({ ...query, mustPause }));
+  while (listing.next !== null && !listing.isShort && countOf(listing) < query.limit) {
+    await pacer.pause();
+    const rest = { ...query, from: listing.next, limit: query.limit - countOf(listing), mustPause };
+    const more = await finish(pacer, step(rest));
     listing = {
-      files: [...listing.files, ...files],
-      folders: [...listing.folders, ...folders],
-      next,
-      last: last || listing.last,
+      ...more,
+      files: [...listing.files, ...more.files],
+      folders: [...listing.folders, ...more.folders],
+      last: more.last || listing.last,
     };
   }
   return listing;
 }
 
+async function finish<Entry>(pacer: Pacer, begun: ListStep<Entry>): Promise<Listing<Entry>> {
+  let step = begun;
+  while (step.resume) {
+    await pacer.pause();
+    step = step.resume();
+  }
+  return step;
+}
+
 /** Yields a whole listing, for background work. `step` also gets the last entry of the previous step. */
 export async function* allPages<Entry extends Version>(
   metastore: Timed,
-  step: (rest: ListOptions, last: Entry | undefined) => Listing<Entry>,
+  step: (rest: ListOptions, last: Entry | undefined) => ListStep<Entry>,
 ): AsyncGenerator<readonly Entry[]> {
+  const pacer = metastore.pacer();
   const page: Entry[] = [];
   let last: Entry | undefined;
   let from: string | null = "";
   while (from !== null) {
-    const { files, next } = step({ from, limit: PAGE_COUNT - page.length, mustPause: metastore.beginSlice() }, last);
+    const rest: ListOptions = { from, limit: PAGE_COUNT - page.length, mustPause: pacer.mustPause };
+    const { files, next } = await finish(pacer, step(rest, last));
     from = next;
     last = files.at(-1);
     page.push(...files);
     const partsCount = page.reduce((sum, entry) => sum + (blobsOf(entry)?.length ?? 0), 0);
     if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
-    await turn();
+    await pacer.pause();
+  }
+}
+
+/** Yields the pending versions of a bucket after a cursor, sorted by object key and id. */
+export async function* allUploads(
+  { table }: Pick<MetadataStore, "table">,
+  pacer: Pacer,
+  bucket: string,
+  cursor?: UploadCursor,
+): AsyncGenerator<MetadataRow> {
+  for (let rows = table.uploads(bucket, cursor); rows.length > 0; rows = table.uploads(bucket, rows.at(-1))) {
+    yield* pacer.each(rows);
   }
 }
 

@@ -27,7 +27,7 @@ import { WRITES, type WriteName } from "./writes.ts";
 const QUERIES = {
   ...pick(lists, "find", "version", "list", "liveIds", "uploads", "buckets", "totals", "greatestId"),
   ...pick(lists, "leastUsedMs", "deletedVersion", "endedBlobs", "hasDeleteMarker", "knownDeletion", "unfinishedBytes"),
-  ...pick(lists, "lastEnded", "currentById"),
+  ...pick(lists, "claimNames", "usedBuckets", "totalsOf", "lastEnded", "currentById"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedBlobs", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
@@ -41,7 +41,7 @@ const QUERIES = {
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
-  ...pick(recordRows, "recordEntries", "verifyRecords"),
+  ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
   isUntrackedContent,
   rearrangedBy,

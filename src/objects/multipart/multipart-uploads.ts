@@ -7,7 +7,7 @@ import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
 import { asTransfer } from "../../core/memory/transfers.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
-import { checkObjectKey } from "../../metadata/object-key.ts";
+import { checkObjectKey, keyAfter } from "../../metadata/object-key.ts";
 import {
   type AbortedUpload,
   etagOf,
@@ -21,6 +21,8 @@ import {
 } from "../../metadata/object-version.ts";
 import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
 import { encodeDetails, encodeUnfinishedUpload } from "../../metadata/store/codec.ts";
+import { compareKeys, type UploadCursor } from "../../metadata/store/lists.ts";
+import { allUploads } from "../../metadata/store/steps.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Cipher } from "../../replica/cipher.ts";
 import type { Expected } from "../conditional-writes.ts";
@@ -35,6 +37,16 @@ import { UploadClaims } from "./upload-claims.ts";
 
 export const PARTS_MAX_COUNT = 10_000;
 const NUMBER_DIGITS = 5;
+
+export interface UploadsQuery {
+  readonly prefix?: string;
+  /** One upload is enough for each common prefix, so the others may be left out. */
+  readonly delimiter?: string;
+  readonly after?: UploadCursor;
+  readonly limit?: number;
+  readonly isVisible?: (upload: MultipartUpload) => boolean;
+  readonly signal?: AbortSignal;
+}
 
 export interface Part {
   readonly number: number;
@@ -185,14 +197,39 @@ export class MultipartUploads {
     return this.options.objects.keyring.reveal(found);
   }
 
-  list(bucket: string): Promise<MultipartUpload[]> {
-    const { metastore, replicator } = this.options;
-    // An upload whose abort is not final yet may still become an object.
-    const undecided = () => [...this.claims.claimed()].flatMap((id) => this.aborted(id) ?? []);
-    return replicator.read(() => [
-      ...metastore.table.uploads(bucket).flatMap((version) => unfinished(version) ?? []),
-      ...undecided().filter((upload) => upload.bucket === bucket),
-    ]);
+  /** Lists uploads by object key, then by id. It may return more than `limit`, but only the first ones have no gaps. */
+  list(bucket: string, query: UploadsQuery = {}): Promise<MultipartUpload[]> {
+    const { prefix = "", after = { name: "", id: "" }, isVisible = () => true } = query;
+    const cursor = compareKeys(after.name, prefix) < 0 ? { name: prefix, id: "" } : after;
+    return this.options.replicator.read(async () => {
+      const open = await this.listOpen(bucket, { ...query, after: cursor });
+      // An upload whose abort is not final yet may still become an object.
+      const undecided = [...this.claims.claimed()]
+        .flatMap((id) => this.aborted(id) ?? [])
+        .filter((upload) => upload.bucket === bucket && upload.name.startsWith(prefix))
+        .filter((upload) => compareUploads(upload, cursor) > 0 && isVisible(upload))
+        .filter((upload) => !open.some(({ id }) => id === upload.id));
+      return [...open, ...undecided].sort(compareUploads);
+    });
+  }
+
+  private async listOpen(bucket: string, query: UploadsQuery): Promise<MultipartUpload[]> {
+    const { metastore } = this.options;
+    const { prefix = "", delimiter = "", limit = Number.POSITIVE_INFINITY, isVisible = () => true } = query;
+    const pacer = metastore.pacer(query.signal);
+    const found: MultipartUpload[] = [];
+    let rows = allUploads(metastore, pacer, bucket, query.after);
+    while (found.length < limit) {
+      const { done, value: row } = await rows.next();
+      if (done || !row.name.startsWith(prefix)) break;
+      const upload = unfinished(row);
+      if (!upload || !isVisible(upload)) continue;
+      found.push(upload);
+      if (delimiter !== "" && upload.name.includes(delimiter, prefix.length)) {
+        rows = allUploads(metastore, pacer, bucket, { name: keyAfter(upload.name, prefix, delimiter), id: "" });
+      }
+    }
+    return found;
   }
 
   /** Lists parts for a client. Rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
@@ -348,6 +385,10 @@ export class MultipartUploads {
     await replicator.write(NO_CHANGE);
     return areAborted;
   }
+}
+
+function compareUploads(a: UploadCursor, b: UploadCursor): number {
+  return compareKeys(a.name, b.name) || compareKeys(a.id, b.id);
 }
 
 function partObject(id: string, number: number): NewObject {

@@ -5,7 +5,7 @@ import type { Replicator } from "../../metadata/replication/replicator.ts";
 import { encodeDetails } from "../../metadata/store/codec.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
-/** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. */
+/** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. `IS_CLAIM` matches it. */
 const CLAIM = "-";
 
 /** Replaces the node's UUID in the claim of a conditional completion, which any decider may publish. */
@@ -67,14 +67,9 @@ export class UploadClaims {
   }
 
   /** Returns the ids of all uploads with a claim. */
-  *claimed(): Generator<string> {
-    const { bucket, prefix } = ALL_PARTS;
-    for (let from: string | null = ""; from !== null; ) {
-      const page = this.metastore.table.list(bucket, { prefix, delimiter: "/", from, limit: PAGE_COUNT });
-      const ids = page.folders.flatMap((name) => uploadOf({ bucket, name }) ?? []);
-      yield* ids.filter((id) => this.claimsOf(id).length > 0);
-      from = page.next as string | null;
-    }
+  claimed(): Set<string> {
+    const names = this.metastore.table.claimNames();
+    return new Set(names.flatMap((name) => uploadOf({ bucket: ALL_PARTS.bucket, name }) ?? []));
   }
 
   /** Returns who has claimed an upload: at most one entry for each node, and one for the deciders. */

@@ -4,6 +4,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { rowIdOf } from "../../metadata/foreign-ids.ts";
+import { onlyKey } from "../../metadata/object-key.ts";
 import {
   type DeleteMarker,
   etagOf,
@@ -12,7 +13,7 @@ import {
   type Version,
 } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
-import type { Listing } from "../../metadata/store/lists.ts";
+import type { Listing, ListStep } from "../../metadata/store/lists.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
 import type { KeyScope } from "../../metadata/store/version-vectors.ts";
 import { LAST_PURGE } from "../../metadata/store/versions/horizons.ts";
@@ -76,25 +77,26 @@ export class History {
   }
 
   /** Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then. */
-  async findAt(bucket: string, name: string, atMs: number): Promise<ObjectVersion> {
-    const query = { prefix: name, limit: 1, withParts: true };
-    const step = () => this.options.metastore.table.listAt(bucket, { ...this.at(bucket, atMs), ...query });
-    const [found] = (await this.read({ bucket, name }, step)).files;
-    if (found?.name === name && found.isUncertain) {
+  async findAt(bucket: string, name: string, atMs: number, signal?: AbortSignal): Promise<ObjectVersion> {
+    const { metastore } = this.options;
+    const query = { ...onlyKey(name), limit: 1, withParts: true, signal };
+    const step = (rest: ListQuery) => metastore.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) });
+    const [found] = (await this.read({ bucket, name }, () => inSteps(metastore, step, query))).files;
+    if (found?.isUncertain) {
       throw new CaskError(
         "DONT_KNOW",
         "a clock was wrong when the object changed, so its version of that time is unknown: choose one by its id",
       );
     }
-    if (found?.name === name) return this.options.keyring.reveal(found);
+    if (found) return this.options.keyring.reveal(found);
     const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
     throw new CaskError("NOT_FOUND", `${bucket} had no object with this key at that time${why}`);
   }
 
   /** Returns an object's latest version if that is a delete marker, according to the local metadata. */
   markerOn(bucket: string, name: string): DeleteMarker | null {
-    const [latest] = this.options.metastore.table.listVersions(bucket, { prefix: name, limit: 1 }).files;
-    return latest?.name === name && isDeleteMarker(latest) ? latest : null;
+    const [latest] = this.options.metastore.table.listVersions(bucket, { ...onlyKey(name), limit: 1 }).files;
+    return latest && isDeleteMarker(latest) ? latest : null;
   }
 
   /** Whether a version still exists in a versioned bucket, according to the local metadata. */
@@ -121,14 +123,18 @@ export class History {
 
   /** Lists the objects that have changed since a time. Rejects with DONT_KNOW under clock skew. */
   async listChanges(bucket: string, query: ListQuery, atMs: number): Promise<Listing<ChangedObject>> {
-    const { metastore, replicator } = this.options;
+    const { metastore, replicator, buckets } = this.options;
     const isExpired = (object: ObjectVersion) => this.expiry.isOver(object);
     await replicator.compareClocks();
-    return this.page(bucket, query, (rest) => {
+    const listing = await this.page(bucket, query, (rest) => {
       metastore.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
-      const listing = metastore.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired });
-      return { ...listing, files: listing.files.map((object) => this.withPlainEtag(object)) };
+      const { ttlSeconds } = buckets.rule(bucket);
+      return metastore.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired, ttlSeconds });
     });
+    const files: ChangedObject[] = [];
+    for await (const changed of metastore.pacer(query.signal).each(listing.files))
+      files.push(this.withPlainEtag(changed));
+    return { ...listing, files };
   }
 
   private withPlainEtag(changed: ChangedObject): ChangedObject {
@@ -205,14 +211,14 @@ export class History {
     return { atMs, nowMs: this.options.metastore.clock.wallMs(), isKept };
   }
 
-  private page<Entry extends Version>(bucket: string, query: ListQuery, step: (rest: ListQuery) => Listing<Entry>) {
+  private page<Entry extends Version>(bucket: string, query: ListQuery, step: (rest: ListQuery) => ListStep<Entry>) {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       const { metastore } = this.options;
       let listing = await inSteps(metastore, step, query);
       // A step may have ended with the page, although the remaining keys have nothing to list.
-      if (listing.next !== null && listing.next !== listing.last) {
-        const { files, folders } = await inSteps(metastore, step, { ...query, from: listing.next, limit: 1 });
-        if (files.length + folders.length === 0) listing = { ...listing, next: null };
+      if (listing.next !== null && listing.next !== listing.last && !listing.isShort) {
+        const { files, folders, isShort } = await inSteps(metastore, step, { ...query, from: listing.next, limit: 1 });
+        if (files.length + folders.length === 0 && !isShort) listing = { ...listing, next: null };
       }
       return { ...listing, files: await this.options.keyring.revealAll(listing.files) };
     });

@@ -7,9 +7,11 @@ import {
   expiryByRules,
   type LifecycleRule,
 } from "../../buckets/lifecycle-rules.ts";
+import { LIFECYCLE } from "../../buckets/settings-records.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { ignoring } from "../../core/errors.ts";
 import { isDeleteMarker, lockOf, sinceMsOf } from "../../metadata/object-version.ts";
+import { allUploads } from "../../metadata/store/steps.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { Uses } from "../services.ts";
@@ -39,25 +41,43 @@ interface Pass {
 export class LifecycleWorker {
   private readonly options: LifecycleOptions;
   private passes = new Map<string, Pass>();
+  private ruled: { readonly recordChanges: number; readonly names: string[] } | undefined;
 
   constructor(options: LifecycleOptions) {
     this.options = options;
   }
 
-  async step(): Promise<StepResult> {
-    const { metastore, buckets, replicator, isFirst } = this.options;
-    const ruled = buckets.list().filter((bucket) => buckets.history(bucket).lifecycle);
+  async step(signal?: AbortSignal): Promise<StepResult> {
+    const { metastore, replicator, isFirst } = this.options;
+    const ruled = await this.ruledBuckets(signal);
     if (ruled.length === 0 || !replicator.isComplete || !isFirst()) return "idle";
     // Pull from a majority first: the rules may have been changed through another node.
     const nowMs = (await replicator.pull("majority")).length === 0 ? metastore.clock.certainMs() : null;
     if (nowMs === null || !(await replicator.canSettle())) return "idle";
-    this.passes = new Map(ruled.map((bucket) => [bucket, this.passOf(bucket, nowMs)]));
+    const pacer = metastore.pacer(signal);
+    const passes = new Map<string, Pass>();
+    for await (const bucket of pacer.each(ruled)) passes.set(bucket, this.passOf(bucket, nowMs));
+    this.passes = passes;
     // A page that fails is seen again in the next pass, and holds up no other.
     const errors: unknown[] = [];
-    for (const [bucket, pass] of this.passes)
+    for await (const [bucket, pass] of pacer.each(passes))
       await this.advance(bucket, pass, nowMs).catch((error) => errors.push(error));
     if (errors.length > 0) throw errors[0];
     return [...this.passes.values()].some(({ pages }) => pages) ? { afterMs: PAUSE_MS } : "idle";
+  }
+
+  /** A long pass has thousands of steps, so they must not look at the buckets without rules. */
+  private async ruledBuckets(signal: AbortSignal | undefined): Promise<string[]> {
+    const { metastore, buckets } = this.options;
+    const { recordChanges } = metastore;
+    if (this.ruled?.recordChanges !== recordChanges) {
+      const names: string[] = [];
+      for await (const bucket of metastore.pacer(signal).each(metastore.records.allKeys(LIFECYCLE))) {
+        if (buckets.history(bucket).lifecycle) names.push(bucket);
+      }
+      this.ruled = { recordChanges, names };
+    }
+    return this.ruled.names;
   }
 
   /** A pass that takes long is finished first, unless the rules have changed. */
@@ -93,9 +113,13 @@ export class LifecycleWorker {
   /** Returns the uploads to abort, but none while a peer is unreachable: it may have completed one. */
   private async uploadsOf(bucket: string, isOver: (upload: Parameters<typeof endOfUpload>[1]) => boolean) {
     const { metastore, replicator } = this.options;
-    const over = () => metastore.table.uploads(bucket).filter((row) => !isDeleteMarker(row) && isOver(row));
-    if (over().length === 0 || (await replicator.pull("all")).length > 0) return [];
-    return metastore.table.hasOpenProposal() ? [] : over().map(({ id }) => id);
+    const ids: string[] = [];
+    for await (const row of allUploads(metastore, metastore.pacer(), bucket)) {
+      if (!isDeleteMarker(row) && isOver(row)) ids.push(row.id);
+    }
+    if (ids.length === 0 || (await replicator.pull("all")).length > 0) return [];
+    // No pause may follow this check: ending an upload that was completed meanwhile would delete its object.
+    return metastore.table.hasOpenProposal() ? [] : ids.filter((id) => metastore.table.version(id)?.state === "open");
   }
 
   private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {

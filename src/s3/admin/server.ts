@@ -60,7 +60,7 @@ async function describeCluster({ objects, view, s3Region }: S3Context) {
   return {
     mode: "online",
     region: s3Region,
-    buckets: { count: objects.buckets.list().length },
+    buckets: { count: (await objects.buckets.listInSteps()).length },
     objects: { count: sum(({ files }) => files) },
     usage: { size: sum(({ bytes, old }) => bytes + (old?.bytes ?? 0)) },
     backend: {

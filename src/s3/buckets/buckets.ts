@@ -1,9 +1,11 @@
 import { createHash } from "node:crypto";
 import { OWNERSHIPS } from "../../buckets/setting-values.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { CaskError } from "../../core/errors.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
@@ -32,13 +34,12 @@ export const listBuckets: Answer = async (exchange) => {
   const { objects } = context;
   const isVisible = (name: string) =>
     name.startsWith(prefix) && name > after && context.access.isBucketVisible(exchange, name);
-  const names = (await objects.bucketRequests.list()).filter(isVisible);
+  const names = await objects.bucketRequests.list(isVisible);
   const page = names.slice(0, limit);
-  const buckets = page.map((Name) => ({
-    Name,
-    CreationDate: isoDate(objects.buckets.createdMs(Name)),
-    BucketRegion: context.s3Region,
-  }));
+  const buckets = [];
+  for await (const Name of new Pacer(context.clock).each(page)) {
+    buckets.push({ Name, CreationDate: isoDate(objects.buckets.createdMs(Name)), BucketRegion: context.s3Region });
+  }
   sendXml(exchange, "ListAllMyBucketsResult", {
     Owner: ownerOf(exchange),
     Buckets: { Bucket: buckets },
@@ -101,7 +102,7 @@ export const headBucket: Answer = async (exchange) => {
 export const deleteBucket: Answer = async (exchange) => {
   const { objects, multipart } = exchange.context;
   const { bucket } = exchange.request;
-  const { files: some } = await objects.history.list(bucket, { limit: 1 });
+  const { files: some } = await objects.history.list(bucket, { limit: 1, signal: closeSignal(exchange.response) });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
   await multipart.abortAll(bucket);
   await objects.bucketRequests.remove(bucket, exchange.context.access.history.readersOf(bucket));

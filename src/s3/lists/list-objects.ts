@@ -1,4 +1,5 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import {
   etagOf,
@@ -119,7 +120,7 @@ async function list<Entry extends Version>(
   const asked = parse(exchange);
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
-  const part = { prefix, delimiter, from, limit: maxKeys };
+  const part = { prefix, delimiter, from, limit: maxKeys, signal: closeSignal(exchange.response) };
   const visible = context.access.listFilter(exchange, { action: exchange.action, bucket: request.bucket });
   const listing = maxKeys === 0 ? none : await visible.list(all, part);
   const common = {

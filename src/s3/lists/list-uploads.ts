@@ -1,5 +1,7 @@
+import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import { etagOf, type MultipartUpload } from "../../metadata/object-version.ts";
+import type { UploadCursor } from "../../metadata/store/lists.ts";
 import { customerKeyIn } from "../attributes/encryption.ts";
 import { storageClassOf } from "../attributes/storage-class.ts";
 import { mustExist, ownerOf } from "../buckets/buckets.ts";
@@ -48,8 +50,15 @@ export const listUploads: Answer = async (exchange) => {
   const prefix = query.get("prefix") ?? "";
   const delimiter = query.get("delimiter") ?? "";
   await mustExist(exchange);
-  const uploads = (await context.multipart.list(request.bucket)).filter((upload) => isVisible(exchange, upload));
-  const entries = groupByPrefix(uploadsAfter(uploads, query), prefix, delimiter);
+  const uploads = await context.multipart.list(request.bucket, {
+    prefix,
+    delimiter,
+    after: cursorIn(query),
+    limit: limit + 1,
+    isVisible: (upload) => isVisible(exchange, upload),
+    signal: closeSignal(exchange.response),
+  });
+  const entries = groupByPrefix(uploads, prefix, delimiter);
   const page = entries.slice(0, limit);
   const last = entries.length > limit ? page.at(-1) : undefined;
   const encode = isUrlEncoded(query) ? urlEncoded : (name: string) => name;
@@ -95,26 +104,21 @@ function uploadElements(exchange: S3Exchange, upload: MultipartUpload) {
   };
 }
 
-function uploadsAfter(uploads: readonly MultipartUpload[], query: Query): MultipartUpload[] {
+function cursorIn(query: Query): UploadCursor {
   const key = query.get("key-marker") ?? "";
   const id = query.get("upload-id-marker") ?? "";
   if (id !== "" && key !== "" && !/^[0-9a-f]{32}$/.test(id)) {
     throw invalidArgument("upload-id-marker is not the id of an upload");
   }
-  const compare = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
-  const sorted = [...uploads].sort((a, b) => compare(a.name, b.name) || compare(a.id, b.id));
   const from = keyAfter(key, query.get("prefix") ?? "", query.get("delimiter") ?? "");
-  return sorted.filter((upload) => {
-    const order = compare(upload.name, key);
-    return compare(upload.name, from) >= 0 || (order === 0 && id !== "" && upload.id > id);
-  });
+  // A marker inside a common prefix skips all of that prefix.
+  return id !== "" && from === `${key}\0` ? { name: key, id } : { name: from, id: "" };
 }
 
-/** Returns one entry per upload or common prefix. The entry of a common prefix holds its last upload. */
+/** Returns one entry per upload or common prefix. The entry of a common prefix holds one of its uploads. */
 function groupByPrefix(uploads: readonly MultipartUpload[], prefix: string, delimiter: string) {
   const entries: { upload: MultipartUpload; commonPrefix?: string }[] = [];
   for (const upload of uploads) {
-    if (!upload.name.startsWith(prefix)) continue;
     const at = delimiter === "" ? -1 : upload.name.indexOf(delimiter, prefix.length);
     if (at < 0) {
       entries.push({ upload });

@@ -1,4 +1,4 @@
-import { beginSlice } from "../../../src/core/async/slice.ts";
+import { Pacer } from "../../../src/core/async/steps.ts";
 import type { Version } from "../../../src/metadata/object-version.ts";
 import type { ListOptions } from "../../../src/metadata/store/lists.ts";
 import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
@@ -33,7 +33,7 @@ function tableWith(series: string, count: number, more = {}): MetadataTable {
 
 describe("lists on a slow disk", () => {
   let clockMs = 0;
-  const slow = { beginSlice: () => beginSlice({ nowMs: () => (clockMs += 10) }) };
+  const slow = { pacer: () => new Pacer({ nowMs: () => (clockMs += 10) }) };
 
   test.each([1, 2, 3])("pause often, and have the same entries (seed %d)", async (seed) => {
     const random = new SeededRandom(seed);

@@ -4,13 +4,27 @@ import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { etagOf, isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { find, type Listing, type ListOptions } from "../lists.ts";
+import { find, type ListOptions, type ListStep } from "../lists.ts";
 import { stemOf } from "../order.ts";
+import { IS_MARKER, MODIFIED, PUBLISHED_MS } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
-import { CURRENT, ENDED, listKeys, OLD, type Parse, rowsOf } from "./walk.ts";
+import { CURRENT, ENDED, MAY_PAUSE, type MayPause, OLD, type RowCondition, type RowSet, rowsOf } from "./key-rows.ts";
+import { type KeySource, listKeys, type Parse } from "./walk.ts";
 
 const ALL = [CURRENT, OLD, ENDED];
+
+/** The only clock reading of a publication. It is NULL if there are several or none, or if a backup restored the row. */
+const CERTAIN_MS = `iif(details ->> '$.timesMs[1]' IS NULL AND details ->> '$.restoredMs' IS NULL,
+  ifnull(details ->> '$.timesMs[0]', ${PUBLISHED_MS}), NULL)`;
+
+const WAS_PUBLISHED = `${CERTAIN_MS} <= :atMs`;
+
+const HAD_ENDED = `${WAS_PUBLISHED} AND changed_ms <= :atMs
+  AND ifnull(details ->> '$.endedMs', 0) <= :atMs AND details ->> '$.endTimesMs' IS NULL`;
+
+/** Work on the history of one key, which may pause before it returns. */
+type Search<Result> = Generator<MayPause, Result>;
 
 export interface AtOptions extends ListOptions {
   readonly atMs: number;
@@ -18,6 +32,8 @@ export interface AtOptions extends ListOptions {
   readonly nowMs?: number;
   /** Whether the history is complete back to `atMs`. */
   readonly isKept?: boolean;
+  /** The TTL of the bucket. It must be given if `isExpired` applies it. */
+  readonly ttlSeconds?: number | null;
 }
 
 export interface EarlierObject extends ObjectVersion {
@@ -26,11 +42,11 @@ export interface EarlierObject extends ObjectVersion {
 }
 
 /** Lists the versions that were current at a time, unless they were garbage-collected. */
-export function listAt(db: SqliteFile, bucket: string, options: AtOptions): Listing<EarlierObject> {
+export function listAt(db: SqliteFile, bucket: string, options: AtOptions): ListStep<EarlierObject> {
   const past = new Past(db, bucket, options);
-  return listKeys(db, bucket, ALL, options, (name, parse) => {
-    const then = past.objectOf(name, parse);
-    return then ? [then] : [];
+  return listKeys<EarlierObject>(db, bucket, past.keySources({ sql: IS_MARKER }), options, function* (name, parse) {
+    const then = yield* past.objectOf(name, parse);
+    if (then) yield then;
   });
 }
 
@@ -45,8 +61,8 @@ export interface ChangedObject extends ObjectVersion {
 export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) {
   const origin = ({ id, details }: ObjectVersion) => stemOf(details.copyOf ?? id);
   const past = new Past(db, bucket, options);
-  const changeOf = (name: string, parse: Parse): ChangedObject | null => {
-    const then = past.objectOf(name, parse);
+  function* changeOf(name: string, parse: Parse): Search<ChangedObject | null> {
+    const then = yield* past.objectOf(name, parse);
     const found = find(db, bucket, name);
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
@@ -55,15 +71,23 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
       return now && origin(now) === origin(then) ? null : { ...then, etag, change: now ? "replaced" : "deleted" };
     const change = options.isKept ? "added" : "unknown";
     return now && { ...now, details: { ...now.details, parts: [] }, etag, change };
-  };
+  }
   // Undoing a rollback needs the present state, which is uncertain while a skewed timestamp is about to be reached.
   const { nowMs = Number.MAX_SAFE_INTEGER } = options;
   const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
-  return listKeys(db, bucket, ALL, options, (name, parse): ChangedObject[] => {
-    const changed = changeOf(name, parse);
-    if (!changed) return [];
-    return [present.objectOf(name, parse)?.isUncertain ? { ...changed, change: "unknown" } : changed];
+  return listKeys<ChangedObject>(db, bucket, past.keySources(isUnexpired(options)), options, function* (name, parse) {
+    const changed = yield* changeOf(name, parse);
+    if (!changed) return;
+    const current = yield* present.objectOf(name, parse);
+    yield current?.isUncertain ? { ...changed, change: "unknown" } : changed;
   });
+}
+
+/** An object that has expired counts as deleted, although its row has not changed yet. */
+function isUnexpired({ nowMs = Number.MAX_SAFE_INTEGER, ttlSeconds = null }: AtOptions): RowCondition {
+  const soonMs = nowMs + DIFFERENCE_MAX_MS;
+  if (ttlSeconds === null) return { sql: "(expires_ms IS NULL OR expires_ms > :soonMs)", values: { soonMs } };
+  return { sql: `ifnull(expires_ms, ${MODIFIED} + :ttlMs) > :soonMs`, values: { soonMs, ttlMs: 1_000 * ttlSeconds } };
 }
 
 /** One bucket at one time. */
@@ -84,11 +108,27 @@ class Past {
     this.removedUntilMs = horizonMs(db, bucket, nowMs);
   }
 
+  /**
+   * Selects the keys to examine. If nothing has happened to any row of a key since `atMs`, it was then what it is now.
+   * Such a key is skipped if it has no live row, or if that meets the condition.
+   */
+  keySources(ofLiveRow: RowCondition): KeySource[] {
+    const values = { atMs: this.atMs };
+    return [
+      {
+        ...CURRENT,
+        skippable: { sql: `${ofLiveRow.sql} AND ${WAS_PUBLISHED}`, values: { ...ofLiveRow.values, ...values } },
+      },
+      { ...OLD, skippable: { sql: WAS_PUBLISHED, values } },
+      { ...ENDED, skippable: { sql: HAD_ENDED, values } },
+    ];
+  }
+
   /** Returns the version that was current. If clock skew leaves several candidates, returns one with `isUncertain`. */
-  objectOf(name: string, parse: Parse): EarlierObject | null {
+  *objectOf(name: string, parse: Parse): Search<EarlierObject | null> {
     const location = { bucket: this.bucket, name };
     let isUncertain = false;
-    const object = this.versionAt(location, parse, (times, version, event) => {
+    const object = yield* this.versionAt(location, parse, (times, version, event) => {
       const answer = this.hasHappened(times, version);
       isUncertain ||= answer === undefined;
       return answer ?? (event === "begin" && !isDeleteMarker(version));
@@ -107,16 +147,29 @@ class Past {
     return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
   }
 
-  private versionAt(location: ObjectLocation, parse: Parse, isOver: HasHappened): ObjectVersion | null {
+  /** Matches only rows for whose publication `hasHappened` returns false. */
+  private wasPublishedLater(): RowCondition {
+    return {
+      sql: `:atMs < :nowMs AND ${CERTAIN_MS} BETWEEN :atMs + 1 AND min(changed_ms, :nowMs) + ${DIFFERENCE_MAX_MS}`,
+      values: { atMs: this.atMs, nowMs: this.nowMs },
+    };
+  }
+
+  private *versionAt(location: ObjectLocation, parse: Parse, isOver: HasHappened): Search<ObjectVersion | null> {
     const { db, atMs, isKept, removedUntilMs } = this;
-    function* begun(sets: readonly string[], afterMs = Number.NEGATIVE_INFINITY) {
-      for (const row of rowsOf(db, sets, location)) {
+    const skippable = this.wasPublishedLater();
+    function* begun(sets: readonly RowSet[], afterMs = Number.NEGATIVE_INFINITY): Generator<Version | MayPause> {
+      for (const row of rowsOf(db, sets, location, { skippable })) {
+        if (row === MAY_PAUSE) {
+          yield row;
+          continue;
+        }
         const version = parse(row);
         if (version.publication.atMs <= afterMs) return;
         // This node is about to remove its bytes. Others have done so.
         if (version.state === "gone" && !isDeleteMarker(version) && version.changedMs <= removedUntilMs) continue;
         // While history is complete, a restored version's former row covers the time before the restore.
-        const times = (isKept && version.publication.restoreReadingsMs) || possibleTimes(db, version, parse);
+        const times = (isKept && version.publication.restoreReadingsMs) || (yield* possibleTimes(db, version, parse));
         if (isOver(times, version, "begin")) yield version;
       }
     }
@@ -124,9 +177,9 @@ class Past {
       const times = endOf(db, version);
       return times !== null && isOver(times, version, "end");
     };
-    const [lasting = null] = begun([CURRENT, OLD]);
-    const current =
-      endedAbove(lasting, begun([ENDED], lasting ? lasting.publication.atMs : undefined), wasOver) ?? lasting;
+    // Ended rows are read last, so that a row which ends during a pause is not missed.
+    const lasting = yield* firstOf(begun([CURRENT, OLD]));
+    const current = (yield* endedAbove(lasting, begun([ENDED], lasting?.publication.atMs), wasOver)) ?? lasting;
     return current && !isDeleteMarker(current) && (current.expiresMs ?? Number.POSITIVE_INFINITY) > atMs
       ? current
       : null;
@@ -135,12 +188,24 @@ class Past {
 
 type HasHappened = (times: readonly number[], version: Version, event: "begin" | "end") => boolean;
 
+function* firstOf(versions: Iterable<Version | MayPause>): Search<Version | null> {
+  for (const version of versions) {
+    if (version !== MAY_PAUSE) return version;
+    yield version;
+  }
+  return null;
+}
+
 /** Returns the clock readings of a publication, without those that a later version proves to have been ahead. */
-function possibleTimes(db: SqliteFile, version: Version, parse: Parse): readonly number[] {
+function* possibleTimes(db: SqliteFile, version: Version, parse: Parse): Search<readonly number[]> {
   const times = version.publication.clockReadingsMs;
   if (times.length === 1) return times;
   let nextMs = Number.POSITIVE_INFINITY;
   for (const row of rowsOf(db, ALL, version)) {
+    if (row === MAY_PAUSE) {
+      yield row;
+      continue;
+    }
     const later = parse(row);
     if (later.id === version.id) break;
     if (later.publication.atMs > version.publication.atMs)
@@ -150,10 +215,18 @@ function possibleTimes(db: SqliteFile, version: Version, parse: Parse): readonly
 }
 
 /** Returns the row that was current at that time instead of `lasting`, and has been replaced or deleted since. */
-function endedAbove(lasting: Version | null, ended: Iterable<Version>, wasOver: (row: Version) => boolean) {
+function* endedAbove(
+  lasting: Version | null,
+  ended: Iterable<Version | MayPause>,
+  wasOver: (row: Version) => boolean,
+): Search<Version | undefined> {
   // A surviving null version has superseded all other null versions.
   let isSuperseded = lasting !== null && !lasting.details.isVersioned;
   for (const version of ended) {
+    if (version === MAY_PAUSE) {
+      yield version;
+      continue;
+    }
     if (isSuperseded && !version.details.isVersioned) continue;
     if (!wasOver(version)) return version;
     isSuperseded ||= !version.details.isVersioned;

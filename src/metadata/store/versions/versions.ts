@@ -4,12 +4,30 @@ import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
 import { decodeVersion, isMarkerRow } from "../codec.ts";
-import { find, type Listing, type ListOptions } from "../lists.ts";
+import { find, type ListOptions, type ListStep } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
+import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { LIVE, type VersionRow } from "../stored-row.ts";
-import { CURRENT, ENDED, listKeys, OLD, PAST_RANK, rowsOf, TOP } from "./walk.ts";
+import {
+  CURRENT,
+  CURRENT_OBJECTS,
+  ENDED,
+  latestRow,
+  MAY_PAUSE,
+  OLD,
+  PAST_RANK,
+  type RowSet,
+  rowsOf,
+  TOP,
+} from "./key-rows.ts";
+import { listKeys } from "./walk.ts";
+
+const OLD_NULL: RowSet = { ...OLD, indexIn: () => "kept_null" };
+
+/** Whether `find` returns an object for the key of a row. */
+const HAS_CURRENT = `ifnull((SELECT ${IS_OBJECT} FROM versions AS other INDEXED BY live WHERE other.state = ${LIVE}
+  AND other.bucket = versions.bucket AND other.name = versions.name ORDER BY other.id DESC LIMIT 1), FALSE)`;
 
 export interface VersionsOptions extends ListOptions {
   /** For this object, list only the versions older than this one. The id may be `null`. */
@@ -21,14 +39,19 @@ export interface VersionsOptions extends ListOptions {
 export type ListedVersion = Version & { readonly isLatest: boolean };
 
 /** Lists each object's versions and delete markers, latest first. */
-export function listVersions(db: SqliteFile, bucket: string, options: VersionsOptions): Listing<ListedVersion> {
+export function listVersions(db: SqliteFile, bucket: string, options: VersionsOptions): ListStep<ListedVersion> {
   const { below, withEnded = false, isExpired } = options;
   const sets = withEnded ? [CURRENT, OLD, ENDED] : [CURRENT, OLD];
-  return listKeys(db, bucket, sets, options, function* (name, parse) {
+  const sources = withEnded ? sets : [CURRENT_OBJECTS, OLD];
+  return listKeys<ListedVersion>(db, bucket, sources, options, function* (name, parse) {
     const location = { bucket, name };
     const rank = below?.name === name ? rankOf(db, location, below.id, withEnded ? PAST_RANK : RANK) : TOP;
-    let latest = rank === TOP ? undefined : first(rowsOf(db, [CURRENT, OLD], location))?.id;
-    for (const row of rowsOf(db, sets, location, rank)) {
+    let latest = rank === TOP ? undefined : latestRow(db, [CURRENT, OLD], location)?.id;
+    for (const row of rowsOf(db, sets, location, { below: rank })) {
+      if (row === MAY_PAUSE) {
+        yield row;
+        continue;
+      }
       const version = parse(row);
       if (version.state === "live") latest ??= version.id;
       const isOver = row.state === LIVE && (isDeleteMarker(version) || isExpired?.(version));
@@ -41,7 +64,7 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
 function rankOf(db: SqliteFile, location: ObjectLocation, given: string, rank: string): string {
   const id =
     given === "null"
-      ? (nullRow(db, [CURRENT, OLD], location) ?? nullRow(db, [ENDED], location))?.id
+      ? (nullRow(db, [CURRENT, OLD_NULL], location) ?? nullRow(db, [ENDED], location))?.id
       : rowIdOf(location, given);
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
   return db.get<{ rank: string }>(sql, id ?? "", location.bucket, location.name)?.rank ?? TOP;
@@ -49,36 +72,40 @@ function rankOf(db: SqliteFile, location: ObjectLocation, given: string, rank: s
 
 /** Returns an object's null version, which may be a delete marker. */
 export function nullVersion(db: SqliteFile, bucket: string, name: string): Version | null {
-  const row = nullRow(db, [CURRENT, OLD], { bucket, name });
+  const row = nullRow(db, [CURRENT, OLD_NULL], { bucket, name });
   return row && !(row.state === LIVE && isMarkerRow(row)) ? decodeVersion(row) : null;
 }
 
-function nullRow(db: SqliteFile, sets: readonly string[], location: ObjectLocation): VersionRow | undefined {
-  const nulls = sets.map((set) => `${set.replace("BY kept", "BY kept_null")} AND ${IS_NULL_VERSION}`);
-  return first(rowsOf(db, nulls, location));
-}
-
-function first([row]: Iterable<VersionRow>): VersionRow | undefined {
-  return row;
+function nullRow(db: SqliteFile, sets: readonly RowSet[], location: ObjectLocation): VersionRow | undefined {
+  const nulls = sets.map((set) => ({ ...set, where: `${set.where} AND ${IS_NULL_VERSION}` }));
+  return latestRow(db, nulls, location);
 }
 
 /** Lists the last version of each deleted object, unless it was garbage-collected. */
-export function listDeleted(db: SqliteFile, bucket: string, options: ListOptions): Listing {
+export function listDeleted(db: SqliteFile, bucket: string, options: ListOptions): ListStep {
   return listFormer(db, bucket, { inSteps: false, ...options, delimiter: "" }, false);
 }
 
 /** Lists the previous version of each existing object, unless it was garbage-collected. */
-export function listReplaced(db: SqliteFile, bucket: string, options: ListOptions): Listing {
+export function listReplaced(db: SqliteFile, bucket: string, options: ListOptions): ListStep {
   return listFormer(db, bucket, options, true);
 }
 
-function listFormer(db: SqliteFile, bucket: string, options: ListOptions, hasCurrent: boolean): Listing {
+function listFormer(db: SqliteFile, bucket: string, options: ListOptions, hasCurrent: boolean): ListStep {
   const sets = [OLD, ENDED];
-  const objectSets = sets.map((set) => `${set} AND ${IS_OBJECT}`);
-  return listKeys(db, bucket, sets, options, (name, parse) => {
-    const isMeant = (find(db, bucket, name) !== null) === hasCurrent;
-    const [row] = isMeant ? rowsOf(db, objectSets, { bucket, name }) : [];
-    const version = row && parse(row);
-    return version?.kind === "object" ? [version] : [];
+  const skippable = { sql: hasCurrent ? `NOT ${HAS_CURRENT}` : HAS_CURRENT };
+  const sources = sets.map((set) => ({ ...set, skippable }));
+  return listKeys<ObjectVersion>(db, bucket, sources, options, function* (name, parse) {
+    if ((find(db, bucket, name) !== null) !== hasCurrent) return;
+    for (const row of rowsOf(db, sets, { bucket, name }, { skippable: { sql: IS_MARKER } })) {
+      if (row === MAY_PAUSE) {
+        yield row;
+        continue;
+      }
+      const version = parse(row);
+      if (isDeleteMarker(version)) continue;
+      yield version;
+      return;
+    }
   });
 }

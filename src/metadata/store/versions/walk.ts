@@ -1,107 +1,169 @@
-/** Iterates over object keys and their rows, for version listings and point-in-time listings. */
+/** Iterates over object keys, for version listings and point-in-time listings. */
 
-import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
+import { isBelow } from "../../../core/grants.ts";
 import type { Version } from "../../object-version.ts";
 import { decodeVersion, withoutParts } from "../codec.ts";
-import { after, type Listing, type ListOptions, ROW_CHARS, STEP_CHARS } from "../lists.ts";
-import { RANK } from "../order.ts";
-import { HAS_ENDED, PUBLISHED_MS } from "../predicates.ts";
+import { after, compareKeys, type Listing, type ListOptions, type ListStep, ROW_CHARS, STEP_CHARS } from "../lists.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { LIVE, NONCURRENT, type VersionRow } from "../stored-row.ts";
+import type { VersionRow } from "../stored-row.ts";
+import { latestRow, MAY_PAUSE, type MayPause, type RowCondition, type RowSet, SKIP_COUNT } from "./key-rows.ts";
 
-/** The most keys that one listing step reads. Other requests run between steps. */
+/** The most keys that one listing step examines. Other requests run between steps. */
 const STEP_COUNT = 200;
+
+/** Examining a key takes about as long as passing over so many rows. */
+const KEY_COST_ROWS = 10;
 
 /** Parses a row, and adds its size to the work of the current step. */
 export type Parse = (row: VersionRow) => Version;
 
-/** Sorts after every rank. */
-export const TOP = "~";
-
-/** Sets of rows, each with its index. */
-export const CURRENT = `INDEXED BY live WHERE state = ${LIVE}`;
-export const OLD = `INDEXED BY kept WHERE state = ${NONCURRENT}`;
-export const ENDED = `INDEXED BY deleted_names WHERE ${HAS_ENDED}`;
-
-/**
- * Like `RANK`, for sorting ended rows among the others. A conditional write to an unused key has the lowest order, so
- * its time counts instead. Noncurrent versions keep the order of their index.
- */
-export const PAST_RANK = `iif(state <> ${NONCURRENT} AND details ->> '$.order[0]' IS 0,
-  printf('%012x%s00000000', ${PUBLISHED_MS}, id) || id, ${RANK})`;
-
-/** Returns an object's rows below a rank, latest first. */
-export function rowsOf(
-  db: SqliteFile,
-  sets: readonly string[],
-  { bucket, name }: ObjectLocation,
-  below = TOP,
-): Iterable<VersionRow> {
-  const hasEnded = sets.some((set) => set.startsWith(ENDED));
-  const selects = sets.map((set) => {
-    const rank = hasEnded && !set.startsWith(OLD) ? PAST_RANK : RANK;
-    return `SELECT *, ${rank} AS rank FROM versions ${set} AND bucket = :bucket AND name = :name AND ${rank} < :below`;
-  });
-  return db.iterate<VersionRow>(`${selects.join(" UNION ALL ")} ORDER BY rank DESC`, { bucket, name, below });
+/** Rows whose keys a listing examines. */
+export interface KeySource extends RowSet {
+  /** A shortcut: a key must have no entries if all its rows in all sources are skippable. It may still be examined. */
+  readonly skippable?: RowCondition;
 }
+
+type EntriesOf<Entry> = (name: string, parse: Parse) => Iterable<Entry | MayPause>;
 
 /**
  * Lists one step. If it stops at its work limit, `next` is after the last key. If the page fills up before all entries
  * of a key are listed, `next` is that key.
  */
-export function listKeys<T extends Version>(
+export function listKeys<Entry extends Version>(
   db: SqliteFile,
   bucket: string,
-  sets: readonly string[],
-  {
-    prefix = "",
-    delimiter = "",
-    from = "",
-    limit,
-    withParts = false,
-    inSteps = true,
-    mustPause,
-    isHidden,
-  }: ListOptions,
-  entriesOf: (name: string, parse: Parse) => Iterable<T>,
-): Listing<T> {
-  const range = "bucket = :bucket AND name >= :from AND name < :end ORDER BY name LIMIT 1";
-  const firsts = sets.map((set) => `SELECT * FROM (SELECT name FROM versions ${set} AND ${range})`);
-  const sql = `SELECT min(name) AS name FROM (${firsts.join(" UNION ALL ")})`;
-  const end = after(prefix) ?? new Uint8Array(); // greater than any text
-  const page = { files: [] as T[], folders: [] as string[], last: "" };
-  const isFull = () => page.files.length + page.folders.length === limit;
-  let chars = 0;
-  const parse: Parse = (row) => {
-    const details = row.details;
-    chars += details.length + ROW_CHARS;
-    return decodeVersion(row, withParts ? details : withoutParts(details));
+  sources: readonly KeySource[],
+  options: ListOptions,
+  entriesOf: EntriesOf<Entry>,
+): ListStep<Entry> {
+  const walk = new KeyWalk(db, bucket, sources, options, entriesOf).run();
+  const resume = (): ListStep<Entry> => {
+    // Without the snapshot, a write could move a row from a source that is read later into one that was read before.
+    const { done, value } = db.inSnapshot(() => walk.next());
+    return done ? value : { files: [], folders: [], next: options.from ?? "", last: "", resume };
   };
-  /** Returns where to continue. */
-  const add = (name: string): string | null => {
+  return resume();
+}
+
+class KeyWalk<Entry extends Version> {
+  private readonly db: SqliteFile;
+  private readonly bucket: string;
+  private readonly sources: readonly KeySource[];
+  private readonly options: ListOptions;
+  private readonly entriesOf: EntriesOf<Entry>;
+  private readonly end: string | Uint8Array;
+  private readonly page = { files: [] as Entry[], folders: [] as string[], last: "" };
+  /** The next key of each source in the current snapshot, or null if it has no more. */
+  private readonly upcoming = new Map<KeySource, string | null>();
+  private chars = 0;
+
+  constructor(
+    db: SqliteFile,
+    bucket: string,
+    sources: readonly KeySource[],
+    options: ListOptions,
+    entriesOf: EntriesOf<Entry>,
+  ) {
+    this.db = db;
+    this.bucket = bucket;
+    this.sources = sources;
+    this.options = options;
+    this.entriesOf = entriesOf;
+    const ends = [options.end, after(options.prefix ?? "")].filter((end) => typeof end === "string");
+    this.end = ends.sort(compareKeys)[0] ?? new Uint8Array(); // greater than any text
+  }
+
+  /** Yields when it must pause at a position that `next` can't express. */
+  *run(): Generator<void, Listing<Entry>> {
+    const { prefix = "", delimiter = "", from = "", inSteps = true, mustPause, budget } = this.options;
+    let next: string | null = compareKeys(from, prefix) > 0 ? from : prefix;
+    for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && this.chars <= STEP_CHARS)); count++) {
+      // With a full page, the walk only finds out whether more follows.
+      if (this.isFull()) yield* this.pauseIfDue();
+      else if (mustPause?.()) break;
+      const name = this.nextKey(next);
+      if (name === null) return { ...this.page, next: null };
+      const lastBefore = this.page.last;
+      next = yield* this.add(name);
+      if (next === name) break;
+      if (this.page.last !== lastBefore) continue;
+      budget?.spend(KEY_COST_ROWS);
+      if (budget?.isSpent && this.mayReveal(name)) {
+        return { ...this.page, next, last: delimiter === "" ? name : `${name}\0`, isShort: true };
+      }
+    }
+    return { ...this.page, next };
+  }
+
+  /** Adds the entries of a key to the page, and returns where to continue. */
+  private *add(name: string): Generator<void, string | null> {
+    const { prefix = "", delimiter = "", isHidden, budget } = this.options;
+    const { page } = this;
     const at = delimiter === "" ? -1 : name.indexOf(delimiter, prefix.length);
-    for (const entry of entriesOf(name, parse)) {
+    for (const entry of this.entriesOf(name, this.parse)) {
+      if (entry === MAY_PAUSE) {
+        budget?.spend(KEY_COST_ROWS);
+        yield* this.pauseIfDue();
+        continue;
+      }
       if (isHidden?.(entry)) continue;
-      if (isFull()) return name;
-      page.last = at < 0 ? name : name.slice(0, at + delimiter.length);
-      if (at < 0) page.files.push(entry);
-      else if (page.folders.push(page.last)) return after(page.last);
+      if (this.isFull()) return name;
+      if (at >= 0) {
+        page.last = name.slice(0, at + delimiter.length);
+        page.folders.push(page.last);
+        return after(page.last);
+      }
+      page.last = name;
+      page.files.push(entry);
     }
     return `${name}\0`;
+  }
+
+  private *pauseIfDue(): Generator<void> {
+    if (!this.options.mustPause?.()) return;
+    this.upcoming.clear();
+    yield;
+  }
+
+  private isFull(): boolean {
+    return this.page.files.length + this.page.folders.length === this.options.limit;
+  }
+
+  private readonly parse: Parse = (row) => {
+    this.chars += row.details.length + ROW_CHARS;
+    return decodeVersion(row, this.options.withParts ? row.details : withoutParts(row.details));
   };
-  let next: string | null = Buffer.compare(Buffer.from(from), Buffer.from(prefix)) > 0 ? from : prefix;
-  db.checked(() => {
-    for (let count = 0; next !== null && (!inSteps || (count < STEP_COUNT && chars <= STEP_CHARS)); count++) {
-      if (!isFull() && mustPause?.()) break;
-      const [first]: Iterable<{ name: string | null }> = db.iterate<{ name: string | null }>(sql, {
-        bucket,
-        from: next,
-        end,
-      });
-      const name: string | null = first?.name ?? null;
-      next = name === null ? null : add(name);
-      if (next === name) break;
+
+  /** A short page tells the client its last key, so it must not end at one that `ListFilter` may hide. */
+  private mayReveal(name: string): boolean {
+    const row = latestRow(this.db, this.sources, { bucket: this.bucket, name });
+    return row !== undefined && isBelow("", name) && !this.options.isHidden?.(this.parse(row));
+  }
+
+  private nextKey(from: string): string | null {
+    let least: string | null = null;
+    for (const source of this.sources) {
+      let name = this.upcoming.get(source);
+      if (name === undefined || (name !== null && compareKeys(name, from) < 0)) {
+        name = this.nextKeyIn(source, from);
+        this.upcoming.set(source, name);
+      }
+      if (name !== null && (least === null || compareKeys(name, least) < 0)) least = name;
     }
-  });
-  return { ...page, next };
+    return least;
+  }
+
+  /** To bound its work, it returns the key of a skippable row after SKIP_COUNT of them. */
+  private nextKeyIn({ where, indexIn, skippable }: KeySource, from: string): string | null {
+    const { db, bucket, end } = this;
+    const sql = `SELECT name, ${skippable?.sql ?? "FALSE"} FROM versions INDEXED BY ${indexIn(db)}
+      WHERE ${where} AND bucket = :bucket AND name >= :from AND name < :end ORDER BY name`;
+    const values = { ...skippable?.values, bucket, from, end };
+    let count = 0;
+    for (const [name, isSkippable] of db.iterateColumns<[name: string, isSkippable: number | null]>(sql, values)) {
+      if (!isSkippable || ++count === SKIP_COUNT) return name;
+      this.options.budget?.spend(1);
+    }
+    return null;
+  }
 }
