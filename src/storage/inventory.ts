@@ -28,7 +28,7 @@ export interface KnownKeys {
   /** Updated by the backend where it knows the outcome, otherwise by the inventory. */
   readonly table: KeySet;
   /** The keys in the table that a listing must confirm, in order. */
-  listedBefore(): Iterator<Key>;
+  listedBefore(): Iterator<Key> | AsyncIterator<Key>;
   /** Lists these keys as `Backend.keys` does. */
   list(): AsyncIterable<Key>;
 }
@@ -100,6 +100,12 @@ export class Inventory implements Backend {
   /** Returns false if the inner backend most probably has no such key. */
   mayBeHere(key: Key): boolean {
     return !this.ready || this.wasHere(key);
+  }
+
+  /** Returns the first key from this one on that may be stored. While the table may lack keys, that is any key. */
+  nextMaybeHere(from: Key): Key | undefined {
+    if (!this.ready || this.uncertain.size > 0) return from;
+    return this.table.keysIn({ from, to: undefined }, 1)[0];
   }
 
   /** Throws DONT_KNOW until `ready`. */
@@ -269,13 +275,13 @@ export class Inventory implements Backend {
     const touched = new Set<Key>();
     this.touched = touched;
     const known = this.known.listedBefore();
-    let expected = known.next();
+    let expected = await known.next();
     let listed = 0;
     let incomplete: IncompleteListing | undefined;
     try {
       for await (const key of this.known.list()) {
         signal?.throwIfAborted();
-        for (; !expected.done && expected.value <= key; expected = known.next()) {
+        for (; !expected.done && expected.value <= key; expected = await known.next()) {
           if (expected.value < key) await this.checkMissing(expected.value, touched);
         }
         if (!touched.has(key)) this.table.insert(key);
@@ -286,7 +292,7 @@ export class Inventory implements Backend {
       incomplete = error;
     }
     if (incomplete?.nothingRead) throw incomplete;
-    for (; !expected.done; expected = known.next()) await this.checkMissing(expected.value, touched);
+    for (; !expected.done; expected = await known.next()) await this.checkMissing(expected.value, touched);
     for (const key of [...this.uncertain]) await this.look(key);
     signal?.throwIfAborted();
     // waiting for unreadable replicas would block all other repair

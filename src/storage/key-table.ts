@@ -140,22 +140,22 @@ export class KeyTable implements KeySet {
     return undefined;
   }
 
-  keys(range: KeyRange = WHOLE_RANGE): Generator<Key> {
-    return this.select(range, readKey);
+  *keys(range: KeyRange = WHOLE_RANGE): Generator<Key> {
+    for (const batch of this.select(range, readKey)) yield* batch;
   }
 
   /**
    * Yields what `pick` returns for the entries, except undefined, in the order of their keys. Keys
-   * that are added or removed meanwhile may be missing.
+   * that are added or removed meanwhile may be missing. Each batch takes little time, and may be empty.
    */
-  *select<T>({ from, to }: KeyRange, pick: (bytes: Buffer, at: number) => T | undefined): Generator<T> {
+  *select<T>({ from, to }: KeyRange, pick: (bytes: Buffer, at: number) => T | undefined): Generator<T[]> {
     for (let next: Key | undefined = from; next !== undefined; ) {
       const picked: T[] = [];
       next = this.walk({ from: next, to }, LIST_BATCH_COUNT, (bytes, at) => {
         const item = pick(bytes, at);
         if (item !== undefined) picked.push(item);
       });
-      yield* picked;
+      yield picked;
     }
   }
 

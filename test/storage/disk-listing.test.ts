@@ -72,12 +72,12 @@ test("reads only the folders of a range", async () => {
 
 test("a key that is a record and a file is listed once", async () => {
   const keys = (...digits: number[]) => digits.map((digit) => keyOfHex(`0${digit}${REST}`));
-  expect(await listOf(mergeKeys(keys(1, 2, 4), streamOf(...keys(2, 3))))).toEqual(keys(1, 2, 3, 4));
+  expect(await listOf(mergeKeys(streamOf(...keys(1, 2, 4)), streamOf(...keys(2, 3))))).toEqual(keys(1, 2, 3, 4));
 });
 
 test("a listing that ends early closes both of its sources", async () => {
   const steps = new Steps();
-  const records = { [Symbol.iterator]: () => ({ next: () => ({ value: "a" }), ...steps.instant("return") }) };
+  const records = { [Symbol.asyncIterator]: () => ({ next: () => ({ value: "a" }), ...steps.instant("return") }) };
   const files = { [Symbol.asyncIterator]: () => steps.slow({ next: { value: "b" }, return: {} }) };
   const merged = mergeKeys(stub(records), stub(files));
   await merged.next();

@@ -1,6 +1,7 @@
 import type { Clock } from "../../core/async/clock.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
@@ -25,7 +26,7 @@ import { mergeKeys } from "./merge-keys.ts";
 import { writeSettings } from "./open-folder.ts";
 
 export interface DiskBackendOptions extends FileStoreOptions {
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Pick<Clock, "nowMs" | "wallMs">;
   /** Blobs up to this size go to segments. With 0 none do, but existing ones are still served. */
   readonly segmentBlobMaxBytes: number;
   /** CASK_KEEP_FREE, of which the ballast is a part. Default: 0. */
@@ -61,11 +62,16 @@ export class DiskBackend implements Backend {
     this.disk = disk;
     this.segments = segments;
     this.index = segments.set.index;
-    this.known = { table: this.index, listedBefore: () => this.index.files(), list: () => this.allFiles() };
+    this.known = {
+      table: this.index,
+      listedBefore: () => this.index.keysWhere((place) => place === null, new Pacer(options.clock)),
+      list: () => this.allFiles(),
+    };
     const { mutex } = this;
     this.compaction = new Compaction({
       segments,
       mutex,
+      clock: options.clock,
       rate: options.compactionRate,
       volume: () => volumeOf(disk, options),
     });
@@ -382,8 +388,8 @@ export class DiskBackend implements Backend {
     return this.allFilesListed && !this.index.mayBeFile(key);
   }
 
-  private *recordKeys(range: KeyRange): Generator<Key> {
-    for (const [key] of this.index.records(range)) yield key;
+  private recordKeys(range: KeyRange): AsyncGenerator<Key> {
+    return this.index.keysWhere((place) => place !== null, new Pacer(this.options.clock), range);
   }
 
   /** Called by the inventory to compare the disk with the index. */

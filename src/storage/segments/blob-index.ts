@@ -1,3 +1,4 @@
+import type { Pacer } from "../../core/async/steps.ts";
 import { CaskError } from "../../core/errors.ts";
 import { KEY_BYTES, type Key, readKey } from "../../core/key.ts";
 import { isInRange, type KeyDigest, type KeyRange, WHOLE_RANGE } from "../../core/key-range.ts";
@@ -83,15 +84,14 @@ export class BlobIndex implements KeySet {
     return keys.filter((key) => !this.uncounted.has(key)).slice(0, limit);
   }
 
-  files(): Generator<Key> {
-    return this.table.select(WHOLE_RANGE, (bytes, at) => (placeBehind(bytes, at) ? undefined : readKey(bytes, at)));
-  }
-
-  records(range: KeyRange = WHOLE_RANGE): Generator<readonly [Key, RecordLocation]> {
-    return this.table.select(range, (bytes, at) => {
-      const place = placeBehind(bytes, at);
-      return place ? ([readKey(bytes, at), place] as const) : undefined;
-    });
+  /** Yields the keys in a range whose place is wanted, which is null for a file. */
+  async *keysWhere(
+    isWanted: (place: RecordLocation | null) => boolean,
+    pacer: Pacer,
+    range: KeyRange = WHOLE_RANGE,
+  ): AsyncGenerator<Key> {
+    const pick = (bytes: Buffer, at: number) => (isWanted(placeBehind(bytes, at)) ? readKey(bytes, at) : undefined);
+    for await (const batch of pacer.each(this.table.select(range, pick))) yield* batch;
   }
 
   /** `each` gets binary keys. Looks at `limit` keys and returns where to continue. */

@@ -1,5 +1,7 @@
+import type { Clock } from "../../core/async/clock.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
+import { Pacer, STEP_ITEMS_MAX } from "../../core/async/steps.ts";
 import { groupsOf } from "../../core/groups.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
@@ -11,6 +13,7 @@ import {
   recordBytes,
   SEGMENT_HEADER_BYTES,
 } from "./record-format.ts";
+import type { ScannedRecord } from "./scan.ts";
 import type { SegmentFile } from "./segment-set.ts";
 import type { Segments } from "./segments.ts";
 
@@ -26,6 +29,7 @@ const DELETED_MIN_SHARE = 1 / 8;
 export interface CompactionOptions {
   readonly segments: Segments;
   readonly mutex: KeyedMutex;
+  readonly clock: Pick<Clock, "nowMs">;
   readonly rate: RateLimit;
   /** Resolves with null if the free space is unknown. */
   readonly volume: () => Promise<VolumeSpace | null>;
@@ -99,19 +103,54 @@ export class Compaction {
       return { segment: null, corrupt: [] };
     }
     this.postponed.delete(segment.id);
-    const corrupt = await this.empty(segment, signal);
+    // Each move also writes a deletion record, which is never larger than the moved one.
+    const fitsWhole = 2 * this.needed(segment) <= roomIn(volume);
+    const corrupt = await (fitsWhole ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };
   }
 
   /**
+   * Moves the records as the scan finds them, because a segment may have millions, and then drops it. Returns the
+   * corrupt replicas.
+   */
+  private async emptyWhileReading(segment: SegmentFile, signal: AbortSignal): Promise<Key[]> {
+    const { segments, clock } = this.options;
+    const blobs: Moved[] = [];
+    const deletions: RecordOf[] = [];
+    const corrupt = new Set<Key>();
+    const collect = (record: ScannedRecord) => {
+      if (record.kind === "deletion") {
+        if (this.isNeeded(record, segment, 0)) deletions.push(record);
+        return;
+      }
+      const place = { segment: segment.id, offset: record.offset, sizeBytes: record.sizeBytes };
+      if (segments.set.index.isAt(record.key, place)) blobs.push([record.key, place]);
+    };
+    const moveCollected = async () => {
+      for (const key of await this.move(blobs.splice(0), signal)) corrupt.add(key);
+      while (deletions.length > 0) await segments.deleteAgain(deletions.splice(0, STEP_ITEMS_MAX));
+    };
+    await segments.readRecords(segment, collect, moveCollected);
+    await moveCollected();
+
+    if (segment.liveBytes > 0) {
+      const rest = await this.restOf(segment, new Pacer(clock, signal));
+      for (const [key, place] of rest) if (!corrupt.has(key)) blobs.push([key, place]);
+      await moveCollected();
+    }
+    if (segment.liveBytes === 0) await segments.drop(segment);
+    return [...corrupt];
+  }
+
+  /**
    * Moves all records and drops the segment. While they don't fit, it moves the last ones and truncates the segment,
    * which makes room for the next ones. Returns the corrupt replicas.
    */
-  private async empty(segment: SegmentFile, signal: AbortSignal): Promise<Key[]> {
+  private async emptyFromEnd(segment: SegmentFile, signal: AbortSignal): Promise<Key[]> {
     const { segments, volume } = this.options;
-    const remaining = await this.remainingIn(segment);
+    const remaining = await this.remainingIn(segment, signal);
     for (;;) {
       const portion = this.takePortion(segment, remaining, roomIn(await volume()));
       const lastKept = remaining.at(-1);
@@ -133,7 +172,7 @@ export class Compaction {
   }
 
   /** Returns the current blobs and all deletion records, by offset. */
-  private async remainingIn(segment: SegmentFile): Promise<Remaining[]> {
+  private async remainingIn(segment: SegmentFile, signal: AbortSignal): Promise<Remaining[]> {
     const { segments } = this.options;
     const scanned: Moved[] = [];
     const remaining: Remaining[] = [];
@@ -148,9 +187,8 @@ export class Compaction {
       if (isCurrent(blob)) scanned.push(blob);
     });
     const live = scanned.filter(isCurrent); // some were deleted during the scan
-    // Records with damaged headers are only known to the index.
     const hasAll = live.reduce((sum, blob) => sum + bytesOf(blob), 0) === segment.liveBytes;
-    for (const blob of hasAll ? live : this.restOf(segment)) {
+    for (const blob of hasAll ? live : await this.restOf(segment, new Pacer(this.options.clock, signal))) {
       const [, { offset }] = blob;
       remaining.push({ offset, copyBytes: bytesOf(blob) + RECORD_HEADER_BYTES, blob });
     }
@@ -224,8 +262,15 @@ export class Compaction {
     return target.segment === segment.id ? endBytes > 0 : this.options.segments.set.exists(target.segment);
   }
 
-  private restOf({ id }: SegmentFile): Moved[] {
-    return [...this.options.segments.set.index.records()].filter(([, { segment }]) => segment === id);
+  /** Searches the whole index, which is the only one to know the records with damaged headers. */
+  private async restOf({ id }: SegmentFile, pacer: Pacer): Promise<Moved[]> {
+    const { index } = this.options.segments.set;
+    const rest: Moved[] = [];
+    for await (const key of index.keysWhere((place) => place?.segment === id, pacer)) {
+      const place = index.place(key);
+      if (place?.segment === id) rest.push([key, place]);
+    }
+    return rest;
   }
 
   private async move(copies: readonly Moved[], signal: AbortSignal): Promise<Key[]> {

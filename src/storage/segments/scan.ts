@@ -31,6 +31,8 @@ export interface SegmentScanOptions extends Pick<SegmentFile, "salt"> {
   readonly settleTail?: (from: number, to: number) => Promise<void>;
   /** Gets the records in order, each as soon as it is certain. */
   readonly onRecord: (record: ScannedRecord) => void;
+  /** Awaited before each read, so that the caller need not keep all records in memory. */
+  readonly beforeRead?: (() => Promise<void>) | undefined;
   /** A buffer from `scanWindow()`, to be reused for several segments. */
   readonly window?: Buffer;
 }
@@ -69,7 +71,10 @@ class SegmentScan {
     let offset = this.durableEnd;
     let hasFooting = true;
     while (offset + RECORD_HEADER_BYTES <= this.options.sizeBytes) {
-      if (!this.isInWindow(offset, RECORD_HEADER_BYTES)) await this.read(offset, RECORD_HEADER_BYTES);
+      if (!this.isInWindow(offset, RECORD_HEADER_BYTES)) {
+        await this.options.beforeRead?.();
+        await this.read(offset, RECORD_HEADER_BYTES);
+      }
       const record = this.recordInWindow(offset);
       if (!record) {
         this.damaged.push(offset);

@@ -163,8 +163,12 @@ export class Segments {
     await this.writer.append(deletions.map(({ key, target }) => ({ kind: "deletion", key, target })));
   }
 
-  async readRecords({ path, salt, endBytes }: SegmentFile, onRecord: (record: ScannedRecord) => void): Promise<void> {
-    await this.readers.use(path, (handle) => scanSegment(handle, { salt, sizeBytes: endBytes, onRecord }));
+  async readRecords(
+    { path, salt, endBytes }: SegmentFile,
+    onRecord: (record: ScannedRecord) => void,
+    beforeRead?: () => Promise<void>,
+  ): Promise<void> {
+    await this.readers.use(path, (handle) => scanSegment(handle, { salt, sizeBytes: endBytes, onRecord, beforeRead }));
   }
 
   /** Reads a record without verifying it. A truncated file gives fewer bytes. `isIntact`: recovery would find the record. */
