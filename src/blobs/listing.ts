@@ -1,7 +1,7 @@
-import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { forEachOf } from "../core/async/concurrently.ts";
+import { Pacer } from "../core/async/steps.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
@@ -91,6 +91,7 @@ export class BlobListing {
   ): AsyncGenerator<WalkStep> {
     const from = after === undefined ? FIRST_KEY : keyAfter(after);
     if (from === undefined) return;
+    const pacer = new Pacer(this.options.clock, signal);
     const view = this.options.view();
     const notJoined = view.joined
       ? undefined
@@ -106,7 +107,7 @@ export class BlobListing {
         const found = await this.findBlobs(keys, holders, cache ?? new Map(), signal);
         const next = page.isLast && rest.length === 0 ? null : (keys.at(-1) as Key);
         yield { ...found, next, passedCount: keys.length, doubt: notJoined ?? page.doubt };
-        await turn();
+        await pacer.pause();
       } while (rest.length > 0);
     }
   }

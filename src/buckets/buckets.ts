@@ -96,8 +96,8 @@ export class Buckets {
   }
 
   /** Like `list`, with the buckets that do not exist but have a quota. */
-  listWithQuotas(): string[] {
-    return [...new Set([...this.list(), ...this.bucketsWith(QUOTA)])].sort();
+  listWithQuotas(existing = this.list()): string[] {
+    return [...new Set([...existing, ...this.bucketsWith(QUOTA)])].sort();
   }
 
   /** Returns the keep periods of the buckets that override CASK_FILES_KEEP. */
@@ -110,6 +110,11 @@ export class Buckets {
 
   private bucketsWith(kind: SettingsRecord): string[] {
     return [...this.metastore.records.allKeys(kind)];
+  }
+
+  /** Changes whenever a setting of any bucket may have changed. */
+  get revision(): number {
+    return this.metastore.recordChanges;
   }
 
   /** The number and size of the objects in each bucket that has some. */
@@ -138,7 +143,7 @@ export class Buckets {
   /** Like `retain`, for the buckets that an older release, the build cache or a metadata rebuild has filled. */
   async retainAll(): Promise<void> {
     const { table } = this.metastore;
-    for (const bucket of table.buckets()) {
+    for await (const bucket of this.metastore.pacer().each(table.usedBuckets())) {
       if (this.implicit.has(bucket) || this.stored(bucket).createdMs !== null) continue;
       const [version] = table.list(bucket, { limit: 1 }).files;
       if (version) await this.retain(version);
@@ -244,8 +249,14 @@ export class Buckets {
   }
 
   /** Counts the versions of all buckets that await garbage collection. It scans an index of them. */
-  endedTotals(): EndedTotals {
-    return this.metastore.table.endedTotals();
+  async endedTotals(): Promise<EndedTotals> {
+    const pacer = this.metastore.pacer();
+    const counting = this.metastore.table.endedTotals();
+    for (;;) {
+      const step = counting.next();
+      if (step.done) return step.value;
+      if (pacer.mustPause()) await pacer.pause();
+    }
   }
 
   /** The ACL for a copy of a version. The bucket may have blocked public ones since. */

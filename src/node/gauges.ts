@@ -62,7 +62,7 @@ function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): 
 function addSpace(metrics: Metrics, sources: StatusContext): void {
   const { clock, replicator } = sources;
   let last: { readonly atMs: number; readonly space: Promise<ClusterSpace | null> } | undefined;
-  const measure = async () => clusterSpaceOf(await takeSurvey(sources), readObjectSizes(sources));
+  const measure = async () => clusterSpaceOf(await takeSurvey(sources), await readObjectSizes(sources));
   const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () => {
     if (!replicator.isComplete) return null;
     if (!last || clock.nowMs() > last.atMs + CLUSTER_SPACE_MAX_AGE_MS) {

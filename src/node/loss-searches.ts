@@ -39,7 +39,7 @@ async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
   // Lists are uncertain exactly when so many nodes are down that objects may be unavailable.
   const buckets = await objects.bucketRequests.list().catch((error: unknown) => {
     if (!hasCode(error, "DONT_KNOW") || !objects.metadataStatus.isComplete) throw error;
-    return objects.buckets.list();
+    return objects.buckets.listInSteps();
   });
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
     if (objects.buckets.hasVersioning(bucket)) {

@@ -35,7 +35,9 @@ const SIDECARS_EVERY_MS = 6 * 3_600_000;
 export async function openMetadataStore({ config, ...parts }: Required<NodeDependencies>): Promise<MetadataStore> {
   if (config.CASK_BACKEND === "memory") return MetadataStore.open({ path: ":memory:", ...parts });
   await mkdir(config.CASK_STATE_DIR, { recursive: true });
-  return MetadataStore.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...parts });
+  const metastore = await MetadataStore.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...parts });
+  await metastore.records.verifyAtStart(metastore.table.checkRecords(), metastore.pacer());
+  return metastore;
 }
 
 interface ObjectPartsOptions extends Services {
@@ -44,7 +46,7 @@ interface ObjectPartsOptions extends Services {
   readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
   readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
-  readonly backend: Pick<Replicas["backend"], "mayBeHere">;
+  readonly backend: Pick<Replicas["backend"], "mayBeHere" | "nextMaybeHere">;
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
     Partial<Pick<Config, "CASK_NAMES_QUORUM" | "CASK_ENCRYPTION_KEYS" | "CASK_ENCRYPT_ALL">> &
     Pick<GarbageCollectorOptions, "purgeAfterMs"> &
@@ -95,6 +97,7 @@ export function buildObjects(options: ObjectPartsOptions) {
       blobs.cache.delete(key);
       if (backend.mayBeHere(key)) await localPeer.remove(key);
     },
+    nextReplica: (from) => backend.nextMaybeHere(from),
     keepMs,
     purgeAfterMs: settings.purgeAfterMs,
   });

@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
@@ -17,6 +16,9 @@ import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 
 const WRITE_EVERY_MS = 1_000;
+
+/** The rows among which one step looks for current versions. */
+const SEARCHED_MAX_COUNT = 5_000;
 
 const MEET_WITHIN_MS = 60_000;
 
@@ -49,7 +51,7 @@ export function buildIndex({ config, members, replicas, metastore, foreground, .
   replicas.backend.onChange = (key) => index.noteReplica(key);
   const noteFiles = followMetadata(metastore, index);
   const step = async (signal: AbortSignal) => {
-    await noteFiles();
+    await noteFiles(signal);
     return index.step(signal);
   };
   return {
@@ -60,21 +62,20 @@ export function buildIndex({ config, members, replicas, metastore, foreground, .
 }
 
 /** Returns a function that tells the index which versions have changed since its last call. */
-function followMetadata(metastore: MetadataStore, index: SqlIndex): () => Promise<void> {
+function followMetadata(metastore: MetadataStore, index: SqlIndex): (signal: AbortSignal) => Promise<void> {
   let seen = metastore.table.versionVector();
   let { wholeAnswersCount } = metastore;
-  return async () => {
+  return async (signal) => {
     // A full copy from a peer drops rows without a trace.
     if (wholeAnswersCount !== metastore.wholeAnswersCount) index.noteAllFiles();
     wholeAnswersCount = metastore.wholeAnswersCount;
 
     const now = metastore.table.versionVector();
     if (index.status().writes_files && !isDeepStrictEqual(seen, now)) {
-      for (const { versions } of metastore.changes(seen)) {
+      for await (const { versions } of metastore.pacer(signal).each(metastore.changes(seen))) {
         for (const { id } of versions.filter((version) => !isInternal(version))) {
           for (const each of [id, ...metastore.table.rearrangedBy(id)]) index.noteFile(each);
         }
-        await turn();
       }
     }
     seen = now;
@@ -101,7 +102,8 @@ function replicaSource(backend: Inventory): Source {
 function fileSource(metastore: MetadataStore): Source {
   return {
     isReady: () => metastore.table.isComplete(),
-    list: (after, limit) => metastore.table.liveIds(after, limit),
+    list: (after, limit, last) => metastore.table.liveIds(after, limit, last),
+    reach: (after) => metastore.table.idAhead(after, SEARCHED_MAX_COUNT),
     rows: async (id) => {
       const version = metastore.table.currentById(id);
       if (!version) return [];
@@ -111,12 +113,8 @@ function fileSource(metastore: MetadataStore): Source {
     },
     checksums: async (ids) => {
       const checksums: string[] = [];
-      let mustPause = metastore.beginSlice();
-      for (const id of ids) {
+      for await (const id of metastore.pacer().each(ids)) {
         checksums.push(checksumOfParts(metastore.table.currentById(id)?.details.parts ?? []));
-        if (!mustPause()) continue;
-        await turn();
-        mustPause = metastore.beginSlice();
       }
       return checksums;
     },

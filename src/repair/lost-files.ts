@@ -14,6 +14,9 @@ const SLICE_MS = 5;
 const REST_FACTOR = 4;
 const REST_MAX_MS = 500;
 
+/** A search of millions of objects takes many minutes, and its worker can only be paused between steps. */
+const STEP_PAGE_COUNT = 25;
+
 export interface NamedFile {
   readonly id: string;
   readonly bucket: string;
@@ -49,6 +52,8 @@ export class LostFiles {
   private startedSearches = 0;
   /** The number of the search that `counts` is from. */
   private reportedSearch = 0;
+  /** The worker's search, between two steps. */
+  private running: AsyncGenerator<SearchedPage> | undefined;
 
   constructor(options: LostFilesOptions) {
     this.options = options;
@@ -59,21 +64,32 @@ export class LostFiles {
     const { clock } = this.options;
     const { state, endedMs, tookMs } = this.last;
     const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
-    if (clock.nowMs() - endedMs < pauseMsAfter(tookMs, hasReason ? "soon" : "always")) return "idle";
+    if (!this.running && clock.nowMs() - endedMs < pauseMsAfter(tookMs, hasReason ? "soon" : "always")) return "idle";
+    const search = this.running ?? this.search(signal);
+    this.running = undefined;
     try {
-      let begunMs = clock.nowMs();
-      for await (const { found } of this.search(signal)) {
-        const workMs = clock.nowMs() - begunMs;
-        if (workMs < SLICE_MS) continue;
-        const hasWaited = found.some(({ lack }) => lack === "unavailable");
-        if (!hasWaited) await clock.sleep(Math.min(REST_MAX_MS, REST_FACTOR * workMs), signal);
-        begunMs = clock.nowMs();
-      }
+      if (await this.advance(search, signal)) this.running = search;
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // metadata may be missing here, and the dashboard says so
       this.last = { state: "", endedMs: clock.nowMs(), tookMs };
     }
-    return "idle";
+    return this.running ? "busy" : "idle";
+  }
+
+  /** Continues a search for one step. Returns false once it has ended. */
+  private async advance(search: AsyncGenerator<SearchedPage>, signal: AbortSignal): Promise<boolean> {
+    const { clock } = this.options;
+    let begunMs = clock.nowMs();
+    for (let pageCount = 0; pageCount < STEP_PAGE_COUNT; pageCount++) {
+      const page = await search.next();
+      if (page.done) return false;
+      const workMs = clock.nowMs() - begunMs;
+      if (workMs < SLICE_MS) continue;
+      const hasWaited = page.value.found.some(({ lack }) => lack === "unavailable");
+      if (!hasWaited) await clock.sleep(Math.min(REST_MAX_MS, REST_FACTOR * workMs), signal);
+      begunMs = clock.nowMs();
+    }
+    return true;
   }
 
   /** Asks the members for the blobs of all objects. It reads none of them. */

@@ -5,8 +5,10 @@ import type { Changes, ListPart, Values } from "./tables.ts";
 export interface Source {
   /** False while the list is incomplete: rows would be deleted for nothing. */
   readonly isReady: () => boolean;
-  /** Returns the first ids after `after`. */
-  readonly list: (after: string, limit: number) => string[];
+  /** Returns the first ids after `after`, up to `last`. */
+  readonly list: (after: string, limit: number, last: string) => string[];
+  /** Returns the `last` for a list that may have to skip many rows, or undefined if the end is near. */
+  readonly reach?: (after: string) => string | undefined;
   /** Returns the current rows of an id, which begin with it: none if it does not exist. */
   readonly rows: (id: string) => Promise<readonly Values[]>;
   /** Returns `ListPart.checksums`. Only a source whose rows can change needs it. */
@@ -66,8 +68,9 @@ export class Feed {
       this.comparedAtMs = nowMs;
       this.place = "";
     }
-    const ids = this.source.list(this.place, limit);
-    return { after: this.place, last: ids.length < limit ? END : (ids.at(-1) as string), ids };
+    const reach = this.source.reach?.(this.place) ?? END;
+    const ids = this.source.list(this.place, limit, reach);
+    return { after: this.place, last: ids.length < limit ? reach : (ids.at(-1) as string), ids };
   }
 
   /** `different`: the ids of this part whose rows must be written again. */

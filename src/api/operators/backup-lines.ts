@@ -2,6 +2,7 @@
 
 import { hash } from "node:crypto";
 import { allKeys } from "../../blobs/all-keys.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { asStored } from "../../encryption/hashes.ts";
 import { storedFormOf } from "../../metadata/store/codec.ts";
@@ -10,12 +11,16 @@ import type { BackupLine } from "../../protocol/backup.ts";
 import { positionIn } from "../../protocol/restore-line.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
+/** How often the settings are read in steps, if they keep changing meanwhile. */
+const PREPARE_MAX_COUNT = 3;
+
 type Query = Readonly<Record<string, unknown>>;
 
 /** Returns policies, access keys and bucket settings, then versions. At a null, other requests may have their turn. */
 export async function metadataLines(context: OperatorContext, query: Query): Promise<Iterable<BackupLine | null>> {
   const since = "since" in query ? positionIn(query["since"]) : undefined;
   const items = await context.objects.listForBackup({ withNoncurrent: "versions" in query, since });
+  const bucketLines = await prepareBucketLines(context);
   function* lines(): Generator<BackupLine | null> {
     for (const item of items) {
       if (item === null) yield null;
@@ -23,7 +28,7 @@ export async function metadataLines(context: OperatorContext, query: Query): Pro
       else if ("changedKey" in item) yield { key: item.changedKey };
       else {
         // The transaction has just begun. All settings are read before anything is sent, so that they match it.
-        const settings = [...settingLines(context)];
+        const settings = [...accessLines(context), ...bucketLines()];
         if (since || "position" in query) yield { position: item.position, digest: digestOf(context, settings) };
         yield* settings;
       }
@@ -32,15 +37,35 @@ export async function metadataLines(context: OperatorContext, query: Query): Pro
   return lines();
 }
 
-function* settingLines({ objects, storedKeys, policies, backupSeals }: OperatorContext): Generator<BackupLine> {
-  const { buckets } = objects;
-  const origin = buckets.minioOrigin.isSet && ({ isFromMinio: true } as const);
+function* accessLines({ storedKeys, policies, backupSeals }: OperatorContext): Generator<BackupLine> {
   for (const policy of policies.sealed()) yield { accessPolicy: backupSeals.toBackup(policy) };
   for (const key of storedKeys.sealed()) yield { accessKey: backupSeals.toBackup(key) };
-  for (const bucket of buckets.listWithQuotas()) {
-    buckets.assertIntact(bucket);
-    yield { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket), ...origin };
+}
+
+/**
+ * Reads the settings of all buckets in steps. The result returns their lines as of the moment when it is called, and
+ * reads them again in one go only if they may have changed.
+ */
+async function prepareBucketLines({ objects: { buckets }, clock }: OperatorContext): Promise<() => BackupLine[]> {
+  const lineOf = (bucket: string): BackupLine => {
+    const origin = buckets.minioOrigin.isSet && ({ isFromMinio: true } as const);
+    return { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket), ...origin };
+  };
+  const prepared = new Map<string, BackupLine>();
+  let revision: number | undefined;
+  for (let attempt = 0; attempt < PREPARE_MAX_COUNT && revision !== buckets.revision; attempt++) {
+    revision = buckets.revision;
+    prepared.clear();
+    const names = buckets.listWithQuotas(await buckets.listInSteps());
+    for await (const bucket of new Pacer(clock).each(names)) prepared.set(bucket, lineOf(bucket));
   }
+  return () => {
+    // The build cache can fill a new bucket without writing a record.
+    const isCurrent = revision === buckets.revision && buckets.totals().every(({ bucket }) => prepared.has(bucket));
+    const names = isCurrent ? [...prepared.keys()] : buckets.listWithQuotas();
+    for (const bucket of names) buckets.assertIntact(bucket);
+    return isCurrent ? [...prepared.values()] : names.map(lineOf);
+  };
 }
 
 /**

@@ -1,6 +1,5 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { type Request, type RequestHandler, type Response, Router } from "express";
-import { beginSlice } from "../../core/async/slice.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
@@ -56,7 +55,7 @@ export function backupRoutes(context: OperatorContext): Router {
 export async function sendListing(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const signal = closeSignal(res);
   const lines = req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
-  await sendLines(res, withFinalLine(context, lines), WRITE_MIN_CHARS);
+  await sendLines(res, withFinalLine(context, lines, signal), WRITE_MIN_CHARS);
 }
 
 export async function clusterState(
@@ -74,17 +73,17 @@ export async function clusterState(
 async function* withFinalLine(
   { log, clock }: OperatorContext,
   lines: Iterable<BackupLine | null> | AsyncIterable<BackupLine>,
+  signal: AbortSignal,
 ) {
   try {
-    let mustPause = beginSlice(clock);
+    const pacer = new Pacer(clock, signal);
     for await (const line of lines) {
       if (line) yield line;
-      if (!mustPause()) continue;
-      await turn();
-      mustPause = beginSlice(clock);
+      if (pacer.mustPause()) await pacer.pause();
     }
     yield { done: true } satisfies BackupLine;
   } catch (error) {
+    if (signal.aborted) return;
     log.warn({ err: error }, `a list for a backup ended early: ${messageOf(error)}`);
     yield { error: messageOf(error) } satisfies BackupLine;
   }

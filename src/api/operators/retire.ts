@@ -17,7 +17,10 @@ export async function retireMachine(
   force: boolean,
 ): Promise<Retirement> {
   const progress = await nextStep(context, survey, name, force);
-  const warnings = [...aboutMachines(progress.machine, survey), ...aboutSpace(context, progress.machine, survey)];
+  const warnings = [
+    ...aboutMachines(progress.machine, survey),
+    ...(await aboutSpace(context, progress.machine, survey)),
+  ];
   return { ...progress, warning: warnings.join(" ") || undefined };
 }
 
@@ -25,9 +28,9 @@ export async function retireMachine(
  * Warns if the other machines lack space. A dead machine is removed in any case, because it may hold up a rebuild or
  * the handover of a vote.
  */
-function aboutSpace(context: OperatorContext, retired: string, survey: Survey): string[] {
+async function aboutSpace(context: OperatorContext, retired: string, survey: Survey): Promise<string[]> {
   const { nodes } = findMachine(survey.machines, retired);
-  const shortfallBytes = shortfallWithout(nodes, survey, readObjectSizes(context));
+  const shortfallBytes = shortfallWithout(nodes, survey, await readObjectSizes(context));
   if (!shortfallBytes) return [];
   return [
     `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. ` +
@@ -59,7 +62,7 @@ async function nextStep(context: OperatorContext, survey: Survey, name: string, 
     const refusal =
       upgradeRefusal(context, survey) ??
       refusalToDrain(context, survey, uuids) ??
-      (force ? null : capacityRefusal(context, survey, uuids));
+      (force ? null : await capacityRefusal(context, survey, uuids));
     if (refusal) throw new CaskError("BAD_REQUEST", `${name} can't be retired: ${refusal}`);
   }
   const hasUndrainedDeadNode = nodes.some(({ isUp, isDrained }) => !isUp && !isDrained);
@@ -96,10 +99,14 @@ export function refusalToDrain(context: OperatorContext, survey: Survey, uuids: 
   return drainRefusal(view, leaving) ?? view.disagreements[0] ?? null;
 }
 
-function capacityRefusal(context: OperatorContext, survey: Survey, uuids: readonly string[]): string | null {
+async function capacityRefusal(
+  context: OperatorContext,
+  survey: Survey,
+  uuids: readonly string[],
+): Promise<string | null> {
   // The CLI repeats its request, and a drain that has begun must not be refused halfway.
   const isUnderWay = survey.nodes.some(({ uuid, isDraining }) => isDraining && uuids.includes(uuid));
-  const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, readObjectSizes(context));
+  const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, await readObjectSizes(context));
   if (!shortfallBytes) return null;
   return (
     `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. ` +

@@ -78,7 +78,7 @@ export async function takeSnapshot(context: StatusContext): Promise<DashboardSna
     };
   });
   const buckets = context.objects.buckets.totals();
-  const ended = context.objects.buckets.endedTotals();
+  const ended = await context.objects.buckets.endedTotals();
   return {
     status: { ...status, members: built },
     survey,

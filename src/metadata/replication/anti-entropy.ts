@@ -1,5 +1,4 @@
 import { hash } from "node:crypto";
-import { setImmediate as turn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import type { StepResult } from "../../core/async/worker.ts";
@@ -99,18 +98,14 @@ export class MetadataAntiEntropy {
   ): Promise<VersionRecord[]> {
     const { metastore } = this.options;
     const page: VersionRecord[] = [];
+    const pacer = metastore.pacer();
     let location = after;
     for (;;) {
-      const { versions, pausedAfter } = metastore.table.page(
-        location,
-        limit - page.length,
-        until,
-        metastore.beginSlice(),
-      );
+      const { versions, pausedAfter } = metastore.table.page(location, limit - page.length, until, pacer.mustPause);
       page.push(...versions);
       if (!pausedAfter) return page;
       location = pausedAfter;
-      await turn();
+      await pacer.pause();
     }
   }
 

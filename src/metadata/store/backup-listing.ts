@@ -5,11 +5,10 @@ import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { covers, type Vector } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { decodeVersion } from "./codec.ts";
-import { currentVersions, find, type SavedVersion } from "./lists.ts";
-import { RANK } from "./order.ts";
+import { currentVersions, find, NONCURRENT_OF_KEY, type SavedVersion } from "./lists.ts";
 import { IS_VERSION } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { NONCURRENT, OPEN, type VersionRow } from "./stored-row.ts";
+import { OPEN, type VersionRow } from "./stored-row.ts";
 import { has, vectorsFor, versionVector } from "./version-vectors.ts";
 
 /** The changes that one step examines. Requests wait for each step. */
@@ -22,9 +21,6 @@ const CREATE_CHANGED =
 const ADD_CHANGED = `INSERT OR IGNORE INTO changed_keys SELECT bucket, name FROM versions INDEXED BY changes
   WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ?
     AND bucket <> '${SYSTEM_BUCKET}' AND state <> ${OPEN} AND ${IS_VERSION}`;
-
-const NONCURRENT_OF_KEY = `SELECT * FROM versions INDEXED BY kept
-  WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC`;
 
 export interface BackupQuery {
   /** Whether a full listing has noncurrent versions and delete markers. A listing of changes always has them. */
@@ -50,7 +46,7 @@ export function listForBackup(db: SqliteFile, { since, withNoncurrent }: BackupQ
   function* items(): Generator<BackupItem> {
     yield { position: versionVector(db) };
     if (since) yield* changedObjects(db, since);
-    else for (const version of currentVersions(db, withNoncurrent)) yield { version };
+    else for (const version of currentVersions(db, withNoncurrent)) yield version && { version };
   }
   return db.atOneMoment(items());
 }

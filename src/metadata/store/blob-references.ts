@@ -1,6 +1,5 @@
 /** Finds the rows that refer to blobs. No index has their hashes, so this is only for blobs whose footer can't be read. */
 
-import { setImmediate as turn } from "node:timers/promises";
 import type { Key } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { decodeDetails } from "./codec.ts";
@@ -14,22 +13,22 @@ type ScannedRow = Pick<VersionRow, "id" | "bucket" | "name" | "details">;
 
 /** Scans the rows of all kinds and states, in steps. Returns the object for each of the hashes that has one. */
 export async function findReferences(
-  metastore: Pick<MetadataStore, "table" | "beginSlice">,
+  metastore: Pick<MetadataStore, "table" | "pacer">,
   hashes: readonly Key[],
   signal?: AbortSignal,
 ): Promise<Map<Key, ObjectLocation>> {
+  const pacer = metastore.pacer(signal);
   const wanted = new Set<string>(hashes);
   const found = new Map<Key, ObjectLocation>();
 
   /** Returns the id of the last row that it has read, or null at the end of the table. */
   const scanAfter = (afterId: string): string | null => {
-    const mustPause = metastore.beginSlice();
     for (const { id, bucket, name, details } of metastore.table.iterate<ScannedRow>(ROWS_AFTER, afterId)) {
       // A match in the text is no proof, because user metadata may hold a hash too.
       if (details.match(ANY_HASH)?.some((hash) => wanted.has(hash))) {
         for (const { key } of decodeDetails(details).parts) if (wanted.delete(key)) found.set(key, { bucket, name });
       }
-      if (mustPause()) return id;
+      if (pacer.mustPause()) return id;
     }
     return null;
   };
@@ -39,7 +38,7 @@ export async function findReferences(
     signal?.throwIfAborted();
     lastId = scanAfter(lastId);
     if (lastId === null) break;
-    await turn();
+    await pacer.pause();
   }
   return found;
 }

@@ -1,6 +1,6 @@
 /** Garbage collection in the metadata: expires versions, selects the blobs to remove, and purges rows. */
 
-import type { Key } from "../../core/key.ts";
+import { isKey, type Key } from "../../core/key.ts";
 import { isRewritten } from "../../peer/encryption-protocol.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
@@ -14,6 +14,7 @@ import { hasOpenProposal } from "./decisions.ts";
 import { withoutContentHashes } from "./details-updates.ts";
 import { unneededRows } from "./events/purging.ts";
 import { after, list, version } from "./lists.ts";
+import { indexOr } from "./optional-indexes.ts";
 import { idAt } from "./order.ts";
 import {
   FOLLOWS_RULE,
@@ -30,7 +31,7 @@ import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
-import { expanded, joinVector } from "./version-vectors.ts";
+import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
 
@@ -48,6 +49,7 @@ const LEFTOVERS = "(leftovers)";
 
 /** Deleted replicas may reappear after disk corruption, so their hashes are remembered for this long. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
+const OLD_DELETIONS = "SELECT key FROM deleted_blobs WHERE since_ms < ? LIMIT ?";
 
 /** We assume that no client repeats the completion of a multipart upload later than this. */
 const COMPLETION_RETRY_MAX_MS = 86_400_000;
@@ -90,7 +92,7 @@ function withIntactParts(row: VersionRow): EndedRow {
   return { id, bucket, name, details: isVerified ? decodeDetails(row.details) : { parts: [] } };
 }
 
-/** Markers that end in one transaction. */
+/** Markers that end in one transaction, and changes that one query searches. */
 const BATCH_COUNT = 1_000;
 
 /**
@@ -183,10 +185,14 @@ export function beginRemoval(
 ): EndedRow[] {
   const { nowMs } = db;
   const unremoved = `state = ${GONE} AND removed = 0`;
-  const isDue = `changed_ms <= ? AND (changed_ms <= ? OR ${IS_NOT_MARKER})`;
   const limits = [nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
-  const select = `SELECT * FROM versions INDEXED BY unremoved WHERE ${unremoved} AND bucket = ? AND ${isDue}
-    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const select = (index: string, isDue: string) => `SELECT * FROM versions INDEXED BY ${index}
+    WHERE ${unremoved} AND bucket = ? AND ${isDue} AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")} LIMIT ?`;
+  const selectExpired = select("unremoved", "changed_ms <= ?");
+  const selectEarly = select(
+    indexOr(db, "ended_data", "unremoved"),
+    `changed_ms > ? AND changed_ms <= ? AND ${IS_NOT_MARKER}`,
+  );
   const next = (after: string) =>
     `SELECT min(bucket) AS bucket FROM versions INDEXED BY unremoved WHERE ${unremoved} AND ${after}`;
   const rows: VersionRow[] = [];
@@ -194,7 +200,11 @@ export function beginRemoval(
   while (typeof bucket === "string" && rows.length < limit) {
     const untilMs = typeof until === "number" ? until : (until.byBucket.get(bucket) ?? until.ms);
     const objectsMs = Math.max(untilMs, purgedMs, horizonMs(db, bucket, db.earliestMs));
-    const due = db.all<VersionRow>(select, bucket, objectsMs, untilMs, ...limits, ...limits, limit - rows.length);
+    const room = limit - rows.length;
+    const due = db.all<VersionRow>(selectExpired, bucket, untilMs, ...limits, ...limits, room);
+    if (objectsMs > untilMs) {
+      due.push(...db.all<VersionRow>(selectEarly, bucket, untilMs, objectsMs, ...limits, ...limits, room - due.length));
+    }
     raiseHorizon(db, bucket, lastEndMs(due));
     rows.push(...due);
     if (bucket === SYSTEM_BUCKET) rows.push(...db.all<VersionRow>(ENDED_SIDECARS, objectsMs, limit - rows.length));
@@ -202,9 +212,7 @@ export function beginRemoval(
   }
   const dueIds = new Set(rows.map(({ id }) => id));
   const leftovers = leftoverRows(db, horizonMs(db, LEFTOVERS, db.earliestMs), limit, settled);
-  const versions = beginRemovalOf(db, [...rows, ...leftovers.filter(({ id }) => !dueIds.has(id))].slice(0, limit));
-  db.run("DELETE FROM deleted_blobs WHERE since_ms < ?", nowMs - DELETED_BLOBS_KEEP_MS);
-  return versions;
+  return beginRemovalOf(db, [...rows, ...leftovers.filter(({ id }) => !dueIds.has(id))].slice(0, limit));
 }
 
 /**
@@ -291,23 +299,52 @@ function dropHashes(db: SqliteFile, part: VersionRow): void {
   db.run("UPDATE versions SET details = ? WHERE id = ?", withoutContentHashes(part), part.id);
 }
 
-export function* deletedBlobs(db: SqliteFile): Generator<Key> {
-  const next = "SELECT key FROM deleted_blobs WHERE key > ? ORDER BY key LIMIT 1000";
-  let last: string | undefined = "";
-  while (last !== undefined) {
-    const hashes: Key[] = db.all<{ key: Key }>(next, last).map(({ key }) => key);
-    yield* hashes;
-    last = hashes.at(-1);
-  }
-  yield* deletedByKey(db);
+/** Returns the first hash of a garbage-collected blob from `from` on. It skips those that the disk has garbled. */
+export function nextDeletedBlob(db: SqliteFile, from: string): Key | undefined {
+  const next = "SELECT key FROM deleted_blobs WHERE key >= ? ORDER BY key LIMIT 1";
+  const found = db.getColumns<[string]>(next, from)?.[0];
+  if (found === undefined || isKey(found)) return found;
+  return found >= from ? nextDeletedBlob(db, `${found}\0`) : undefined;
 }
 
-/** Blobs that an operator deleted. The pages are small, because `MetadataStore.isDeleted` only looks for the first. */
+/** False if `isDeleted` is false for all blobs. */
+export function hasDeletedBlobs(db: SqliteFile): boolean {
+  return db.get("SELECT key FROM deleted_blobs WHERE key > '' LIMIT 1") !== undefined || !deletedByKey(db).next().done;
+}
+
+/** Whether `forgetOldDeletions` has anything to do. */
+export function hasOldDeletions(db: SqliteFile, nowMs: number): boolean {
+  return db.get(OLD_DELETIONS, nowMs - DELETED_BLOBS_KEEP_MS, 1) !== undefined;
+}
+
+export function forgetOldDeletions(db: SqliteFile, nowMs: number, limit: number): void {
+  db.run(`DELETE FROM deleted_blobs WHERE key IN (${OLD_DELETIONS})`, nowMs - DELETED_BLOBS_KEEP_MS, limit);
+}
+
+/** Yields those of `deletedByKey` that have changed after a position, and null after each batch of changes. */
+export function* bansSince(db: SqliteFile, position: Vector): Generator<Key | null> {
+  const changedBans = `SELECT name FROM versions INDEXED BY changes
+    WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ?
+      AND bucket = '${SYSTEM_BUCKET}' AND name GLOB '${DELETED_BLOBS.prefix}*'`;
+  const { since, seen } = vectorsFor(db, position);
+  for (const [series, newest] of Object.entries(seen)) {
+    for (let last = since[series] ?? 0; last < newest; last += BATCH_COUNT) {
+      yield* bansAmong(db, db.all<{ name: string }>(changedBans, series, last, last + BATCH_COUNT));
+      yield null;
+    }
+  }
+}
+
+function* bansAmong(db: SqliteFile, rows: readonly { readonly name: string }[]): Generator<Key> {
+  const hashes = rows.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
+  for (const blobHash of hashes) if (readRecord(db, DELETED_BLOBS, blobHash).state === "present") yield blobHash;
+}
+
+/** Blobs that an operator deleted. The pages are small, because `hasDeletedBlobs` only looks for the first. */
 export function* deletedByKey(db: SqliteFile): Generator<Key> {
   for (let next: string | null = ""; next !== null; ) {
     const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 20 });
-    const hashes = page.files.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
-    for (const blobHash of hashes) if (readRecord(db, DELETED_BLOBS, blobHash).state === "present") yield blobHash;
+    yield* bansAmong(db, page.files);
     next = page.next;
   }
 }

@@ -137,10 +137,15 @@ export function leastUsedMs(db: SqliteFile, bucket: string): number | null {
   return db.get<{ ms: number }>(sql, bucket)?.ms ?? null;
 }
 
-/** Returns a page of the ids of current versions. */
-export function liveIds(db: SqliteFile, after: string, limit: number): string[] {
-  const sql = `SELECT id FROM versions WHERE ${CURRENT} AND id > ? ORDER BY id LIMIT ?`;
-  return db.all<{ id: string }>(sql, after, limit).map(({ id }) => id);
+/** Returns a page of the ids of current versions. It reads all other rows between them too, but none after `last`. */
+export function liveIds(db: SqliteFile, after: string, limit: number, last = "z"): string[] {
+  const sql = `SELECT id FROM versions WHERE ${CURRENT} AND id > ? AND id <= ? ORDER BY id LIMIT ?`;
+  return db.all<{ id: string }>(sql, after, last, limit).map(({ id }) => id);
+}
+
+/** Returns the id that follows after skipping so many rows of any kind. */
+export function idAhead(db: SqliteFile, after: string, count: number): string | undefined {
+  return db.get<{ id: string }>("SELECT id FROM versions WHERE id > ? ORDER BY id LIMIT 1 OFFSET ?", after, count)?.id;
 }
 
 /** Returns null unless `liveIds` has the id. */
@@ -234,11 +239,14 @@ export function* endedBlobs(db: SqliteFile): Generator<Key[]> {
     { order: RANK, set: `kept WHERE state = ${NONCURRENT}` },
   ];
   for (const { order, set } of sets) {
-    const sql = `SELECT *, ${order} AS rank FROM versions INDEXED BY ${set}
-      AND (bucket, name, ${order}) > (?, ?, ?) ORDER BY bucket, name, ${order} LIMIT 20`;
+    // With the rank inside a row value, SQLite would begin each page at the first version of its key.
+    const select = `SELECT *, ${order} AS rank FROM versions INDEXED BY ${set}`;
+    const ofSameKey = `${select} AND bucket = ? AND name = ? AND ${order} > ? ORDER BY ${order} LIMIT 20`;
+    const ofLaterKeys = `${select} AND (bucket, name) >= (?, ?) ORDER BY bucket, name, ${order} LIMIT 20`;
     let last: Pick<RankedRow, "bucket" | "name" | "rank"> | undefined = { bucket: "", name: "", rank: "" };
     while (last) {
-      const rows: RankedRow[] = db.all<RankedRow>(sql, last.bucket, last.name, last.rank);
+      const rows: RankedRow[] = db.all<RankedRow>(ofSameKey, last.bucket, last.name, last.rank);
+      if (rows.length === 0) rows.push(...db.all<RankedRow>(ofLaterKeys, last.bucket, `${last.name}\0`));
       for (const row of rows) yield db.checked(() => decodeDetails(row.details)).parts.map(({ key }) => key);
       last = rows.at(-1);
     }
@@ -307,19 +315,39 @@ export function* usedBuckets(db: SqliteFile): Generator<string> {
  * Yields all current versions in key order, within the caller's transaction. Throws CORRUPT if rows are missing.
  * `withNoncurrent`: each object's noncurrent versions and delete markers follow it, latest first.
  */
-export function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion> {
+export function* currentVersions(db: SqliteFile, withNoncurrent: boolean): Generator<SavedVersion | null> {
   let count = 0;
   let last: VersionRow | undefined;
-  for (const row of db.iterate<VersionRow>(withNoncurrent ? ALL_WITH_NONCURRENT : ALL)) {
+  for (const row of liveAndNoncurrentRows(db)) {
     if (isObjectSize(row.size)) count++;
     const isOlder = row.bucket === last?.bucket && row.name === last?.name;
     last = row;
-    if (row.state === NONCURRENT) yield { ...decodeVersion(row), isOld: true };
+    if (row.state === NONCURRENT) yield withNoncurrent ? { ...decodeVersion(row), isOld: true } : null;
     else if (!isOlder && row.bucket !== SYSTEM_BUCKET && !isMarkerRow(row)) yield decodeVersion(row);
+    else yield null; // lets the caller pause within a long run of records or delete markers
   }
-  const noncurrent = `SELECT count(*) AS count FROM versions WHERE state = ${NONCURRENT} AND ${IS_OBJECT}`;
-  if (!withNoncurrent) count += db.get<{ count: number }>(noncurrent)?.count ?? 0;
   if (count !== countObjects(db)) throw new CaskError("CORRUPT", "the metadata database is damaged");
+}
+
+/** Merges two indexes by key. In a single query, SQLite would sort all versions of a key at once. */
+function* liveAndNoncurrentRows(db: SqliteFile): Generator<VersionRow> {
+  type Location = Pick<VersionRow, "bucket" | "name">;
+  const isBefore = (a: Location, b: Location) =>
+    a.bucket === b.bucket ? Buffer.compare(Buffer.from(a.name), Buffer.from(b.name)) < 0 : a.bucket < b.bucket;
+  let next = db.get<Location>(NEXT_WITH_NONCURRENT, "", "");
+  function* noncurrentBefore(end?: Location): Generator<VersionRow> {
+    while (next && (!end || isBefore(next, end))) {
+      const key: Location = next;
+      yield* db.iterate<VersionRow>(NONCURRENT_OF_KEY, key.bucket, key.name);
+      next = db.get<Location>(NEXT_WITH_NONCURRENT, key.bucket, `${key.name}\0`);
+      if (next && !isBefore(key, next)) throw new CaskError("CORRUPT", "the metadata database is damaged");
+    }
+  }
+  for (const row of db.iterate<VersionRow>(ALL)) {
+    if (next) yield* noncurrentBefore(row);
+    yield row;
+  }
+  yield* noncurrentBefore();
 }
 
 /** Returns the number of versions that the triggers have counted, including internal ones. */
@@ -362,8 +390,11 @@ const LAST_ROWS = [
 
 const ALL = `SELECT * FROM versions INDEXED BY live WHERE state = ${LIVE} ORDER BY bucket, name, id DESC`;
 
-const ALL_WITH_NONCURRENT = `SELECT *, '~' || id AS rank FROM versions INDEXED BY live WHERE state = ${LIVE} UNION ALL
-  SELECT *, ${RANK} AS rank FROM versions INDEXED BY kept WHERE state = ${NONCURRENT} ORDER BY bucket, name, rank DESC`;
+const NEXT_WITH_NONCURRENT = `SELECT bucket, name FROM versions INDEXED BY kept
+  WHERE state = ${NONCURRENT} AND (bucket, name) >= (?, ?) ORDER BY bucket, name LIMIT 1`;
+
+export const NONCURRENT_OF_KEY = `SELECT * FROM versions INDEXED BY kept
+  WHERE state = ${NONCURRENT} AND bucket = ? AND name = ? ORDER BY ${RANK} DESC`;
 
 const LIST = `SELECT id, name, changed_ms, expires_ms, size, details FROM versions
   WHERE state = ${LIVE} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, id DESC`;

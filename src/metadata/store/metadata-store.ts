@@ -358,7 +358,7 @@ export class MetadataStore {
   }
 
   isDeleted(blobHash: Key): boolean {
-    this.known.hasDeletedBlobs ??= !this.table.deletedBlobs().next().done;
+    this.known.hasDeletedBlobs ??= this.table.hasDeletedBlobs();
     return this.known.hasDeletedBlobs && this.table.isDeleted(blobHash);
   }
 }

@@ -4,14 +4,17 @@
  */
 
 import { ENDED_RANK } from "./order.ts";
-import { COUNTED, HAS_ENDED, IS_PENDING } from "./predicates.ts";
+import { COUNTED, HAS_ENDED, IS_NOT_MARKER, IS_PENDING } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { GONE } from "./stored-row.ts";
 
 const DEFINITIONS = {
   pending: `(bucket, name, id) WHERE ${IS_PENDING}`,
   ended_ranks: `(bucket, name, ${ENDED_RANK}) WHERE ${HAS_ENDED}`,
   /** Unlike `live`, it has no delete markers, which pile up while a node is down. */
   live_objects: `(bucket, name) WHERE ${COUNTED}`,
+  /** Unlike `unremoved`, it has no delete markers, which stay after a purge. */
+  ended_data: `(bucket, changed_ms) WHERE state = ${GONE} AND removed = 0 AND ${IS_NOT_MARKER}`,
 };
 
 type OptionalIndex = keyof typeof DEFINITIONS;

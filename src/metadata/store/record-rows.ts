@@ -47,6 +47,8 @@ export function readRecord<T>(db: SqliteFile, kind: Collection<T>, key: string):
   return decodeRecord(kind, exists && recordEntries(db, kind.prefix + key).at(-1));
 }
 
+type JoinedRow = VersionRow & { entry_id: string; entry_name: string };
+
 /** The join reads the index and the table separately, so that each can reveal damage to the other. */
 const BY_NAME = `SELECT entry.id AS entry_id, entry.name AS entry_name, row.*
   FROM versions AS entry INDEXED BY live LEFT JOIN versions AS row ON row.id = entry.id
@@ -60,7 +62,7 @@ const BY_AGE = `SELECT * FROM versions WHERE id IN (SELECT id FROM versions INDE
 
 /** Returns the entries in a range of names, by default those of one name. Of several for a name, the last one counts. */
 export function recordEntries(db: SqliteFile, from: string, end: string | null = `${from}\0`): Entry[] {
-  const rows = db.all<VersionRow & { entry_id: string; entry_name: string }>(BY_NAME, from, end ?? new Uint8Array());
+  const rows = db.all<JoinedRow>(BY_NAME, from, end ?? new Uint8Array());
   return rows.map((row) => entryOf(row, row.entry_id, row.entry_name)).sort(byNameAndId);
 }
 
@@ -94,11 +96,32 @@ function checksummedName(row: VersionRow): string | undefined {
   return undefined;
 }
 
+/** The names in the system bucket, except those of parts and sidecars. */
+function recordRanges(): { from: string; end: string | null }[] {
+  return [
+    { from: "", end: PARTS },
+    { from: after(PARTS) as string, end: SIDECARS },
+    { from: after(SIDECARS) as string, end: null },
+  ];
+}
+
+/** Makes the checks of `verifyRecords` one by one, and keeps nothing in memory. Yields false for any sign of damage. */
+export function* checkRecords(db: SqliteFile): Generator<boolean> {
+  const isFound = ({ id, name }: Pick<VersionRow, "id" | "name">) =>
+    db.getColumns(`${LOOKUP} AND id = ?`, SYSTEM_BUCKET, name, id) !== undefined;
+  for (const { from, end } of recordRanges()) {
+    for (const row of db.iterate<JoinedRow>(BY_NAME, from, end ?? new Uint8Array())) {
+      const entry = entryOf(row, row.entry_id, row.entry_name);
+      yield entry.row !== null && db.getColumns(LOOKUP, SYSTEM_BUCKET, entry.name) !== undefined;
+    }
+  }
+  for (const row of db.iterate<VersionRow>(BY_AGE)) yield String(row.name).startsWith(PARTS) || isFound(row);
+}
+
 /** Reads all records. One that a lookup by name would miss counts as corrupt. */
 export function verifyRecords(db: SqliteFile): Entry[] {
   function* read() {
-    const starts = ["", after(PARTS), after(SIDECARS)] as string[];
-    const named = [PARTS, SIDECARS, null].flatMap((end, i) => recordEntries(db, starts[i] as string, end));
+    const named = recordRanges().flatMap(({ from, end }) => recordEntries(db, from, end));
     const ids = new Set(named.map(({ id }) => id));
     const others = db.all<VersionRow>(BY_AGE).filter(({ id, name }) => !ids.has(id) && !String(name).startsWith(PARTS));
     const isFound = ({ name }: Entry) => db.getColumns(LOOKUP, SYSTEM_BUCKET, name) !== undefined;

@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import type { Pacer } from "../../core/async/steps.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
@@ -142,6 +143,19 @@ export class Records {
       cache.set(key, { asOf, value }, { size: 1 });
       return value;
     };
+  }
+
+  /**
+   * Saves the first use its verification, which reads all records at once, unless one of them is damaged. `checks` keeps
+   * a statement open, so nothing else may use the database yet.
+   */
+  async verifyAtStart(checks: Iterable<boolean>, pacer: Pacer): Promise<void> {
+    try {
+      for await (const isSound of pacer.each(checks)) if (!isSound) return;
+      this.damage = null;
+    } catch (_reportedAtTheFirstUse) {
+      // A node with a damaged database must start, so that its peers can replace that.
+    }
   }
 
   /** The corrupt rows. All records are verified at the first use, and after each change while one is corrupt. */

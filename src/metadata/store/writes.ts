@@ -90,6 +90,7 @@ export const WRITES = {
   beginLeftoverRemoval: write(gc.beginLeftoverRemoval, LONG, LOCAL),
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
+  forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
   resizeLog: write(resizeLog, LONG, LOCAL, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
   finishErasure: write(finishErasure, LONG),

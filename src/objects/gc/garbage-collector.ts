@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { DAY_MS, endOfUpload } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
@@ -9,6 +8,8 @@ import { type EndedRow, PURGE_AFTER_MS } from "../../metadata/store/gc.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { Uses } from "../services.ts";
 import { Backups } from "./backups.ts";
+import { BanSweep } from "./ban-sweep.ts";
+import { DeletionSweep, type DeletionSweepOptions } from "./deletion-sweep.ts";
 
 /** An upload without progress for this time is abandoned. */
 const ABANDONED_AFTER_MS = DAY_MS;
@@ -21,8 +22,12 @@ const STUCK_AFTER_MS = 30_000;
 /** Uploads wait for the transaction of one batch. */
 const BATCH_COUNT = 200;
 
+/** The hashes of deleted blobs that one step forgets. With a step each minute, that is 29 million a day. */
+const FORGOTTEN_MAX_COUNT = 20_000;
+
 export interface GarbageCollectorOptions
-  extends Uses<"metastore" | "buckets" | "replicator" | "view" | "keepMs" | "log"> {
+  extends Uses<"metastore" | "buckets" | "replicator" | "view" | "keepMs" | "log">,
+    Pick<DeletionSweepOptions, "nextReplica"> {
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
   /** How long a row is kept after its data is due. The default is PURGE_AFTER_MS. */
@@ -36,9 +41,11 @@ export class GarbageCollector {
   /** Called after each step that leaves no purged data to remove. */
   onCollected: () => void = () => undefined;
   private readonly options: GarbageCollectorOptions;
+  private readonly banSweep: BanSweep;
+  private readonly deletionSweep: DeletionSweep;
   private wasClockWrong = false;
-  /** `MetadataStore.wholeAnswersCount` when this node last looked for replicas of all deleted blobs. */
-  private checkedCount = -1;
+  /** The buckets with a TTL or a size limit, as of a value of `MetadataStore.recordChanges`. */
+  private limited = { asOf: -1, buckets: [] as readonly string[] };
   /** The time of the last step. */
   private lastMs = Number.POSITIVE_INFINITY;
   private hasCaughtUp = false;
@@ -47,26 +54,22 @@ export class GarbageCollector {
 
   constructor(options: GarbageCollectorOptions) {
     this.options = options;
+    const sweepOptions = { ...options, tryRemove: (key: Key) => this.tryRemove(key) };
+    this.banSweep = new BanSweep(sweepOptions);
+    this.deletionSweep = new DeletionSweep(sweepOptions);
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };
     const purgeMs = metastore.table.lastPurgeMs();
-    await this.removeReplicas(metastore.table.deletedByKey(), signal);
+    await this.banSweep.step(signal);
     // Pull from a majority first: a bucket's TTL or size limit may have been lifted.
     const mayEnd = this.isFirst() && (await replicator.pull("majority")).length === 0;
     this.reportClock();
     const nowMs = metastore.clock.certainMs();
     if (nowMs === null) return "idle";
-    // After damage to its disk, a node may find replicas again that it had deleted.
-    const { wholeAnswersCount } = metastore;
-    if (
-      this.checkedCount !== wholeAnswersCount &&
-      (await this.removeReplicas(metastore.table.deletedBlobs(), signal))
-    ) {
-      this.checkedCount = wholeAnswersCount;
-    }
+    await this.deletionSweep.step(signal);
     await metastore.write("correctPast", nowMs < this.lastMs - DIFFERENCE_MAX_MS ? "all" : "regular");
     this.lastMs = nowMs;
     const ended = mayEnd ? await this.endObjects(nowMs) : 0;
@@ -76,6 +79,7 @@ export class GarbageCollector {
       this.onCollected();
     }
     const purged = await metastore.write("purge", nowMs - keepMs - purgeAfterMs, replicator.stable(), BATCH_COUNT);
+    await this.forgetOldDeletions(nowMs, signal);
     return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
   }
 
@@ -134,7 +138,9 @@ export class GarbageCollector {
     const ended = metastore.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT, hasRule);
     if (ended.length > 0) await metastore.write("endAll", ended);
     let count = ended.length;
-    for (const bucket of buckets.list()) {
+    const pacer = metastore.pacer();
+    for (const bucket of await this.limitedBuckets()) {
+      if (pacer.mustPause()) await pacer.pause();
       const { ttlSeconds, coversLegacyObjects } = buckets.rule(bucket);
       if (ttlSeconds === null) continue;
       const ids = metastore.table.expired(
@@ -151,11 +157,21 @@ export class GarbageCollector {
   private async shrinkBuckets(): Promise<number> {
     const { buckets, metastore } = this.options;
     let ended = 0;
-    for (const bucket of buckets.list()) {
+    for await (const bucket of metastore.pacer().each(await this.limitedBuckets())) {
       const { maxBytes } = buckets.settings(bucket);
-      if (maxBytes !== null) ended += await metastore.write("shrink", bucket, maxBytes);
+      if (maxBytes === null || metastore.table.totalsOf(bucket).bytes <= maxBytes) continue;
+      ended += await metastore.write("shrink", bucket, maxBytes);
     }
     return ended;
+  }
+
+  /** The result is cached, because a step would otherwise spend more time on thousands of buckets than on its batch. */
+  private async limitedBuckets(): Promise<readonly string[]> {
+    const { buckets, metastore } = this.options;
+    const asOf = metastore.recordChanges;
+    const isLimited = (bucket: string) => buckets.rule(bucket).ttlSeconds !== null || buckets.evicts(bucket);
+    if (this.limited.asOf !== asOf) this.limited = { asOf, buckets: await buckets.listInSteps(isLimited) };
+    return this.limited.buckets;
   }
 
   private async removeBytes(nowMs: number, signal: AbortSignal, shortMs?: number): Promise<number> {
@@ -190,21 +206,34 @@ export class GarbageCollector {
 
   /** Returns whether all of them are gone. One that can't be deleted does not stop the others. */
   private async removeReplicas(hashes: Iterable<Key>, signal: AbortSignal): Promise<boolean> {
-    const { removeReplica, log } = this.options;
+    const pacer = this.options.metastore.pacer();
     let areGone = true;
-    let count = 0;
     for (const key of hashes) {
       // A replica that is already gone takes no I/O, so nothing else here lets requests pass.
-      if (++count % BATCH_COUNT === 0) await turn();
+      if (pacer.mustPause()) await pacer.pause();
       if (signal.aborted) return false;
-      try {
-        await removeReplica(key);
-      } catch (error) {
-        areGone = false;
-        log.warn({ key, err: error }, `could not remove a deleted blob, will try again: ${messageOf(error)}`);
-      }
+      if (!(await this.tryRemove(key))) areGone = false;
     }
     return areGone;
+  }
+
+  private async tryRemove(key: Key): Promise<boolean> {
+    const { removeReplica, log } = this.options;
+    try {
+      await removeReplica(key);
+      return true;
+    } catch (error) {
+      log.warn({ key, err: error }, `could not remove a deleted blob, will try again: ${messageOf(error)}`);
+      return false;
+    }
+  }
+
+  private async forgetOldDeletions(nowMs: number, signal: AbortSignal): Promise<void> {
+    const { metastore } = this.options;
+    for (let count = 0; count < FORGOTTEN_MAX_COUNT; count += BATCH_COUNT) {
+      if (signal.aborted || !metastore.table.hasOldDeletions(nowMs)) return;
+      await metastore.write("forgetOldDeletions", nowMs, BATCH_COUNT);
+    }
   }
 
   /** Whether this node expires objects for the cluster, as the first voter that keeps up. Several may believe so. */

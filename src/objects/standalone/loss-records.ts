@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { isKey, type Key } from "../../core/key.ts";
 import { type Collection, collection } from "../../metadata/collection.ts";
 import type { RecordBatch } from "../../metadata/store/records.ts";
@@ -32,12 +31,13 @@ export class LossRecords {
   }
 
   async missing(): Promise<Set<Key>> {
+    const pacer = this.options.metastore.pacer();
     const keys: string[] = [];
     for (;;) {
       const page = this.options.metastore.records.keys(MISSING, PAGE_COUNT, keys.at(-1));
       keys.push(...page);
       if (page.length < PAGE_COUNT) return new Set(keys.filter(isKey));
-      await turn();
+      await pacer.pause();
     }
   }
 

@@ -1,5 +1,5 @@
-import { setImmediate as turn } from "node:timers/promises";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
@@ -139,13 +139,14 @@ export class LostBlobs {
 
   /** Returns the blobs without a replica, except those that were given up. */
   private async lacking(keys: readonly Key[], signal: AbortSignal): Promise<LostBlob[]> {
-    const { view } = this.options;
+    const { view, clock } = this.options;
+    const pacer = new Pacer(clock, signal);
     const found: LostBlob[] = [];
     for (let at = 0; at < keys.length; at += BATCH_COUNT) {
       const wanted = keys.slice(at, at + BATCH_COUNT).filter((key) => !this.isGivenUp(key));
       const suspects = await findLacks(view(), wanted, signal);
       for (const [key, state] of await findLacks(view(), [...suspects.keys()], signal)) found.push({ key, state });
-      await turn();
+      await pacer.pause();
     }
     return found;
   }

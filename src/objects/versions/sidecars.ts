@@ -94,7 +94,7 @@ export class Sidecars {
       await this.end(ids.filter((id) => metastore.table.version(id)?.state !== "live"));
       from = page.next;
     }
-    for (const bucket of buckets.list().filter((each) => buckets.hasVersioning(each))) {
+    for (const bucket of await buckets.listInSteps((each) => buckets.hasVersioning(each))) {
       for await (const page of history.known(bucket)) {
         for (const { id } of page.filter(needsSidecar)) if (!signal.aborted) await this.store(id);
         yield;

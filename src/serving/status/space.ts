@@ -21,8 +21,8 @@ export function objectSizesOf(buckets: readonly BucketTotals[], ended: EndedTota
   };
 }
 
-export function readObjectSizes({ objects: { buckets } }: StatusContext): ObjectSizes {
-  return objectSizesOf(buckets.totals(), buckets.endedTotals());
+export async function readObjectSizes({ objects: { buckets } }: StatusContext): Promise<ObjectSizes> {
+  return objectSizesOf(buckets.totals(), await buckets.endedTotals());
 }
 
 export function ownSpace({ writes, antiEntropy }: StatusContext): NodeSpace {

@@ -174,7 +174,7 @@ test("keeps the parts of an aborted upload until no member can have completed it
   table.nowMs += 30 * 86_400_000;
   expect(table.beginRemoval(table.nowMs, 10, 0, beforeAbort)).toEqual([]);
   expect(table.beginRemoval(table.nowMs, 10, 0, table.versionVector())).toHaveLength(2);
-  expect([...table.deletedBlobs()]).toEqual([key]);
+  expect(table.all("SELECT key FROM deleted_blobs")).toEqual([{ key }]);
 });
 
 test("reports damaged settings, and replaces them only with new rules", async () => {

@@ -60,8 +60,8 @@ test("a removed blob is remembered for 90 days, and its version until all member
     [1, []],
   ] as const) {
     table.nowMs += ms;
-    table.beginRemoval(0, 9);
-    expect([...table.deletedBlobs()]).toEqual(keys);
+    table.forgetOldDeletions(table.nowMs, 9);
+    expect(table.all("SELECT key FROM deleted_blobs").map(({ key }) => key)).toEqual(keys);
   }
 });
 

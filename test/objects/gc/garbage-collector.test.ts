@@ -1,4 +1,5 @@
 import { Buckets } from "../../../src/buckets/buckets.ts";
+import { Pacer } from "../../../src/core/async/steps.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { Backups, HOLD_MS } from "../../../src/objects/gc/backups.ts";
@@ -50,7 +51,7 @@ it("keeps an object whose upload looks abandoned to a node that missed its end",
 it("lets requests pass while it goes through many deleted blobs", async () => {
   let removed = 0;
   let removedAtNextTurn: number | undefined;
-  const { metastores, removal } = await openPair(async () => {
+  const { clock, metastores, removal } = await openPair(async () => {
     if (removed++ > 0) return;
     setImmediate(() => {
       removedAtNextTurn = removed;
@@ -59,6 +60,8 @@ it("lets requests pass while it goes through many deleted blobs", async () => {
   await metastores.a.records.atomically((batch) => {
     for (let i = 0; i < 500; i++) batch.put(DELETED_BLOBS, `sha1:${String(i).padStart(40, "0")}`, {});
   });
+  const startMs = clock.nowMs();
+  jest.spyOn(clock, "nowMs").mockImplementation(() => startMs + removed / 50);
   await removal.step(signal);
   expect(removedAtNextTurn).toBeLessThanOrEqual(200);
   expect(removed).toBeGreaterThanOrEqual(500);
@@ -301,6 +304,7 @@ it("keeps deleted data for a backup that only a peer knows of", async () => {
 describe("a step of the removal", () => {
   const DAY_MS = 86_400_000;
   const NOW_MS = 1e12;
+  const EARLIER = `sha1:${"e".repeat(40)}`;
 
   function setUp(self = "b") {
     const steps = new Steps().answer("beginRemoval", []);
@@ -310,7 +314,12 @@ describe("a step of the removal", () => {
       hasEnded: () => true,
       hasOpenProposal: jest.fn(() => false),
       deletedByKey: () => ["recent"],
-      deletedBlobs: () => ["earlier"],
+      bansSince: () => [],
+      nextDeletedBlob: (from: string) => (from <= EARLIER ? EARLIER : undefined),
+      hasOldDeletions: () => false,
+      recall: () => undefined,
+      erasureTask: () => null,
+      totalsOf: () => ({ bytes: 10 }),
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
       purgedMs: () => 5,
@@ -327,11 +336,12 @@ describe("a step of the removal", () => {
           records: recordsOf(steps),
           table,
           clock,
+          pacer: () => new Pacer({ nowMs: () => 0 }),
           endObjects: (ids: string[]) => steps.take("endAll", [ids], undefined),
           write: (name: string, ...args: unknown[]) => steps.take(name, args, 0),
         },
         buckets: {
-          list: () => ["docs"],
+          listInSteps: async () => ["docs"],
           retainAll: async () => undefined,
           ownKeepMs: () => new Map(),
           rule: () => ({ ttlSeconds: 2, coversLegacyObjects: true }),
@@ -395,7 +405,7 @@ describe("a step of the removal", () => {
     expect(removed).toEqual([]);
     await step();
     await step();
-    expect(removed.toSorted()).toEqual(["earlier", "recent", "recent"]);
+    expect(removed.toSorted()).toEqual(["recent", EARLIER]);
     expect(steps.args).not.toHaveProperty("endAll");
   });
 

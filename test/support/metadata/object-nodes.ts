@@ -82,7 +82,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
         heartbeat: { assertSameCluster: async () => undefined },
         blobs: { put, get, cache: forBlobs.cache },
         localPeer: { remove: async (key: string) => drives[0].blobs.delete(key) },
-        backend: { mayBeHere: () => true },
+        backend: { mayBeHere: () => true, nextMaybeHere: (from: string) => from },
         settings: { CASK_FILES_KEEP: KEEP_MS, CASK_STALE_READS: "auto" },
         identity: {},
       }),

@@ -4,6 +4,7 @@ import { MIB } from "../../../core/limits.ts";
 import { memorySizes } from "../../../core/memory/budget.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { recall, remember } from "../local-state.ts";
+import { indexOr } from "../optional-indexes.ts";
 import { IS_NOT_MARKER, PARTS } from "../predicates.ts";
 import { reset, valueIn } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -51,7 +52,8 @@ export function hasErased(db: SqliteFile, uuid: string): boolean {
 
 /** Counts the purged versions whose data this node has not removed yet. Parts count with their upload. */
 export function countUnremoved(db: SqliteFile): number {
-  const rows = `SELECT 1 FROM versions INDEXED BY gone WHERE state = ${GONE} AND removed = 0 AND changed_ms <= ?
+  const rows = `SELECT 1 FROM versions INDEXED BY ${indexOr(db, "ended_data", "gone")}
+    WHERE state = ${GONE} AND removed = 0 AND changed_ms <= ?
     AND ${IS_NOT_MARKER} AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ${COUNTED_MAX_COUNT}`;
   return db.get<{ count: number }>(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.count ?? 0;
 }

@@ -4,10 +4,10 @@ import { collection } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { remove } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
-import { after, list } from "../lists.ts";
+import { after } from "../lists.ts";
 import { recall } from "../local-state.ts";
 import { idAt } from "../order.ts";
-import { PARTS, PUBLISHED_MS } from "../predicates.ts";
+import { LAST_USE, PARTS, PUBLISHED_MS } from "../predicates.ts";
 import { readRecord } from "../record-rows.ts";
 import { REGISTERS, raise, reset, valueIn } from "../registers.ts";
 import { update } from "../rows.ts";
@@ -100,9 +100,8 @@ export function correctPast(db: SqliteFile, which: "regular" | "all" | "operator
   }
   if (lastPurgeMs(db) > futureMs) remove(db, SYSTEM_BUCKET, LAST_PURGE.prefix);
   shareOwnHorizons(db);
-  const isFuture = (prefix: string) => (bucket: string) => (valueIn(db, prefix + bucket) ?? 0) > futureMs;
-  for (const bucket of bucketsWith(db, KNOWN).filter(isFuture(KNOWN))) reset(db, KNOWN + bucket, nowMs);
-  for (const bucket of bucketsWith(db, HORIZON).filter(isFuture(HORIZON))) {
+  for (const bucket of bucketsAbove(db, KNOWN, futureMs)) reset(db, KNOWN + bucket, nowMs);
+  for (const bucket of bucketsAbove(db, HORIZON, futureMs)) {
     raise(db, KNOWN + bucket, nowMs);
     reset(db, HORIZON + bucket, 0);
   }
@@ -122,8 +121,13 @@ function shareOwnHorizons(db: SqliteFile): void {
   }
 }
 
-function bucketsWith(db: SqliteFile, register: string): string[] {
+/** Returns the buckets whose register has a greater value. SQL preselects them, because each bucket may have one. */
+function bucketsAbove(db: SqliteFile, register: string, value: number): string[] {
   const prefix = REGISTERS + register;
-  const { files } = list(db, SYSTEM_BUCKET, { prefix, limit: Number.MAX_SAFE_INTEGER });
-  return files.map(({ name }) => name.slice(prefix.length));
+  const select = `SELECT name FROM versions INDEXED BY live WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}'
+    AND name >= ? AND name < ? AND ${LAST_USE} > ?`;
+  return db
+    .all<{ name: string }>(select, prefix, after(prefix), value)
+    .map(({ name }) => name.slice(prefix.length))
+    .filter((bucket) => (valueIn(db, register + bucket) ?? 0) > value);
 }

@@ -21,30 +21,38 @@ export interface EndedTotals {
   readonly hasMore?: boolean;
 }
 
-/** Counts the overwritten and deleted versions that are not garbage-collected yet. */
-export function endedTotals(db: SqliteFile, maxCount = COUNTED_MAX_COUNT): EndedTotals {
-  const last = db.get<{ bucket: string }>(
-    `SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1 OFFSET ?`,
-    SYSTEM_BUCKET,
-    maxCount,
-  );
-  const counting = `SELECT bucket, count(*) AS count ${ENDED} AND bucket > ? ${last ? "AND bucket < ?" : ""} GROUP BY bucket`;
-  const buckets = db.all<{ bucket: string; count: number }>(counting, SYSTEM_BUCKET, ...(last ? [last.bucket] : []));
-  if (last) buckets.push({ ...last, count: buckets.reduce((rest, { count }) => rest - count, maxCount) });
-  const limit = Math.max(SAMPLE_MIN_COUNT, Math.ceil(SAMPLE_COUNT / Math.max(1, buckets.length)));
+/** Counts the overwritten and deleted versions that are not garbage-collected yet. It yields where it can be paused. */
+export function* endedTotals(db: SqliteFile): Generator<void, EndedTotals> {
+  const { counts, hasMore } = yield* countEnded(db);
+  const limit = Math.max(SAMPLE_MIN_COUNT, Math.ceil(SAMPLE_COUNT / Math.max(1, counts.size)));
   const sql = `SELECT total(${IS_OBJECT}) AS files, total(max(size, 0)) AS bytes FROM (SELECT size ${ENDED} AND bucket = ? LIMIT ?)`;
   const totals = { files: 0, bytes: 0, isExact: true };
-  for (const { bucket, count } of buckets) {
-    const sample = db.get<{ files: number; bytes: number }>(sql, bucket, Math.min(limit, count)) ?? {
-      files: 0,
-      bytes: 0,
-    };
+  for (const [bucket, count] of counts) {
+    const sample = db.get<{ files: number; bytes: number }>(sql, bucket, Math.min(limit, count));
     const factor = Math.max(1, count / limit);
-    totals.files += Math.round(sample.files * factor);
-    totals.bytes += Math.round(sample.bytes * factor);
+    totals.files += Math.round((sample?.files ?? 0) * factor);
+    totals.bytes += Math.round((sample?.bytes ?? 0) * factor);
     totals.isExact &&= factor === 1;
+    yield;
   }
-  return last ? { ...totals, isExact: false, hasMore: true } : totals;
+  return hasMore ? { ...totals, isExact: false, hasMore } : totals;
+}
+
+/** Counts the ended rows of each bucket, up to COUNTED_MAX_COUNT in all. */
+function* countEnded(db: SqliteFile): Generator<void, { counts: Map<string, number>; hasMore: boolean }> {
+  const bucketAfter = (bucket: string) =>
+    db.get<{ bucket: string }>(`SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1`, bucket)?.bucket;
+  const counting = `SELECT count(*) AS count FROM (SELECT 1 ${ENDED} AND bucket = ? LIMIT ?)`;
+  const counts = new Map<string, number>();
+  let leftCount = COUNTED_MAX_COUNT;
+  for (let bucket = bucketAfter(SYSTEM_BUCKET); bucket && !counts.has(bucket); bucket = bucketAfter(bucket)) {
+    const count = db.get<{ count: number }>(counting, bucket, leftCount + 1)?.count ?? 0;
+    counts.set(bucket, Math.min(count, leftCount));
+    leftCount -= count;
+    yield;
+    if (leftCount < 0) break;
+  }
+  return { counts, hasMore: leftCount < 0 };
 }
 
 /** Rows that `endOfOldest` reads at most. */
