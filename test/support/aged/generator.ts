@@ -9,7 +9,7 @@ import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { raise } from "../../../src/metadata/store/registers.ts";
 import { GONE, LIVE, NONCURRENT } from "../../../src/metadata/store/stored-row.ts";
 import { raiseHorizon } from "../../../src/metadata/store/versions/horizons.ts";
-import { dropIndexes, inBulk, PastWriter } from "./past-writer.ts";
+import { dropAll, inBulk, PastWriter } from "./past-writer.ts";
 
 export const BUCKETS = {
   /** Has `objectCount` objects. */
@@ -59,7 +59,7 @@ export function smallBucketAt(index: number): string {
   return `tenant-${padded(index, 4)}`;
 }
 
-/** Adds everything except the past deletions. Ids rise, so that SQLite only appends to the table. */
+/** Adds everything except the past deletions. Ids and keys both rise, so that SQLite only appends to each index. */
 export function addObjects(dataFolder: string, shape: Shape): void {
   const daysAgo = (days: number) => shape.nowMs - days * DAY_MS;
   const smallBuckets = Array.from({ length: shape.bucketCount }, (_, index) => smallBucketAt(index));
@@ -91,7 +91,7 @@ export function addPastDeletions(dataFolder: string, { nowMs, pastDeletionCount:
   const risingHash = `printf('sha1:%012x%028x', i * ${Math.floor(2 ** 48 / count)}, i)`;
   const scatteredMs = `${nowMs} - i * 2654435761 % ${periodMs}`;
   inBulk(dataFolder, (db) => {
-    const createIndexes = dropIndexes(db, "deleted_blobs");
+    const createIndexes = dropAll(db, "index", "deleted_blobs");
     db.exec(`
       WITH RECURSIVE numbers (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM numbers WHERE i + 1 < ${count})
       INSERT INTO deleted_blobs SELECT ${risingHash}, ${scatteredMs} FROM numbers`);

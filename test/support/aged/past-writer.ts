@@ -1,26 +1,21 @@
 import { hash } from "node:crypto";
 import { join } from "node:path";
 import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
+import { recount } from "../../../src/metadata/store/changes.ts";
 import { withChecksum } from "../../../src/metadata/store/checksum.ts";
 import { stampAt } from "../../../src/metadata/store/events/stamps.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
-import { COUNTED, IS_OBJECT } from "../../../src/metadata/store/predicates.ts";
-import { NONCURRENT_TOTALS, WITH_HISTORY } from "../../../src/metadata/store/schema.ts";
+import { WITH_HISTORY } from "../../../src/metadata/store/schema.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
-import { GONE, LIVE, MARKER_SIZE, NONCURRENT } from "../../../src/metadata/store/stored-row.ts";
+import { GONE, LIVE, MARKER_SIZE } from "../../../src/metadata/store/stored-row.ts";
 import { encodeFooter } from "../../../src/replica/footer.ts";
 import { SegmentAppender } from "./segment-appender.ts";
 
 const SERIES = "a9eda9eda9ed";
 
-const INSERT = `INSERT INTO versions (id, bucket, name, state, changed_ms, size, details, series, number)
+/** OR FAIL saves SQLite the journal with which it could undo the statement. */
+const INSERT = `INSERT OR FAIL INTO versions (id, bucket, name, state, changed_ms, size, details, series, number)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`;
-
-const RECOUNT = `
-  REPLACE INTO totals SELECT bucket, count(*), sum(size) FROM versions WHERE ${COUNTED} GROUP BY bucket;
-  REPLACE INTO totals SELECT '${NONCURRENT_TOTALS}' || bucket, count(*), sum(size) FROM versions
-    WHERE state = ${NONCURRENT} AND ${IS_OBJECT} GROUP BY bucket;
-  REPLACE INTO totals_copy SELECT * FROM totals`;
 
 interface PastRow {
   readonly id: string;
@@ -30,20 +25,20 @@ interface PastRow {
   readonly size: number;
 }
 
-/** Changes the metadata of a stopped node in one transaction, without a journal. A failure ruins the database. */
+/** Changes the metadata of a stopped node in one transaction, without a log. A crash ruins the database. */
 export function inBulk(dataFolder: string, change: (db: SqliteFile) => void): void {
   const db = new SqliteFile(join(dataFolder, "files.sqlite"), { series: SERIES });
-  db.exec("PRAGMA synchronous = OFF; PRAGMA cache_size = -64000; PRAGMA journal_mode = OFF");
+  db.exec("PRAGMA synchronous = OFF; PRAGMA cache_size = -64000; PRAGMA journal_mode = MEMORY");
   db.transaction(() => change(db));
   db.exec("PRAGMA journal_mode = WAL");
   db.close();
 }
 
-/** Drops a table's indexes and triggers, which would slow down inserts. Returns the SQL that creates them again. */
-export function dropIndexes(db: SqliteFile, table: string): string {
-  const select = "SELECT type, name, sql FROM sqlite_schema WHERE tbl_name = ? AND type <> 'table'";
-  const dropped = db.all<{ type: string; name: string; sql: string }>(select, table);
-  for (const { type, name } of dropped) db.exec(`DROP ${type} ${name}`);
+/** Drops a table's indexes or triggers, which would slow down inserts. Returns the SQL that creates them again. */
+export function dropAll(db: SqliteFile, type: "index" | "trigger", table: string): string {
+  const select = "SELECT name, sql FROM sqlite_schema WHERE tbl_name = ? AND type = ?";
+  const dropped = db.all<{ name: string; sql: string }>(select, table, type);
+  for (const { name } of dropped) db.exec(`DROP ${type} ${name}`);
   return dropped.map(({ sql }) => sql).join(";");
 }
 
@@ -55,7 +50,7 @@ export class PastWriter {
   private readonly db: SqliteFile;
   private readonly segments: SegmentAppender;
   private readonly seriesId: number | bigint;
-  private readonly createIndexes: string;
+  private readonly createTriggers: string;
   private changeCount = 0;
   private nowMs = 0;
   private intervalMs = 1;
@@ -65,7 +60,7 @@ export class PastWriter {
     this.segments = new SegmentAppender(dataFolder);
     this.seriesId = db.run("INSERT INTO series (name) VALUES (?)", SERIES).lastInsertRowid;
     db.exec(WITH_HISTORY);
-    this.createIndexes = dropIndexes(db, "versions");
+    this.createTriggers = dropAll(db, "trigger", "versions");
   }
 
   /** Spreads the next `count` writes evenly over a period. */
@@ -101,8 +96,8 @@ export class PastWriter {
   finish(): void {
     this.segments.finishSegment();
     this.db.run("UPDATE series SET seen = ? WHERE id = ?", this.changeCount, this.seriesId);
-    this.db.exec(this.createIndexes);
-    this.db.exec(RECOUNT);
+    this.db.exec(this.createTriggers);
+    recount(this.db);
   }
 
   private nextId(): string {
