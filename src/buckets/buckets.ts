@@ -64,7 +64,8 @@ export class Buckets {
     this.implicit = new ImplicitBuckets(metastore, this.deleted);
     this.minioOrigin = new MinioOrigin(metastore);
     this.stored = metastore.records.cached((bucket) => {
-      const settings = this.read(bucket);
+      // Most of these records are absent, and beginning a transaction would cost more than each lookup.
+      const settings = metastore.table.inSnapshot(() => this.read(bucket));
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));
     });
   }

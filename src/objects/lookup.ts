@@ -94,13 +94,13 @@ export class Lookup {
   }
 
   /** Answers a peer, without asking a third one. */
-  async answer(asker: MetadataQuery): Promise<MetadataAnswer> {
+  async answer(asker: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
     const { replicator } = this.options;
     const { kind, bucket, prefix } = asker;
     if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
     if (kind !== "file") {
-      const listing = await replicator.read(() => this.listHere(kind, bucket, asker), { scope });
+      const listing = await replicator.read(() => this.listHere(kind, bucket, { ...asker, signal }), { scope });
       if (!listing.files.some((version) => this.options.buckets.deleted.ownerOf(version)))
         return answerOf(listing, asker);
       throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
 import type { Clock } from "../../core/async/clock.ts";
+import { IdleTimeout } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
@@ -9,6 +10,7 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
+import { ANSWER_TIMEOUT_MS } from "../../metadata/replication/remote-reads.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
 import { parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
 import { withMembers } from "../../peer/peer.ts";
@@ -81,7 +83,10 @@ export function localRoutes(context: PeerContext): Router {
   post(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(unsealed(json))));
   post(PATH.changeFile, async (json) => ({ copies: await context.decider.decide(parseConditionalChange(json)) }));
   post(PATH.names, async (json) => {
-    const answer = await objects.lookup.answer(parseMetadataQuery(json));
+    const query = parseMetadataQuery(json);
+    const late = () => new CaskError("DONT_KNOW", "the listing took longer than the asking node waits");
+    const timeout = new IdleTimeout(context.clock, ANSWER_TIMEOUT_MS, late);
+    const answer = await objects.lookup.answer(query, timeout.signal).finally(() => timeout.stop());
     return { ...answer, files: sealed(answer.files) };
   });
   post(PATH.compareMetadata, async (json) => {

@@ -1,7 +1,7 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { resumeAfter } from "../../metadata/object-key.ts";
 import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
@@ -29,7 +29,7 @@ export async function findEarlier(
   const id = query.get(VERSION_ID);
   if (id !== null && query.has(AS_OF)) throw new CaskError("BAD_REQUEST", `send ${VERSION_ID} or ${AS_OF}, not both`);
   const found = await (id === null
-    ? history.findAt(bucket, name, timeIn(query), closeSignal(res))
+    ? history.findAt(bucket, name, timeIn(query), listingSignal(res, context.clock))
     : history.findKept({ bucket, name, id }));
   if (!context.access.history.mayRead(context.access.callerOf(req), found)) throw ofDeletedBucket();
   return { ...found, expiresMs: null };
@@ -58,7 +58,7 @@ export async function listHistory(
   const from = below ? after : resumeAfter(after, prefix, delimiter);
   const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
   const budget = query.has("versions") ? undefined : new ScanBudget(context.clock);
-  const asked = { prefix, delimiter, from, limit, budget, signal: closeSignal(res) };
+  const asked = { prefix, delimiter, from, limit, budget, signal: listingSignal(res, context.clock) };
   const { files, folders, next, last } = await visible.list(all, asked);
   const lastVersion = next !== null && query.has("versions") ? files.at(-1) : undefined;
   const more = {

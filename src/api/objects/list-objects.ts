@@ -14,9 +14,9 @@ import { answerDetails } from "../../console/objects/object-details.ts";
 import { showPast } from "../../console/objects/past.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import { compareKeys } from "../../metadata/store/lists.ts";
@@ -33,6 +33,9 @@ import { answerShare } from "./share.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
 const PAGE_MAX_COUNT = 5_000;
+
+/** The rows that one list of `?deleted` passes over fill the other, which ends the page. A longer search would be wasted. */
+const PASSED_ROWS_MAX = 2 * LIMIT_MAX_COUNT;
 
 /** `/files/` and `/files/<bucket>/`: listings and bucket settings. `bucket` is empty if the path has none. */
 export async function answerBucket(exchange: ObjectExchange, bucket: string, query: URLSearchParams): Promise<void> {
@@ -119,13 +122,22 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     delimiter: isDeleted ? "" : delimiter,
   });
   const all = (asked: ListQuery) => context.objects.lookup[isDeleted ? "listDeleted" : "list"](bucket, asked);
-  const signal = closeSignal(res);
+  const signal = listingSignal(res, context.clock);
   const list: ListPage = (some) =>
     visible.list(all, { prefix, delimiter: isDeleted ? "" : delimiter, signal, ...some });
   if (isPage) return showObjects(exchange, { bucket, list, ...part }, query);
-  const { files, folders, next, last } = await list({ ...part, budget: new ScanBudget(context.clock) });
+  const { files, folders, next, last } = await list({
+    ...part,
+    budget: new ScanBudget(context.clock, PASSED_ROWS_MAX),
+  });
   const ofReplaced = (some: ListQuery) => context.objects.history.listReplaced(bucket, some);
-  const samePart = { ...part, prefix, end: next ?? undefined, signal, budget: new ScanBudget(context.clock) };
+  const samePart = {
+    ...part,
+    prefix,
+    end: next ?? undefined,
+    signal,
+    budget: new ScanBudget(context.clock, PASSED_ROWS_MAX),
+  };
   const replaced =
     isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, samePart) : null;
   // The page ends where the first of its two lists does.

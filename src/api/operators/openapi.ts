@@ -95,7 +95,12 @@ const bucket: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket")],
   get: operation(
     "List objects",
-    { 200: { description: "At most 1,000 objects and folders", content: json("Files") } },
+    {
+      200: {
+        description: "At most 1,000 objects and folders. Only `next: null` marks the end",
+        content: json("Files"),
+      },
+    },
     {
       parameters: [
         inQuery("prefix", "Only object keys that begin with this text"),

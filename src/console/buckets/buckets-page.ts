@@ -25,12 +25,13 @@ export interface BucketsPage {
   readonly isPortMapped?: boolean;
 }
 
-export function bucketsPage(page: BucketsPage): Html {
+/** A caller with many buckets renders their `rows` beforehand, in steps. */
+export function bucketsPage(page: BucketsPage, rows = page.buckets.map(bucketRow)): Html {
   const { buckets, mayCreate } = page;
   const totalHeaders = html`<th class="number">Objects</th><th class="number">Size</th>`;
   const header = html`<tr><th>Bucket</th><th>Properties</th>${totalHeaders}<th><span class="hidden">Actions</span></th></tr>`;
   const table = html`<table class="cards buckets"><thead>${header}</thead>
-<tbody>${buckets.map(row)}</tbody></table>`;
+<tbody>${rows}</tbody></table>`;
   const empty = mayCreate
     ? html`<h2>Create your first bucket</h2><p>A bucket holds objects. Upload them here, or with any S3 client.</p>`
     : html`<p class="empty">There are no buckets that you may read.</p>`;
@@ -46,7 +47,7 @@ ${connectSection(page)}
 ${mayCreate && html`<p><small>To store content under its hash instead of an object key, <a href="${pathTo("upload")}">upload a blob</a>.</small></p>`}`;
 }
 
-function row({ bucket, files, bytes, old, summary, prefixes }: ListedBucket): Html {
+export function bucketRow({ bucket, files, bytes, old, summary, prefixes }: ListedBucket): Html {
   const path = pathTo("bucket", bucket);
   const noncurrentBadge =
     summary && old && html`<span class="tag">${formatBytes(old.bytes)} in noncurrent versions</span> `;

@@ -10,13 +10,13 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import type { Html } from "../../http/html.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import type { BucketSummary } from "../buckets/badges.ts";
-import { bucketsPage } from "../buckets/buckets-page.ts";
+import { bucketRow, bucketsPage } from "../buckets/buckets-page.ts";
 import { entryOf, type ObjectTable, ORDERS, type TableEntry } from "../buckets/object-table.ts";
 import { blobPage, type ObjectSearch, objectsPage, searchPage } from "../buckets/objects-page.ts";
 import { addressOf, redirect, s3AddressOf, sendPage } from "../routes.ts";
@@ -44,18 +44,21 @@ export async function showBuckets(
   const caller = access.callerOf(req);
   const totals = new Map(objects.buckets.totals().map((total) => [total.bucket, total]));
   const buckets = [];
+  const rows: Html[] = [];
+  const pacer = new Pacer(context.clock, listingSignal(res, context.clock));
   // the bucket of a key may have no objects yet
   const own = caller.key ? grantsOf(caller.key).flatMap(({ bucket }) => bucket ?? []) : [];
   // Administrators must find a bucket whose policy denies them everything.
   const shownNames = caller.key && administersAll(caller.key) ? await objects.buckets.listInSteps() : names;
-  for (const bucket of [...new Set([...shownNames, ...own])].sort()) {
+  for await (const bucket of pacer.each([...new Set([...shownNames, ...own])].sort())) {
     const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket, without: "everybody" })
       ? summaryOf(context, caller, bucket)
       : null;
     const visible = access.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
-    buckets.push({ bucket, files: 0, bytes: 0, ...shown, summary });
-    await turn();
+    const listed = { bucket, files: 0, bytes: 0, ...shown, summary };
+    buckets.push(listed);
+    rows.push(bucketRow(listed));
   }
   const address = addressOf(context, req);
   const isPortMapped = Number(new URL(address).port || 80) !== req.socket.localPort;
@@ -67,7 +70,7 @@ export async function showBuckets(
     mayCreate: access.may(caller, { action: "s3:CreateBucket", bucket: null }),
     s3Address: s3AddressOf(context, address),
   };
-  sendObjectsPage(context, res, "Buckets", bucketsPage(page));
+  sendObjectsPage(context, res, "Buckets", bucketsPage(page, rows));
 }
 
 /** `sort` chooses the order. In other orders than `name`, `after` and `rank` say where the page begins. */
@@ -141,7 +144,7 @@ async function search(
   const { access, objects } = context;
   const caller = access.callerOf(req);
   const hash = keyIn(asked.text);
-  const signal = closeSignal(res);
+  const signal = listingSignal(res, context.clock);
   if (hash) access.check(req, { action: "cask:Inspect", bucket: null }); // the page names nodes
   const blob = hash && (await findBlob(context, hash, signal));
   if (blob) return sendObjectsPage(context, res, "Blob", blobPage(blob));

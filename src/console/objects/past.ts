@@ -1,6 +1,6 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { resumeAfter } from "../../metadata/object-key.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
@@ -38,9 +38,10 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
     delimiter: "/",
     from: resumeAfter(query.get("after") ?? "", folder, "/"),
     limit: PAGE_COUNT,
-    signal: closeSignal(res),
+    signal: listingSignal(res, context.clock),
   };
-  const moments = await momentsIn(objects.history, visible, bucket, folder, part.signal);
+  const isTooLarge = visible.has(folder) && objects.history.hasMoreThan(bucket, folder, VERSIONS_MAX_COUNT);
+  const moments = isTooLarge ? null : await momentsIn(objects.history, visible, bucket, folder, part.signal);
   let changes = NO_CHANGES;
   let problem = moments ? undefined : TOO_LARGE;
   try {

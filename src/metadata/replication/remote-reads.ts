@@ -5,7 +5,7 @@ import { decodeObject, liveColumnsOf } from "../store/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
 
-const ANSWER_TIMEOUT_MS = 2_000;
+export const ANSWER_TIMEOUT_MS = 2_000;
 const NODES_MAX_COUNT = 3;
 
 export type Question = Omit<MetadataQuery, "member" | "seen" | "lacksNames">;

@@ -1,7 +1,7 @@
 import type { Clock } from "../../core/async/clock.ts";
 
-/** SQLite passes over so many cached rows in about a tenth of a second. */
-export const SCANNED_ROWS_MAX = 20_000;
+/** SQLite passes over so many cached rows in a fraction of a second. */
+const SCANNED_ROWS_MAX = 20_000;
 
 /** This limit matters only on slow disks. The CLI waits 30 seconds for a response. */
 const SCAN_MAX_MS = 5_000;

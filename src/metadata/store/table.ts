@@ -38,7 +38,7 @@ const QUERIES = {
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRecords"),
   ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
-  ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion"),
+  ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion", "countVersions"),
   ...pick(past, "listAt", "listChanges"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),

@@ -111,6 +111,11 @@ export class History {
     return this.page(bucket, query, (rest) => metastore.table.listVersions(bucket, { ...rest, isExpired }));
   }
 
+  /** Whether a prefix has more than about so many versions, according to the local metadata. */
+  hasMoreThan(bucket: string, prefix: string, count: number): boolean {
+    return this.options.metastore.table.countVersions(bucket, prefix, count + 1) > count;
+  }
+
   listReplaced(bucket: string, query: ListQuery): Promise<Listing> {
     return this.page(bucket, query, (rest) => this.options.metastore.table.listReplaced(bucket, rest));
   }

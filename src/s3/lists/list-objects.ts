@@ -1,5 +1,5 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import {
   etagOf,
@@ -120,7 +120,7 @@ async function list<Entry extends Version>(
   const asked = parse(exchange);
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
   const none = { files: [], folders: [], next: null, last: "" };
-  const part = { prefix, delimiter, from, limit: maxKeys, signal: closeSignal(exchange.response) };
+  const part = { prefix, delimiter, from, limit: maxKeys, signal: listingSignal(exchange.response, context.clock) };
   const visible = context.access.listFilter(exchange, { action: exchange.action, bucket: request.bucket });
   const listing = maxKeys === 0 ? none : await visible.list(all, part);
   const common = {

@@ -1,4 +1,4 @@
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import { etagOf, type MultipartUpload } from "../../metadata/object-version.ts";
 import type { UploadCursor } from "../../metadata/store/lists.ts";
@@ -56,7 +56,7 @@ export const listUploads: Answer = async (exchange) => {
     after: cursorIn(query),
     limit: limit + 1,
     isVisible: (upload) => isVisible(exchange, upload),
-    signal: closeSignal(exchange.response),
+    signal: listingSignal(exchange.response, context.clock),
   });
   const entries = groupByPrefix(uploads, prefix, delimiter);
   const page = entries.slice(0, limit);

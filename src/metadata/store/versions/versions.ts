@@ -4,11 +4,11 @@ import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
 import { decodeVersion, isMarkerRow } from "../codec.ts";
-import { find, type ListOptions, type ListStep } from "../lists.ts";
+import { after, find, type ListOptions, type ListStep } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { LIVE, type VersionRow } from "../stored-row.ts";
+import { GONE, LIVE, NONCURRENT, type VersionRow } from "../stored-row.ts";
 import {
   CURRENT,
   CURRENT_OBJECTS,
@@ -58,6 +58,23 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
       if (withEnded || !isOver) yield { ...version, isLatest: version.id === latest };
     }
   });
+}
+
+/** Counts up to `limit` versions under a prefix, including ended ones and aborted uploads. It reads only indexes. */
+export function countVersions(db: SqliteFile, bucket: string, prefix: string, limit: number): number {
+  const sets = [
+    `live WHERE state = ${LIVE}`,
+    `kept WHERE state = ${NONCURRENT}`,
+    `deleted_names WHERE state = ${GONE} AND removed = 0`,
+  ];
+  let count = 0;
+  for (const set of sets) {
+    const sql = `SELECT count(*) AS count
+      FROM (SELECT 1 FROM versions INDEXED BY ${set} AND bucket = ? AND name >= ? AND name < ? LIMIT ?)`;
+    count +=
+      db.get<{ count: number }>(sql, bucket, prefix, after(prefix) ?? new Uint8Array(), limit - count)?.count ?? 0;
+  }
+  return count;
 }
 
 /** A purged version has no rank, so its object is listed again from the latest version. */
