@@ -38,6 +38,17 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await node?.stop();
   });
 
+  it("shows the progress of a long search for changes, which can be stopped", async () => {
+    await cask.bucket("large").put("a", "text");
+    await page.goto(`${node.url}/files/large/?as_of=${new Date().toISOString()}`);
+    await page.route(/&changes=/, (route) => route.fulfill({ json: { files: [], next: "some/key" } }));
+    await button("Roll back…").click();
+    await see("Checked up to some/key");
+    await button("Stop").click();
+    await see("Nothing was changed: the search was stopped.");
+    await page.unrouteAll();
+  });
+
   it("shows a folder at a time, asks before a rollback, and undoes it", async () => {
     const docs = cask.bucket("docs");
     for (const name of ["f/deleted", "f/sub/re#placed", "f/same", "outside"]) await docs.put(name, "good");

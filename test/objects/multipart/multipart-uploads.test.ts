@@ -38,6 +38,20 @@ test("an upload, its parts and its abort are each on a quorum when they are ackn
   expect(b.multipart.parts(id)).toEqual([]);
 });
 
+test("a page of uploads reads neither those of other prefixes, nor all of a common prefix, nor any parts", async () => {
+  const { a } = await setUp();
+  const names = [...Array(45).fill("up/many/one key"), "up/z"];
+  for (const name of names) await a.multipart.begin({ ...OBJECT, name });
+  const list = async (query: object) => (await a.multipart.list("docs", query)).map(({ name }) => name);
+  expect(await list({ prefix: "up/" })).toEqual(names);
+  const uploads = jest.spyOn(a.metastore.table, "uploads");
+  const parts = jest.spyOn(a.metastore.table, "list");
+  expect(await list({ prefix: "up/z", limit: 1 })).toEqual(["up/z"]);
+  expect(await list({ prefix: "up/", delimiter: "/", limit: 2 })).toEqual(["up/many/one key", "up/z"]);
+  expect(uploads).toHaveBeenCalledTimes(3);
+  expect(parts).not.toHaveBeenCalled();
+});
+
 test("a node finds, lists and completes what it has missed", async () => {
   const { a, b, id, complete, withoutA } = await setUp(1);
   const missed = await withoutA(() => b.multipart.begin(OBJECT));
