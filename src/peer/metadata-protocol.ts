@@ -78,3 +78,6 @@ export const parseCompared = (json: Json) => parserOf(COMPARED, malformed)(json)
 export function questionAbout({ bucket, name }: ObjectLocation) {
   return { kind: "file", bucket, prefix: name, delimiter: "", from: "", limit: 1 } as const;
 }
+
+/** How long a node waits for the answer to a `MetadataQuery`. */
+export const ANSWER_TIMEOUT_MS = 2_000;

@@ -10,9 +10,8 @@ import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
-import { ANSWER_TIMEOUT_MS } from "../../metadata/replication/remote-reads.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
-import { parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
+import { ANSWER_TIMEOUT_MS, parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
 import { withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
 import {

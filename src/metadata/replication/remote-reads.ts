@@ -1,11 +1,10 @@
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { MetadataAnswer, MetadataQuery } from "../../peer/metadata-protocol.ts";
+import { ANSWER_TIMEOUT_MS, type MetadataAnswer, type MetadataQuery } from "../../peer/metadata-protocol.ts";
 import { decodeObject, liveColumnsOf } from "../store/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
 
-export const ANSWER_TIMEOUT_MS = 2_000;
 const NODES_MAX_COUNT = 3;
 
 export type Question = Omit<MetadataQuery, "member" | "seen" | "lacksNames">;
