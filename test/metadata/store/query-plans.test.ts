@@ -27,8 +27,7 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
     places: {
       "backup-listing.ts changedObjects": 1,
       "lists.ts ALL": 1,
-      "lists.ts ALL_WITH_NONCURRENT": 4,
-      "lists.ts currentVersions": 1,
+      "lists.ts idAhead": 1,
       "lists.ts liveIds": 1,
     },
   },
@@ -47,7 +46,10 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
   },
   { why: "Only rows from a wrong clock have ids in the future.", places: { "horizons.ts correctPast": 1 } },
   { why: "A quota counts the parts of all open uploads in its bucket.", places: { "lists.ts unfinishedBytes": 1 } },
-  { why: "The statement before it limits the range.", places: { "space.ts endedTotals": 2 } },
+  {
+    why: "During a purge, it counts up to a limit, and passes over the later deletions in the index.",
+    places: { "erasure.ts countUnremoved": 1 },
+  },
   { why: "It is only the beginning of other statements.", places: { "current-version.ts RANKED": 1 } },
 ];
 
@@ -119,12 +121,13 @@ function runBackgroundWork(): void {
   table.liveIds("", 9);
   table.currentById("");
   Array.from(table.endedBlobs());
-  table.endedTotals();
-  table.endedTotals(1);
+  Array.from(table.bansSince({}));
+  table.countUnremoved();
   table.ended(nowMs, nowMs, 9);
   table.endedParts(uploadId);
   for (const coversLegacyObjects of [true, false]) table.expired("docs", { untilMs: 0, coversLegacyObjects }, 9);
   table.correctPast("all");
+  table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);
 }
