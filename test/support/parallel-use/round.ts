@@ -19,9 +19,11 @@ import { addMachines, startMachines, stopMachines, type Topology } from "./serve
 import { SharedObject, sharedObjects, UNVERSIONED, VERSIONED } from "./shared-object.ts";
 import { largeSizesOf } from "./sizes.ts";
 import type { Outcome, Tally } from "./tally.ts";
+import { put } from "./uploads.ts";
 
 const CLIENT_COUNT = 20;
 const POLL_MS = 250;
+const ALONE_ATTEMPTS_MAX = 20;
 
 /** By then there are old versions to save, and most of the traffic is still to come. */
 const BACKUP_AFTER_OPERATIONS = 500;
@@ -50,6 +52,7 @@ export interface RoundResult {
 export class Round {
   private readonly options: RoundOptions;
   private readonly fleet: Fleet;
+  private readonly tally: Tally;
   private readonly recorder: Recorder;
   private readonly workspace: Workspace;
   private readonly largeObject: SharedObject;
@@ -64,6 +67,7 @@ export class Round {
     const choices = new Choices(seed);
     const objects = sharedObjects(hasMasterKey);
     this.options = options;
+    this.tally = tally;
     this.recorder = new Recorder(tally);
     this.fleet = new Fleet(built);
     addMachines(this.fleet, topology, hasMasterKey);
@@ -130,6 +134,21 @@ export class Round {
       this.recorder.step("logs", () => this.watchLogs()),
     ]);
     this.trafficSeconds = (performance.now() - begunMs) / 1_000;
+    for (const operation of included) await this.retryAlone(operation);
+  }
+
+  /**
+   * In a short round, a rare operation may never be chosen, or lose every race. It then runs without rivals, so that only
+   * a fault of the server can keep it from succeeding.
+   */
+  private async retryAlone({ name, run, appliesTo = () => true }: Operation): Promise<void> {
+    const { recorder, firstClient: client } = this;
+    for (let attempt = 0; attempt < ALONE_ATTEMPTS_MAX && !recorder.hasViolation; attempt++) {
+      if (this.tally.neverSucceeded([name]).length === 0) return;
+      const object = client.choices.pick(this.workspace.objects.filter(appliesTo));
+      await recorder.operation("put", object.name, () => put(client, object));
+      await recorder.operation(name, `${object.name}, alone`, () => run(client, object));
+    }
   }
 
   private async runClient(client: Client, operations: readonly Operation[]): Promise<void> {
