@@ -94,6 +94,13 @@ export class CaskError extends Error {
   }
 }
 
+/** The node can't do this yet, for a reason that will pass. A worker waits for that, and does not count as failing. */
+export class NotYetError extends CaskError {
+  constructor(message: string) {
+    super("DONT_KNOW", message);
+  }
+}
+
 export function hasCode(error: unknown, code: ErrorCode): error is CaskError {
   return error instanceof CaskError && error.code === code;
 }

@@ -86,10 +86,11 @@ export class Gateway {
     const { children } = this.supervisor;
     const running = children.filter((child) => child.report && this.waiting.get(child)!.size < WAITING_MAX_COUNT);
     const responsive = running.filter((child) => this.supervisor.isResponsive(child));
-    const working = responsive.filter(({ report }) => !report?.hasDriveFailed);
+    const intact = responsive.filter(({ report }) => !report?.hasDriveFailed);
+    const working = intact.filter(({ report }) => !report?.isCatchingUp);
     const healthy = working.filter(({ report }) => report?.isHealthy);
     const roomy = healthy.filter(({ report }) => !report?.isShortOfSpace);
-    const best = [roomy, healthy, working, responsive].find(({ length }) => length > 0) ?? running;
+    const best = [roomy, healthy, working, intact, responsive].find(({ length }) => length > 0) ?? running;
     if (api === "s3") return best[this.handedCount++ % Math.min(best.length, this.servingCount)];
     return working[0] === children[0] ? working[0] : best[0];
   }

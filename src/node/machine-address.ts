@@ -18,7 +18,8 @@ const NODE_ROUTES = ["drain", "workers", "files-found"];
 
 /**
  * The console address of a machine with several drives, as one of its nodes sees it. It is also the address of the
- * first drive's node. While that drive fails, another node stands in: it serves clients, and forwards the rest.
+ * first drive's node. While that drive fails or catches up, another node stands in: it serves clients, and forwards the
+ * rest.
  */
 export class MachineAddress {
   readonly port: number;
@@ -38,12 +39,12 @@ export class MachineAddress {
     return this.gathering.run();
   }
 
-  /** Wraps the handler of the main port. `hasDriveFailed` is about this node. */
-  wrap(handler: RequestListener, hasDriveFailed: () => boolean): RequestListener {
+  /** Wraps the handler of the main port. `needsStandIn` is about this node. */
+  wrap(handler: RequestListener, needsStandIn: () => boolean): RequestListener {
     return (req, res) => {
       const standsIn = !this.isOwn && req.socket.localPort === this.port;
       // The supervisor chooses a node for each connection, so a new one reaches whichever is best by then.
-      if (standsIn || (this.isOwn && hasDriveFailed())) res.shouldKeepAlive = false;
+      if (standsIn || (this.isOwn && needsStandIn())) res.shouldKeepAlive = false;
       if (standsIn) this.standIn(handler, req, res);
       else handler(req, res);
     };

@@ -203,6 +203,7 @@ function conditionOf(status: StatusContext): Condition {
     isReady,
     isHealthy: isReady && replicator.isReady && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
+    isCatchingUp: replicator.catchUp !== null,
     isShortOfSpace: writes.isLow || writes.hasLackedRoom,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
@@ -288,7 +289,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
       ...listening,
       port: config.CASK_PORT,
       ...(address?.isOwn && BEHIND_SUPERVISOR),
-      handler: address?.wrap(handler, () => status.writes.isFailing) ?? handler,
+      handler: address?.wrap(handler, () => status.writes.isFailing || status.replicator.catchUp !== null) ?? handler,
       fastPath,
       onStop,
     }),

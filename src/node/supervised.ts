@@ -15,6 +15,8 @@ export interface Condition {
   readonly isHealthy: boolean;
   /** Writes fail or hang. A drive that is only short of space or draining has not failed. */
   readonly hasDriveFailed: boolean;
+  /** The node takes no uploads until it has stored a backlog of metadata. */
+  readonly isCatchingUp: boolean;
   /** Uploads are staged on this drive, so large ones may be refused. */
   readonly isShortOfSpace: boolean;
   /** Live nodes of the cluster, with this one. */

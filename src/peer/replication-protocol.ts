@@ -102,6 +102,20 @@ export type Header = Parsed<typeof HEADER>;
 
 const header = v.optional(HEADER);
 
+const BOOKMARK = v.object({
+  /** See `epochOf`. */
+  epoch: text,
+  /** The sender's version vector when it began the answer. */
+  seen: vector,
+  /** The answer is a full copy. */
+  isWhole: v.boolean(),
+  /** The last row that has arrived of each series. The receiver keeps this up to date. */
+  reached: vector,
+});
+
+/** Lets the sender of an interrupted answer go on where it stopped. */
+export type Bookmark = Parsed<typeof BOOKMARK>;
+
 const CHANGES_REQUEST = v.object({
   /** UUID of the node that asks. */
   member: text,
@@ -111,6 +125,8 @@ const CHANGES_REQUEST = v.object({
   header,
   /** Asks the receiver to run a read barrier before it answers. With `often`, it should keep renewing its leases. */
   wantsCurrent: v.optional(v.picklist(["once", "often"])),
+  /** Asks for the rest of an earlier answer. The receiver may begin anew instead, as all do before version 0.7. */
+  bookmark: v.optional(BOOKMARK),
 });
 
 export type ChangesRequest = Parsed<typeof CHANGES_REQUEST>;
@@ -177,6 +193,10 @@ export type Confirmation = Partial<Parsed<typeof CONFIRMATION>>;
 /** The rows that the requester lacks. The parts of an answer are one snapshot, and must be applied together. */
 export interface ChangesPart {
   readonly versions: readonly VersionRecord[];
+  /** In the first part of an answer that can be resumed. */
+  readonly bookmark?: Bookmark;
+  /** In the first part, if the answer continues at the request's bookmark. */
+  readonly isResumed?: true;
   /** Only in the last part. */
   readonly end?: ChangesEnd;
 }
@@ -253,6 +273,11 @@ export const parseConditionalChange = parserOf(CONDITIONAL_CHANGE, malformed);
 export const parseAnnouncement = parserOf(ANNOUNCEMENT, malformed);
 export const parseConfirmation = parserOf(CONFIRMATION, malformed);
 export const parseChangesPart = parserOf(
-  v.object({ versions: listOf(VERSION_RECORD, CHANGES_PART_COUNT), end: v.exactOptional(CHANGES_END) }),
+  v.object({
+    versions: listOf(VERSION_RECORD, CHANGES_PART_COUNT),
+    bookmark: v.exactOptional(BOOKMARK),
+    isResumed: v.exactOptional(v.literal(true)),
+    end: v.exactOptional(CHANGES_END),
+  }),
   malformed,
 );

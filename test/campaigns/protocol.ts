@@ -48,15 +48,20 @@ if (values.seed === undefined) {
   let answered = 0;
   let locked = 0;
   let refused = 0;
+  let resumed = 0;
+  let restarted = 0;
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount, locks } = await run(seed, Kind);
+    const { problem, sentCount, answeredCount, locks, backlogs } = await run(seed, Kind);
     report(`seed ${seed}`, problem);
     sent = sent + sentCount;
     answered = answered + answeredCount;
     locked = locked + locks.lockedCount;
     refused = refused + locks.refusedCount;
+    resumed = resumed + backlogs.resumedCount;
+    restarted = restarted + backlogs.restartedCount;
   }
   console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
+  console.log(`${resumed} downloads of a backlog were resumed, and ${restarted} nodes started with a half-applied one`);
   if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);
   if (values.history && refused === 0) report("all seeds", "no lock has refused a deletion, so they prove nothing");
 } else {

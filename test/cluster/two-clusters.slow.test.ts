@@ -103,7 +103,9 @@ test("names of a dead member are stored unless it responds from another cluster"
     for await (const part of parts) stored.push(part);
   };
   const assertSameCluster = (uuid: string) => p0.heartbeat.assertSameCluster(uuid);
-  const incoming = new IncomingChanges(stub({ metastore: { apply }, assertSameCluster, clock: network.clock }));
+  const incoming = new IncomingChanges(
+    stub({ metastore: { apply, backlog: {} }, assertSameCluster, clock: network.clock }),
+  );
   const fetch = () => incoming.store("p1", (use) => use(stub([{ versions: [] }]), () => undefined));
   await fetch();
   const x = await network.node({ uuid: "p1", store: "new" });

@@ -375,7 +375,8 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
   it("sends a peer what it lacks, in parts that are applied together", async () => {
     const other = await open();
     for (let i = 0; i < 450; i++) await put(`file ${i}`);
-    expect(await other.apply(later(metastore.changes(other.table.versionVector())))).toBe(450);
+    await other.apply(later(metastore.changes(other.table.versionVector())));
+    expect(other.table.totals()).toMatchObject([{ files: 450 }]);
     expect(other.table.versionVector()).toEqual(metastore.table.versionVector());
     await metastore.write("remove", "docs", "file 7");
     const parts = [...metastore.changes(other.table.versionVector())];

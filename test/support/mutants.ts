@@ -345,8 +345,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/metadata/store/apply-answer.ts",
-        from: "} else versions.forEach(take);",
-        to: "} else versions.slice(0, 1).forEach(take);",
+        from: "= mergeAll(db, versions);",
+        to: "= mergeAll(db, versions.slice(0, 1));",
       },
     ],
   },

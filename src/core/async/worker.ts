@@ -1,4 +1,4 @@
-import { messageOf } from "../errors.ts";
+import { messageOf, NotYetError } from "../errors.ts";
 import { shortenKeys } from "../key.ts";
 import { WORKER_BACKOFF_MAX_MS, WORKER_BACKOFF_MIN_MS } from "../limits.ts";
 import type { Random } from "../random.ts";
@@ -26,6 +26,7 @@ export interface WorkerStatus {
 }
 
 const JITTER = 0.1;
+const NOT_YET_RETRY_MS = 2_000;
 /** A paused worker checks its state this often; `resume` wakes it anyway. */
 const PAUSED_MS = 60_000;
 
@@ -120,6 +121,10 @@ export class Worker {
 
   private failed(error: unknown, signal: AbortSignal): number {
     if (signal.aborted) return 0;
+    if (error instanceof NotYetError) {
+      this.state = "waiting";
+      return this.jittered(NOT_YET_RETRY_MS);
+    }
     this.state = "failing";
     this.failures++;
     this.failuresInARow++;

@@ -16,9 +16,10 @@ import {
   type Header,
   type Vector,
 } from "../../peer/replication-protocol.ts";
+import { LONG_ANSWER_PARTS_COUNT } from "../store/backlog/backlog.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { marksIn } from "../store/version-vectors.ts";
-import { IncomingChanges, type IncomingOptions, LONG_ANSWER_PARTS_COUNT } from "./incoming-changes.ts";
+import { IncomingChanges, type IncomingOptions } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
 import type { Members, MembersOptions } from "./members.ts";
 import type { Settled } from "./settled.ts";
@@ -149,7 +150,8 @@ export class Exchange {
         link.isComplete = isComplete;
         metastore.clock.compare(uuid, end.wallMs, asked.askedMs);
       };
-      await peer.fetchChanges({ ...request, wantsCurrent }, (parts) => use(parts, onEnd));
+      const bookmark = metastore.backlog.bookmarkFor(uuid);
+      await peer.fetchChanges({ ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
       const { header, hasLease = false } = end;
       const knowsSame = header === undefined || members.knowsSameAs(header);
       const hasMetadata = !end.lacksNames;
@@ -185,7 +187,9 @@ export class Exchange {
   /** Returns the rows that the peer lacks, if they fit into an announcement. That saves it a fetch. */
   private rowsFor(link: Link): Pick<Announcement, "seen" | "since" | "versions"> {
     if (link.incarnation === undefined || link.isLate) return {};
-    const [first] = this.options.metastore.table.answer(link.versionVector, 0);
+    const { table, backlog } = this.options.metastore;
+    if (backlog.isHalfApplied) return {};
+    const [first] = table.answer(link.versionVector, 0, { partCount: backlog.sizes.partCount });
     const { versions = [], end } = first ?? {};
     const chars = versions.reduce((sum, { name, details }) => sum + name.length + details.length, 0);
     if (!end || end.isComplete || end.retired || chars > CARRIED_MAX_CHARS) return {};
@@ -216,11 +220,11 @@ export class Exchange {
   }
 
   /** Answers a peer's `fetchChanges`. An unknown peer gets rows, but neither a lease nor a ballot promise. */
-  async answerFetch({ member, seen, header, wantsCurrent }: ChangesRequest): Promise<Generator<ChangesPart>> {
+  async answerFetch({ member, seen, header, wantsCurrent, bookmark }: ChangesRequest): Promise<Generator<ChangesPart>> {
     const { metastore, members, view } = this.options;
     // A peer without a header can't expand the marks of retired series, so it gets the expanded version vector.
     const since = header ? seen : { ...seen, ...Object.fromEntries(marksIn(seen).map((mark) => [mark, 0])) };
-    if (!view().node(member)?.peer.member) return this.changesFor(undefined, since);
+    if (!view().node(member)?.peer.member) return this.changesFor(undefined, { seen: since, bookmark });
     const { answer } = this.link(member);
     const link = this.note(member, header);
     link.versionVector = seen;
@@ -236,7 +240,12 @@ export class Exchange {
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
     // A peer that does not know about learners would count a learner's answer toward its quorum.
-    return this.changesFor(link, since, isInDoubt() || (members.isLearner && lacks("learners", { header })), isCurrent);
+    return this.changesFor(
+      link,
+      { seen: since, bookmark },
+      isInDoubt() || (members.isLearner && lacks("learners", { header })),
+      isCurrent,
+    );
   }
 
   /**
@@ -253,7 +262,7 @@ export class Exchange {
   /** `isInDoubt` marks the answer as incomplete, so that the peer does not count it toward a quorum. */
   private *changesFor(
     link: Link | undefined,
-    seen: Vector,
+    { seen, bookmark }: Pick<ChangesRequest, "seen" | "bookmark">,
     isInDoubt = false,
     isCurrent = false,
   ): Generator<ChangesPart> {
@@ -266,7 +275,7 @@ export class Exchange {
     const hasLease = areVoters && link.isComplete && link.giveLease();
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
-    for (const { versions, end } of metastore.changes(seen)) {
+    for (const { end, ...part } of metastore.changes(seen, bookmark)) {
       // A peer that is catching up forwards its reads to other nodes, so writes need not wait for it.
       if (link && !end && (++count === LONG_ANSWER_PARTS_COUNT || !link.isComplete)) link.isLate = true;
       const more = end && {
@@ -276,7 +285,7 @@ export class Exchange {
         lacksNames: end.lacksNames || lacksNames,
         ...(isCurrent && !isInDoubt && { isCurrent }),
       };
-      yield end ? { versions, end: { ...end, ...more } } : { versions };
+      yield end ? { ...part, end: { ...end, ...more } } : part;
     }
   }
 

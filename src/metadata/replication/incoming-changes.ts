@@ -4,9 +4,11 @@ import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { ChangesEnd, ChangesPart, VersionRecord } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { beginsBacklog } from "../store/backlog/backlog.ts";
 import { DELETED_BLOBS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { SIDECARS } from "../store/predicates.ts";
+import { catchingUp } from "../store/sqlite-file.ts";
 import { LAST_PURGE } from "../store/versions/horizons.ts";
 
 /** Received changes that take longer than this to store are tracked as unstored. */
@@ -15,13 +17,14 @@ const APPLY_SLOW_MS = 500;
 /** The most object keys tracked for unstored changes. Beyond that, any object may be out of date. */
 const UNSTORED_MAX_COUNT = 10_000;
 
-/** An answer with this many parts is *long*: its receiver was away, or has lost its metadata. */
-export const LONG_ANSWER_PARTS_COUNT = 5;
+/** The sender of an interrupted backlog gets a second to come back for so many rows, about the time to fetch them again. */
+const ROWS_PER_SECOND_OF_GRACE = 5_000;
+const GRACE_MAX_MS = 30_000;
 
 const ASK_RETRY_MS = 1_000;
 
 export interface IncomingOptions {
-  readonly metastore: Pick<MetadataStore, "apply" | "table">;
+  readonly metastore: Pick<MetadataStore, "apply" | "table" | "backlog">;
   /** Called when another node reports that an operator deleted a blob, or purged deleted objects. */
   readonly onRemoval: () => void;
   /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
@@ -41,14 +44,20 @@ export class IncomingChanges {
   private readonly announcers = new Set<string>();
   /** All members would send the same rows, so only one long answer is stored at a time. */
   private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
+  /** The wait for the sender of an interrupted backlog, and what its rows were worth when that began. */
+  private grace: { readonly worthMs: number; readonly untilMs: number } | undefined;
 
   constructor(options: IncomingOptions) {
     this.options = options;
   }
 
+  private get hasBacklog(): boolean {
+    return this.long !== undefined || this.options.metastore.backlog.isHalfApplied;
+  }
+
   /** Whether a known change to this object is not stored yet. Without arguments, a change to any object. */
   mayBeNewer(bucket?: string, name?: string): boolean {
-    if (this.long) return true;
+    if (this.hasBacklog) return true;
     if (this.unstored.size === 0) return false;
     const has = (objectKeys: ObjectKeys) =>
       objectKeys === null || (name === undefined ? objectKeys.size > 0 : objectKeys.has(`${bucket}/${name}`));
@@ -62,12 +71,13 @@ export class IncomingChanges {
   async afterLongAnswers<T>(fetchRest: () => Promise<unknown>, askPeers?: () => Promise<T | null>): Promise<T | null> {
     const { clock } = this.options;
     const endMs = clock.nowMs() + WAIT_MAX_MS;
-    while (this.long) {
-      if (clock.nowMs() >= endMs) throw stillFetching();
-      await withTimeout(clock, ASK_RETRY_MS, this.long.promise, stillFetching).catch(() => undefined);
-      const answer = this.long && (await askPeers?.());
+    while (this.hasBacklog) {
+      if (clock.nowMs() >= endMs) throw catchingUp();
+      const stored = this.long?.promise ?? clock.sleep(ASK_RETRY_MS);
+      await withTimeout(clock, ASK_RETRY_MS, stored, catchingUp).catch(() => undefined);
+      const answer = this.hasBacklog && (await askPeers?.());
       if (answer) return answer;
-      if (!this.long) await fetchRest(); // later changes, or everything again if the sender has failed
+      if (!this.hasBacklog) await fetchRest(); // later changes, or the rest if the sender has failed
     }
     return null;
   }
@@ -80,10 +90,18 @@ export class IncomingChanges {
 
   keepOnly(isMember: (uuid: string) => boolean): void {
     for (const uuid of this.unstored.keys()) if (!isMember(uuid)) this.unstored.delete(uuid);
+    void this.options.metastore.backlog.abandonIf((sender) => !isMember(sender));
+  }
+
+  /** Goes on with a backlog that a restart or an error of the disk has left half applied. */
+  async finishBacklog(): Promise<void> {
+    await this.options.metastore.backlog.finish();
+    this.options.onRemoval();
   }
 
   /** `ask` requests what this node lacks now. Must not run twice at the same time for one member. */
   async store(uuid: string, ask: (use: Use) => Promise<unknown>): Promise<void> {
+    if (this.options.metastore.backlog.isHalfApplied) await this.finishBacklog();
     const received = new ReceivedChanges(this.unstored.get(uuid));
     try {
       await this.receive(uuid, received, ask);
@@ -121,7 +139,7 @@ export class IncomingChanges {
     try {
       await ask((parts, onEnd) => {
         cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
-        return metastore.apply(this.noted(uuid, received, parts, onEnd), table);
+        return metastore.apply(this.noted(uuid, received, parts, onEnd), table, uuid);
       });
       // Changes that were announced while the disk was slow need another run, which has begun.
       if (this.unstored.has(uuid) && this.announcers.has(uuid)) noteUnstored();
@@ -146,20 +164,29 @@ export class IncomingChanges {
       received.add(part);
       if (part.end) onEnd(part.end);
       else this.unstored.set(uuid, received);
-      if (++count === LONG_ANSWER_PARTS_COUNT) this.beginLong(uuid, received);
+      if (beginsBacklog(part, ++count) && this.long?.uuid !== uuid) this.beginLong(uuid, received);
       yield part;
     }
   }
 
   private beginLong(uuid: string, received: ReceivedChanges): void {
     received.waitsFor = this.long?.promise;
-    if (this.long) throw new CaskError("DONT_KNOW", "another node is sending the same metadata");
+    if (this.long || this.awaitsOtherSender(uuid))
+      throw new CaskError("DONT_KNOW", "another node is sending the same metadata");
     this.long = { uuid, ...Promise.withResolvers<void>() };
   }
-}
 
-function stillFetching(): CaskError {
-  return new CaskError("DONT_KNOW", "this node is catching up on metadata: use another one, or try again later");
+  /** Whether to keep an interrupted download rather than begin anew. Only progress earns its sender another wait. */
+  private awaitsOtherSender(uuid: string): boolean {
+    const { metastore, clock } = this.options;
+    const { state } = metastore.backlog;
+    if (!state) this.grace = undefined;
+    if (!state?.bookmark || state.sender === uuid) return false;
+    const worthMs = 1_000 * Math.floor(state.rowCount / ROWS_PER_SECOND_OF_GRACE);
+    if (this.grace?.worthMs !== worthMs)
+      this.grace = { worthMs, untilMs: clock.nowMs() + Math.min(worthMs, GRACE_MAX_MS) };
+    return clock.nowMs() < this.grace.untilMs;
+  }
 }
 
 function isRemoval({ bucket, name, state }: VersionRecord): boolean {
@@ -193,9 +220,10 @@ class ReceivedChanges {
     this.earlier = earlier && objectKeys && new Set([...earlier, ...objectKeys]);
   }
 
-  add({ versions, end }: ChangesPart): void {
+  add({ versions, end, isResumed }: ChangesPart): void {
     if (end) this.earlier = new Set();
-    this.hasRemovals ||= versions.some(isRemoval);
+    this.hasRemovals ||= isResumed || versions.some(isRemoval);
+    if (isResumed) this.objectKeys = null;
     for (const { bucket, name } of versions) this.objectKeys?.add(`${bucket}/${name}`);
     if ((this.objectKeys?.size ?? 0) > UNSTORED_MAX_COUNT) this.objectKeys = null;
   }

@@ -1,6 +1,7 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
+import { formatCount } from "../../core/format.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import { type Capability, lacks } from "../../peer/capabilities.ts";
@@ -305,6 +306,16 @@ export class Replicator {
   /** Whether the metadata is complete, and this node has stored every change that it knows of. */
   get isReady(): boolean {
     return this.reads.isReady;
+  }
+
+  /** Says how far this node has come with a backlog that holds up its writes, or returns null. */
+  get catchUp(): string | null {
+    const progress = this.options.metastore.backlog.progress();
+    if (!progress) return null;
+    const rows = formatCount(progress.rowCount, "row");
+    const { appliedShare } = progress;
+    const done = appliedShare === null ? `${rows} received` : `${Math.floor(100 * appliedShare)} % of ${rows} applied`;
+    return `is fetching metadata: ${done}`;
   }
 
   /** Whether `pull("keys")` would have succeeded within this time. */

@@ -1,6 +1,8 @@
+import { withTimeout } from "../../core/async/deadlines.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { lacks } from "../../peer/capabilities.ts";
 import { covers, type Vector } from "../../peer/replication-protocol.ts";
+import { catchingUp } from "../store/sqlite-file.ts";
 import { MARK } from "../store/version-vectors.ts";
 import type { Freshness } from "./freshness.ts";
 import type { Link } from "./link.ts";
@@ -78,9 +80,13 @@ export class Rounds {
   }
 
   async step(): Promise<StepResult> {
-    const { exchange, members, view, clock } = this.options;
+    const { metastore, exchange, members, view, clock } = this.options;
     const begunMs = clock.nowMs();
     exchange.incoming.keepOnly((uuid) => Boolean(view().node(uuid)));
+    if (metastore.backlog.isHalfApplied) {
+      // A stopping node doesn't wait for the end. An error of the disk shows as one of this worker.
+      await withTimeout(clock, ROUND_EVERY_MS, exchange.incoming.finishBacklog(), catchingUp);
+    }
     this.leaveTrace();
     this.spreadOwnRows();
     this.survey();

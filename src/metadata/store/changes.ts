@@ -19,6 +19,7 @@ import {
 import { publishedDetails, readingsToStore, withAccessTime, withAttributes } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
 import { after, knownDeletion, lastRows, version } from "./lists.ts";
+import { beginEpoch } from "./local-state.ts";
 import { compareOrders, idAt, orderAfter } from "./order.ts";
 import { COUNTED, IS_OBJECT, LAST_USE, LIVE_OF_KEY } from "./predicates.ts";
 import { end, liveRowOf, put, rowOf, update } from "./rows.ts";
@@ -166,6 +167,7 @@ function dropCorrupt(db: SqliteFile, ids: readonly string[]): void {
   const isMalformed = `bucket = '${SYSTEM_BUCKET}' AND state = ${LIVE} AND size = 0 AND NOT json_valid(details)`;
   db.run(`UPDATE versions SET details = '{"parts":[],"modifiedMs":0,"sum":"00000000"}' WHERE ${isMalformed}`);
   db.exec(SCHEMA);
+  beginEpoch(db);
   recount(db);
 }
 

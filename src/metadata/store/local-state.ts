@@ -9,7 +9,21 @@ export function isComplete(db: SqliteFile): boolean {
 }
 
 export function markComplete(db: SqliteFile): void {
-  if (!isComplete(db)) db.run("INSERT INTO state VALUES (1)");
+  if (isComplete(db)) return;
+  db.run("INSERT INTO state VALUES (1)");
+  beginEpoch(db);
+}
+
+/**
+ * Within an *epoch*, a row appears only with a change that is new to this node. An answer can then be resumed, because
+ * no row appears in the part that was sent. A database that is refilled or repaired begins a new epoch.
+ */
+export function epochOf(db: SqliteFile): string {
+  return recall<string>(db, "epoch") ?? "";
+}
+
+export function beginEpoch(db: SqliteFile): void {
+  remember(db, "epoch", `${db.series} ${db.nowMs}`);
 }
 
 /** Records that the database may lack acknowledged changes, because it was restored from an older copy. */

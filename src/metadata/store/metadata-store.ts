@@ -8,9 +8,17 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
-import { type ChangesEnd, type ChangesPart, covers, type Vector } from "../../peer/replication-protocol.ts";
+import {
+  type Bookmark,
+  type ChangesEnd,
+  type ChangesPart,
+  covers,
+  type Vector,
+  type VersionRecord,
+} from "../../peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { Backlog, type BacklogSizes, beginsBacklog, endedEarly } from "./backlog/backlog.ts";
 import type { BackupItem, BackupQuery } from "./backup-listing.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { type Condition, PROPOSAL_ID } from "./decisions.ts";
@@ -19,6 +27,7 @@ import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
+import { catchingUp } from "./sqlite-file.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
@@ -30,8 +39,8 @@ const ID_RANDOM_BYTES = 10;
 /** Changes under these prefixes of the system bucket leave cached records valid. */
 const NO_SETTINGS = [PARTS, REGISTERS, SIDECARS, NEW_CONTENTS.prefix, FORMER_CONTENTS.prefix];
 
-/** How many parts of an answer are staged at once. Copying them to the writer thread blocks the event loop. */
-const STAGE_CONCURRENCY = 10;
+/** The writes that store a peer's rows, which may reveal that this database is an older copy. */
+const MERGING: ReadonlySet<WriteName> = new Set(["apply", "endBacklog", "stepBacklog"]);
 
 /** For this long after an upload's write, `endObjects` limits its transactions to about this many objects. */
 const UPLOADING_MS = 1_000;
@@ -50,6 +59,7 @@ export interface MetadataStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
+  readonly backlogSizes?: BacklogSizes;
 }
 
 /**
@@ -71,22 +81,20 @@ export class MetadataStore {
   recordChanges = 0;
   /** Counts the calls that may have made a change which peers lack. */
   ownCount = 0;
-  /** Counts the parts of answers that had other rows than registers. */
+  /** Counts the answers that had other rows than registers. */
   changeCount = 0;
   /** Counts the full copies received from peers. Applying one may mark blobs as deleted that no row refers to. */
   wholeAnswersCount = 0;
   /** The source of all times in the metadata. */
   readonly clock: ClusterClock;
   readonly records: Records;
+  readonly backlog: Backlog;
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;
   private repairing: Promise<void> | undefined;
   private isKnownComplete = false;
   private ownPrefix = "";
-  private answers = 0;
-  /** Answers of several parts that are being stored. Each is one transaction, for which other changes wait. */
-  private longAnswers = 0;
   private lastMs = 0;
   private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   /** Caches what every upload reads. Any write that is not part of an upload clears it. */
@@ -97,7 +105,8 @@ export class MetadataStore {
     this.clock = new ClusterClock(options.clock);
     this.table = table;
     this.records = new Records(this, options.log);
-    this.writer = writer ? this.guarded(writer) : this.recent.watching(writerInPlace(table));
+    this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
+    this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
     table.onDamaged = () => this.repairFile("it is damaged");
   }
 
@@ -121,14 +130,19 @@ export class MetadataStore {
   }
 
   private guarded(writer: TableWriter): TableWriter {
-    return withLimit(this.recent.watching(writer), this.options.clock, () =>
-      this.longAnswers > 0
-        ? new CaskError(
-            "DONT_KNOW",
-            "this node is storing the metadata that it has fetched: use another one, or try again later",
-          )
+    return withLimit(this.afterBacklog(this.recent.watching(writer)), this.options.clock, () =>
+      this.backlog.isInProgress
+        ? catchingUp()
         : new CaskError("STORAGE_FAILED", `the metadata database: not written in ${WRITE_TIMEOUT_MS} ms`),
     );
+  }
+
+  private afterBacklog(writer: TableWriter): TableWriter {
+    const call = (asked: TableCall): Promise<unknown> => {
+      const mustWait = this.backlog.isHalfApplied && WRITES[asked.name].waitsForBacklog;
+      return mustWait ? this.backlog.finish().then(() => call(asked)) : writer.call(asked);
+    };
+    return { call, close: () => writer.close() };
   }
 
   /** The prefix of this node's series (see `ownerOf`). Empty without a cluster. */
@@ -177,6 +191,7 @@ export class MetadataStore {
       this.writer = this.guarded(await WriterThread.start(path, random.hex(SERIES_BYTES)));
       this.table = openTable(path);
       this.table.onDamaged = table.onDamaged;
+      this.backlog.reload();
       this.recent.clear();
       this.isKnownComplete = false;
       this.recordChanges++;
@@ -228,11 +243,13 @@ export class MetadataStore {
       const newMs = clock.newMs();
       const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
       const changesRecords = this.mayChangeRecords(name, args[0]);
+      const wasComplete = MERGING.has(name) && this.isComplete;
       const call = { name, args, owner, ...time };
       const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
       if (renewsToken) this.onChange();
       if (isShared) this.ownCount++;
-      if (name === "markIncomplete" || name === "apply") this.isKnownComplete = false;
+      if (name === "markIncomplete" || MERGING.has(name)) this.isKnownComplete = false;
+      if (wasComplete && !this.isComplete) this.onOldCopy();
       if (changesRecords) this.recordChanges++;
       if (isShared) this.notifyWatchers();
       return result as ReturnType<MetadataTable[K]>;
@@ -278,8 +295,9 @@ export class MetadataStore {
   }
 
   /** Yields the changes that a peer with this version vector lacks, from one snapshot. Throws CORRUPT. */
-  *changes(seen: Vector): Generator<ChangesPart> {
-    const answer = (table: MetadataStore["table"]) => table.answer(seen, this.options.clock.wallMs());
+  *changes(seen: Vector, bookmark?: Bookmark): Generator<ChangesPart> {
+    const options = { bookmark, partCount: this.backlog.sizes.partCount };
+    const answer = (table: MetadataStore["table"]) => table.answer(seen, this.options.clock.wallMs(), options);
     // Opening a connection blocks this thread while the disk hangs, so only a long answer gets one.
     const [first] = answer(this.table);
     for (const part of first?.end ? [first] : this.onOwnConnection(answer)) {
@@ -298,6 +316,7 @@ export class MetadataStore {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
     const table = openTable(path); // holds the snapshot while the answer is sent
+    table.hidesRows = this.table.hidesRows;
     try {
       yield* read(table);
     } finally {
@@ -306,61 +325,76 @@ export class MetadataStore {
   }
 
   /**
-   * Applies an answer of a peer's `changes`, or nothing if it is interrupted. Returns how
-   * many versions changed. `askedFor`: the table whose vector that node got.
+   * Applies an answer of a peer's `changes`, or nothing if it is interrupted. `askedFor` is the table whose vector that
+   * peer got, and `sender` its UUID.
    */
-  async apply(parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>, askedFor = this.table): Promise<number> {
-    const answer = ++this.answers;
-    let hasSettings = false;
-    let hasParts = false;
-    const staging: Array<Promise<void>> = [];
-    try {
-      for await (const { versions, end } of parts) {
-        hasSettings ||= versions.some(
-          ({ id, bucket, name }) =>
-            bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID,
-        );
-        if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
-          this.changeCount++;
-        if (end) {
-          if (versions.length === 0 && !hasParts && this.knows(end)) return 0;
-          await Promise.all(staging);
-          // The new database would claim all changes of the former one, without their rows.
-          if (askedFor !== this.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
-          const wasComplete = this.isComplete;
-          const changed = await this.write("apply", answer, versions, end);
-          if (wasComplete && !this.isComplete) this.onOldCopy();
-          if (hasSettings || end.isComplete) this.recordChanges++;
-          if (end.isComplete) this.wholeAnswersCount++;
-          this.notifyWatchers();
-          return changed;
-        }
-        if (!hasParts) this.longAnswers++;
-        hasParts = true;
-        // Parts that are staged at the same time share one sync.
-        staging.push(this.write("stage", answer, versions));
-        staging.at(-1)?.catch(() => undefined); // it is awaited later
-        if (staging.length === STAGE_CONCURRENCY) await Promise.all(staging.splice(0));
+  async apply(
+    parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>,
+    askedFor = this.table,
+    sender = "",
+  ): Promise<void> {
+    const rest = this.whileCurrent(askedFor, parts);
+    const arrived: ChangesPart[] = [];
+    for await (const part of rest) {
+      arrived.push(part);
+      if (beginsBacklog(part, arrived.length)) {
+        return await this.backlog.receive(sender, arrived[0] as ChangesPart, concat(arrived, rest));
       }
-      throw new CaskError("PEER_FAILED", "the list of metadata changes ended early");
-    } catch (error) {
-      await Promise.allSettled(staging);
-      await this.write("discard", answer);
-      throw error;
-    } finally {
-      if (hasParts) this.longAnswers--;
+      if (!part.end) continue;
+      await this.applyShort(
+        arrived.flatMap(({ versions }) => versions),
+        part.end,
+      );
+      return await this.backlog.abandonIf((former) => former === sender);
+    }
+    throw endedEarly();
+  }
+
+  /** A new database would claim all changes of the former one, without their rows. */
+  private async *whileCurrent(
+    table: MetadataStore["table"],
+    parts: AsyncIterable<ChangesPart> | Iterable<ChangesPart>,
+  ) {
+    for await (const part of parts) {
+      if (table !== this.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
+      yield part;
     }
   }
 
+  private async applyShort(versions: readonly VersionRecord[], end: ChangesEnd): Promise<void> {
+    if (versions.length === 0 && this.knows(end)) return;
+    if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
+      this.changeCount++;
+    await this.write("apply", versions, end);
+    if (versions.some(isSetting)) this.recordChanges++;
+    this.notifyWatchers();
+  }
+
+  private noteBacklog(end: ChangesEnd): void {
+    this.changeCount++;
+    this.recordChanges++;
+    if (end.isComplete) this.wholeAnswersCount++;
+    this.notifyWatchers();
+  }
+
   /** Most answers have nothing new, and should cause no write. */
-  private knows({ isComplete, seen, purged }: ChangesEnd): boolean {
-    return !isComplete && this.table.has(seen) && covers(this.table.purged(), purged);
+  private knows({ seen, purged }: ChangesEnd): boolean {
+    return this.table.has(seen) && covers(this.table.purged(), purged);
   }
 
   isDeleted(blobHash: Key): boolean {
     this.known.hasDeletedBlobs ??= this.table.hasDeletedBlobs();
     return this.known.hasDeletedBlobs && this.table.isDeleted(blobHash);
   }
+}
+
+function isSetting({ id, bucket, name }: VersionRecord): boolean {
+  return bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID;
+}
+
+async function* concat<T>(first: Iterable<T>, rest: AsyncIterable<T>): AsyncGenerator<T> {
+  yield* first;
+  yield* rest;
 }
 
 async function setAside(path: string): Promise<void> {

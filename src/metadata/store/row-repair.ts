@@ -5,6 +5,7 @@ import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { columnsOf, hasChecksum, isIntact } from "./checksum.ts";
 import { kindOfSize, wireRowOf } from "./codec.ts";
+import { beginEpoch } from "./local-state.ts";
 import { merge } from "./merge.ts";
 import { RANK } from "./order.ts";
 import { LIVE_OF_KEY } from "./predicates.ts";
@@ -69,5 +70,6 @@ export function restoreDamaged(db: SqliteFile, versions: readonly VersionRecord[
     merge(db, version);
     keepLatest(db, bucket, name);
   }
+  beginEpoch(db);
   recount(db); // the triggers did not see what the disk changed
 }

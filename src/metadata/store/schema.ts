@@ -42,6 +42,9 @@ const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER 
 /** The latest format. A database moves to 2, 3 and 4 with its first versioned, encrypted and re-encrypted row. */
 export const FORMAT = 4;
 
+/** A database has this format only while a backlog is half applied. Older releases would serve from it. */
+export const HALF_APPLIED_FORMAT = 5;
+
 /** Upgrades a database to format 2. Until then, no write pays for these triggers. */
 export const WITH_HISTORY = `${counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `)} PRAGMA user_version = 2`;
 

@@ -1,7 +1,7 @@
 import { existsSync, type Stats, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { backup, DatabaseSync, type SQLInputValue, type SQLOutputValue, type StatementSync } from "node:sqlite";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, NotYetError } from "../../core/errors.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
 
@@ -18,7 +18,7 @@ const VACUUM_CACHE_KIB = 2 * 1_024;
 
 /**
  * After how many pages the write-ahead log starts over, and how much of its file stays then. Without a limit, it would
- * stay as large as the database after a full copy from a peer.
+ * stay as large as the database after a vacuum.
  */
 const LOG_LIMITS = {
   normal: { pageCount: 1_000, keptBytes: 128 * 2 ** 20 },
@@ -35,6 +35,13 @@ const DAMAGED = [11, 26];
 
 const SQLITE_IOERR_FSYNC = 1_034;
 
+/** Matches the statements whose results a half-applied backlog would falsify. */
+const READS_ROWS = /\b(FROM|JOIN)\s+(versions|deleted_blobs)\b/;
+
+export function catchingUp(): CaskError {
+  return new NotYetError("this node is catching up on metadata: use another one, or try again later");
+}
+
 /** A SQLite database whose statements are prepared once. All methods throw CORRUPT if it is damaged. */
 export class SqliteFile {
   /** Called when the file turns out to be damaged. */
@@ -47,6 +54,8 @@ export class SqliteFile {
   disagreeingMs: readonly number[] | undefined;
   /** The prefix of this node's series (`ownerOf` in `version-vectors.ts`). It is empty without a cluster. */
   owner = "";
+  /** Set while a backlog is half applied. Statements that read rows then throw DONT_KNOW. */
+  hidesRows = false;
   private readonly incarnation: string;
   private readonly db: DatabaseSync;
   private readonly statements = new Map<string, StatementSync>();
@@ -205,6 +214,14 @@ export class SqliteFile {
     return bavail * bsize - stageReserveOf(blocks * bsize);
   }
 
+  /** The space that new rows can take: the unused pages of the file, and all that is free on its disk. */
+  freeBytes(): number {
+    if (!this.opened) return Number.POSITIVE_INFINITY;
+    const { bavail, bsize } = statfsSync(dirname(this.path));
+    const pragma = (name: string) => Number(this.get(`PRAGMA ${name}`)?.[name]);
+    return bavail * bsize + pragma("freelist_count") * pragma("page_size");
+  }
+
   limitLog(size: LogSize): void {
     const { pageCount, keptBytes } = LOG_LIMITS[size];
     this.db.exec(`PRAGMA wal_autocheckpoint = ${pageCount}; PRAGMA journal_size_limit = ${keptBytes}`);
@@ -227,6 +244,7 @@ export class SqliteFile {
   }
 
   private statement(sql: string, hasColumns = false): StatementSync {
+    if (this.hidesRows && READS_ROWS.test(sql)) throw catchingUp();
     let statement = this.statements.get(sql);
     if (!statement) {
       statement = this.db.prepare(sql);
@@ -271,6 +289,17 @@ export class SqliteFile {
     ...values: SQLInputValue[] | [Record<string, SQLInputValue>]
   ): Iterable<Columns> {
     return this.statement(sql, true).iterate(...(values as SQLInputValue[])) as Iterable<Columns>;
+  }
+
+  /** Lets synchronous work see the rows of a half-applied backlog. */
+  despiteBacklog<T>(work: () => T): T {
+    const { hidesRows } = this;
+    this.hidesRows = false;
+    try {
+      return work();
+    } finally {
+      this.hidesRows = hidesRows;
+    }
   }
 
   /** Reports damage that `work` meets as CORRUPT. */

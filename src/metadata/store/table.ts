@@ -1,3 +1,4 @@
+import { backlogState, clearStaged } from "./backlog/staged.ts";
 import { assertKnowsChangesSince, listForBackup } from "./backup-listing.ts";
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
@@ -11,7 +12,7 @@ import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
 import * as rowRepair from "./row-repair.ts";
-import { FORMAT, SCHEMA } from "./schema.ts";
+import { FORMAT, HALF_APPLIED_FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
@@ -52,7 +53,22 @@ const QUERIES = {
   listForBackup,
   assertKnowsChangesSince,
   hasPurgedEvents,
+  backlogState,
 };
+
+/**
+ * The queries that work while a backlog is half applied. Settings change only in its last transaction. A deleted blob
+ * may be refused as soon as its ban has arrived, and a new id may well exceed those that are still hidden.
+ */
+const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
+  "recordEntries",
+  "verifyRecords",
+  "eventSources",
+  "eventRules",
+  "queuesOf",
+  "isDeleted",
+  "greatestId",
+]);
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
   return Object.fromEntries(names.map((name) => [name, module[name]])) as Pick<Module, Name>;
@@ -75,23 +91,27 @@ export function openTable(path: string, series?: string, image?: Uint8Array): Me
   const db = new SqliteFile(path, { series, image });
   if (series !== undefined) prepare(db);
   const writes = Object.entries(WRITES).map(([name, { run }]) => [name, run] as const);
-  const bound = [...Object.entries(QUERIES), ...writes].map(([name, work]) => [
-    name,
-    (work as (db: SqliteFile) => unknown).bind(null, db),
-  ]);
+  const bound = [...Object.entries(QUERIES), ...writes].map(([name, work]) => {
+    const run = (work as (db: SqliteFile, ...args: unknown[]) => unknown).bind(null, db);
+    return [name, DESPITE_BACKLOG.has(name) ? (...args: unknown[]) => db.despiteBacklog(() => run(...args)) : run];
+  });
   return Object.assign(db, Object.fromEntries(bound));
 }
 
 function prepare(db: SqliteFile): void {
   const format = db.get<{ user_version: number }>("PRAGMA user_version")?.user_version ?? 0;
-  if (format > FORMAT) throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
+  const backlog = format <= HALF_APPLIED_FORMAT ? backlogState(db) : undefined;
+  if (format > FORMAT && !backlog?.progress)
+    throw new Error(`a later version of cask wrote it (format ${format}): upgrade this node again`);
   // Without fullfsync, macOS leaves changes in the drive's write cache.
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.limitLog("normal");
   db.exec(SCHEMA);
   trackPurgedEvents(db);
   if (format === 0) db.exec("PRAGMA user_version = 1");
-  db.exec("DELETE FROM staged; DELETE FROM series WHERE seen = 0;");
+  if (backlog?.end) return; // its rows may belong to series that the vector lacks
+  if (!backlog?.bookmark) clearStaged(db);
+  db.exec("DELETE FROM series WHERE seen = 0");
   vectors.dropBareMarks(db);
   buildMissingIndexes(db);
 }

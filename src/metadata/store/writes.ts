@@ -1,6 +1,8 @@
 /** All writes to the metadata database, and how each is run. */
 
 import { apply, leaveTrace } from "./apply-answer.ts";
+import { endBacklog, stepBacklog } from "./backlog/application.ts";
+import * as staged from "./backlog/staged.ts";
 import * as changes from "./changes.ts";
 import * as decisions from "./decisions.ts";
 import * as queues from "./events/queues.ts";
@@ -10,7 +12,6 @@ import { updateRecord } from "./record-updates.ts";
 import { restoreDamaged } from "./row-repair.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import * as staged from "./staged.ts";
 import { retire } from "./version-vectors.ts";
 import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
@@ -23,6 +24,8 @@ interface Needs {
   readonly isSynced: boolean;
   /** Whether the write has a time limit, because a client waits for it. The others may concern many objects. */
   readonly isLimited: boolean;
+  /** Whether the write waits while a backlog is half applied, as all must that read or change rows. */
+  readonly waitsForBacklog: boolean;
   /** Whether peers must learn of the write. */
   readonly isShared: boolean;
   /** Whether the write renews the generation token, which detects an older copy of the database. */
@@ -39,6 +42,7 @@ interface Needs {
 const PLAIN: Needs = {
   isSynced: true,
   isLimited: true,
+  waitsForBacklog: true,
   isShared: true,
   renewsToken: true,
   isOfUploads: false,
@@ -46,6 +50,7 @@ const PLAIN: Needs = {
 };
 const LONG = { isLimited: false };
 const LOCAL = { isShared: false };
+const ANY_TIME = { waitsForBacklog: false };
 
 function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: Run, ...needs: Partial<Needs>[]) {
   return Object.assign({ run }, PLAIN, ...needs) as Needs & { readonly run: Run };
@@ -91,24 +96,31 @@ export const WRITES = {
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
-  resizeLog: write(resizeLog, LONG, LOCAL, { renewsToken: false }),
+  resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
   finishErasure: write(finishErasure, LONG),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 
-  stage: write(staged.stage, LONG, LOCAL),
-  discard: write(staged.discard, LONG, LOCAL),
+  beginBacklog: write(staged.beginBacklog, LONG, LOCAL, ANY_TIME),
+  stageBacklog: write(staged.stageBacklog, LONG, LOCAL, ANY_TIME),
+  discardBacklog: write(staged.discardBacklog, LONG, LOCAL, ANY_TIME),
+  endBacklog: write(endBacklog, LONG, LOCAL, ANY_TIME),
+  stepBacklog: write(stepBacklog, LONG, LOCAL, ANY_TIME),
   apply: write(apply, LONG, LOCAL),
   restoreDamaged: write(restoreDamaged, LONG, { changesRecords: "always" }),
   leaveTrace: write(leaveTrace),
   retire: write(retire),
 
   markComplete: write(localState.markComplete, LOCAL),
-  markIncomplete: write(localState.markIncomplete, LOCAL),
-  remember: write(localState.remember, LOCAL),
-  renewToken: write(localState.renewToken, LOCAL, { renewsToken: false }),
-  noteSettled: write(localState.noteSettled, LOCAL, { isSynced: false, renewsToken: false, isOfUploads: true }),
+  markIncomplete: write(localState.markIncomplete, LOCAL, ANY_TIME),
+  remember: write(localState.remember, LOCAL, ANY_TIME),
+  renewToken: write(localState.renewToken, LOCAL, ANY_TIME, { renewsToken: false }),
+  noteSettled: write(localState.noteSettled, LOCAL, ANY_TIME, {
+    isSynced: false,
+    renewsToken: false,
+    isOfUploads: true,
+  }),
 };
 
 export type WriteName = keyof typeof WRITES;

@@ -55,7 +55,7 @@ export class Erasure {
     if (task !== this.begunTask) segments?.beginErasure();
     this.begunTask = task;
     this.left.versions = metastore.table.countUnremoved();
-    await backend.deleteQuarantined?.((key) => metastore.isDeleted(key));
+    await backend.deleteQuarantined?.((key) => !metastore.backlog.isHalfApplied && metastore.isDeleted(key));
     while (segments && segments.unerasedCount > 0) {
       signal.throwIfAborted();
       const { segment, corrupt } = await segments.compact(signal);

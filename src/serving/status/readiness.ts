@@ -5,8 +5,9 @@ type Port = "main" | "s3";
 
 /** Why `/readyz` answers 503 on this port; null when clients should send requests to it. */
 export function notReadyBecause(context: StatusContext, port: Port): string | null {
-  const { cluster, writes, join, put, declaredBuckets } = context;
+  const { cluster, writes, join, put, declaredBuckets, replicator } = context;
   if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
+  if (replicator.catchUp) return replicator.catchUp;
   if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
   if (writes.inConflict) return "another node with this UUID is alive";
   if (isCutOff(context) && !servesStaleReads(context, port)) return "is cut off from most of the cluster";

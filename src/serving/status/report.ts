@@ -45,6 +45,7 @@ function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusCont
   const awaited = down.filter(({ uuid, draining }) => !draining || voters.includes(uuid));
   if (awaited.length > 0) return `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}`;
   if (writes.isFailing) return "can't write to its drive";
+  if (replicator.catchUp) return replicator.catchUp;
   if (!replicator.isComplete) return "is fetching metadata";
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return "is being rebuilt";
   const { reconcile, repair } = antiEntropy.status();

@@ -4,6 +4,8 @@ import { listOf } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
 
+const NO_BACKLOG = { isHalfApplied: false, abandonIf: async () => undefined } as never;
+
 /** A node that could not store a change of `docs/a`, which member b has. */
 async function withFullDisk() {
   const clock = new ManualClock();
@@ -11,7 +13,11 @@ async function withFullDisk() {
     for await (const _part of parts);
     throw new CaskError("NO_SPACE", "the disk is full");
   };
-  const incoming = new IncomingChanges({ metastore: { apply, table: {} as never }, onRemoval: () => undefined, clock });
+  const incoming = new IncomingChanges({
+    metastore: { apply, table: {} as never, backlog: NO_BACKLOG },
+    onRemoval: () => undefined,
+    clock,
+  });
   const answer = [{ versions: [{ bucket: "docs", name: "a" }], end: {} }] as never;
   await expect(incoming.store("b", (use) => use(answer, () => undefined))).rejects.toThrow("full");
   return { incoming, clock };
@@ -37,7 +43,9 @@ function receiving(failure?: Error) {
   const clock = new ManualClock();
   const onRemoval = jest.fn();
   const apply = (parts: AsyncIterable<unknown>) => listOf(parts).then(() => failure && Promise.reject(failure));
-  const incoming = new IncomingChanges(stub({ metastore: { apply, table: {} as never }, onRemoval, clock }));
+  const incoming = new IncomingChanges(
+    stub({ metastore: { apply, table: {} as never, backlog: NO_BACKLOG }, onRemoval, clock }),
+  );
   const receive = (versions: object[]) =>
     incoming.store("b", (use) => use(stub(streamOf({ versions, end: {} })), jest.fn()));
   return { incoming, clock, onRemoval, receive };

@@ -38,7 +38,7 @@ function damaged(table: MetadataTable, from: string, to: string): MetadataTable 
 function fetch(from: MetadataTable, to = openTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
   for (const { versions, end } of from.answer(to.versionVector(), 0)) {
     const sent = versions.map((version) => (version.id === A ? { ...version, ...damage } : version));
-    to.transaction(() => to.apply(1, sent, end as ChangesEnd));
+    to.transaction(() => to.apply(sent, end as ChangesEnd));
   }
   return to;
 }

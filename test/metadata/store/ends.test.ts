@@ -17,7 +17,7 @@ function publish(table: MetadataTable, details = {}): void {
 }
 
 function send(from: MetadataTable, to: MetadataTable): void {
-  to.apply(1, [...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
+  to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
 }
 
 test("only the begin of an upload and the settled vector are stored without a sync", () => {

@@ -5,6 +5,7 @@ import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { listOf } from "../../conformance/steps.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
+import { storeAsBacklog } from "../../support/metadata/answers.ts";
 
 let nowMs = 1_000;
 const newId = (table: MetadataTable) => {
@@ -76,9 +77,7 @@ describe("lists on a slow disk", () => {
 
 describe("a long answer", () => {
   function fetch(from: MetadataTable, to: MetadataTable): void {
-    for (const { versions, end } of from.answer(to.versionVector(), 0)) {
-      to.transaction(() => (end ? to.apply(1, versions, end) : to.stage(1, versions)));
-    }
+    storeAsBacklog(to, [...from.answer(to.versionVector(), 0)]);
     expect(to.all("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch")).toEqual([]);
   }
 

@@ -3,7 +3,6 @@ import { after } from "../../../src/metadata/store/lists.ts";
 import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
-import { stub } from "../../support/fakes/stub.ts";
 import { versionsIn } from "../../support/metadata/listed-versions.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
@@ -167,13 +166,14 @@ test("a step of a list reads about 750,000 characters, and no parts", () => {
   expect([...table.endedBlobs()]).toHaveLength(6);
 });
 
-test("keeps two tokens, and forgets unfinished answers at a start", () => {
+test("keeps two tokens, and forgets at a start an answer that can't be resumed", () => {
   for (const [token, former] of ["a-", "ba", "cb"]) table.renewToken(token!, former!);
-  table.stage(1, [{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
+  table.beginBacklog("an older release");
+  table.stageBacklog([{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
   const restarted = openTable(":memory:", "next", table.serialize());
-  const apply = (at: MetadataTable) => at.apply(1, [], stub({ seen: {}, purged: {} }));
-  expect([table.tokens(), apply(restarted), apply(table)]).toEqual([["b", "c"], 0, 1]);
-  expect(table["db"].prepare("SELECT * FROM staged").all()).toEqual([]);
+  expect(table.tokens()).toEqual(["b", "c"]);
+  expect(table.backlogState()).toMatchObject({ rowCount: 1 });
+  expect(restarted.all("SELECT * FROM staged")).toEqual([]);
   restarted.close();
 });
 

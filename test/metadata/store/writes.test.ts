@@ -17,6 +17,7 @@ describe("a metadata store", () => {
   afterEach(() => jest.restoreAllMocks());
   const optionsFor = (path: string) => ({ path, clock: new ManualClock(), random: new SeededRandom(1), log: spyLog() });
   const END = { seen: {}, purged: {}, isComplete: false };
+  const LONG = Array(5).fill({ versions: [] });
 
   function withWriter(call: TableWriter["call"], path = ":memory:") {
     const options = optionsFor(path);
@@ -33,11 +34,13 @@ describe("a metadata store", () => {
     const metastore = await MetadataStore.open(optionsFor(path));
     await expect(metastore.write("end", "a")).rejects.toThrow("full");
     await metastore.close();
-    expect(() => metastore.table.versionVector()).toThrow("not open");
+    expect(() => metastore.table.tokens()).toThrow("not open");
   });
 
   test("gives a change 10 s, and says whether it has waited for pulled metadata", async () => {
-    const { metastore, clock } = withWriter(({ name }) => (name === "stage" ? Promise.resolve() : clock.sleep(15_000)));
+    const { metastore, clock } = withWriter(({ name }) =>
+      /^(begin|stage)Backlog/.test(name) ? Promise.resolve() : clock.sleep(15_000),
+    );
     const change = async () => {
       const code = metastore.write("end", "a").catch((error) => error.code);
       await clock.advance(9_999);
@@ -46,56 +49,52 @@ describe("a metadata store", () => {
       expect(await isPending(code)).toBe(false);
       return code;
     };
-    const applied = metastore.apply(
-      stub(streamOf<object>({ versions: [] }, { versions: [] }, { versions: [], end: END })),
-    );
+    const applied = metastore.apply(stub(streamOf<object>(...LONG, { versions: [], end: END })));
     expect(await change()).toBe("DONT_KNOW");
     expect(await change()).toBe("STORAGE_FAILED");
     await applied;
   });
 
   test.each([
-    ["nothing for an answer without news", END, 0],
-    ["an empty answer with purges", { ...END, purged: { a: 1 } }, 1],
-    ["an empty complete list", { ...END, isComplete: true }, 1],
+    ["nothing for an answer without news", END, []],
+    ["an empty answer with purges", { ...END, purged: { a: 1 } }, ["apply"]],
+    ["an empty complete list", { ...END, isComplete: true }, ["beginBacklog", "stageBacklog", "endBacklog"]],
   ])("stores %s", async (_what, end, writes) => {
     const disk = slow(1);
     const { metastore } = withWriter(disk);
-    expect(await metastore.apply(stub([{ versions: [], end }]))).toBe(writes);
-    expect(disk).toHaveBeenCalledTimes(writes);
+    await metastore.apply(stub([{ versions: [], end }]));
+    expect(disk.mock.calls.map(([{ name }]) => name)).toEqual(writes);
     expect(metastore.recordChanges).toBe(end.isComplete ? 1 : 0);
   });
 
-  test("stores ten parts of a long answer at a time", async () => {
-    const disk = slow();
-    const { metastore } = withWriter(disk);
-    const answer = [...Array(11).fill({ versions: [] }), { versions: [], end: END }];
-    await whileBlocked(
-      disk,
-      () => metastore.apply(answer),
-      () => expect(disk).toHaveBeenCalledTimes(10),
-    );
-    expect(metastore.recordChanges).toBe(0);
+  test.each([
+    ["small rows", 200, 10, 20],
+    ["huge rows", 1, 2 ** 20, 5],
+  ])("reads only a little ahead of the disk in a long answer with %s", async (_what, length, chars, expected) => {
+    const { metastore } = withWriter(async ({ name }) => name === "stageBacklog" && new Promise(() => undefined));
+    let partCount = 0;
+    function* endless() {
+      while (++partCount) yield { versions: Array(length).fill({ details: "x".repeat(chars) }) };
+    }
+    void metastore.apply(endless());
+    await settle();
+    expect(partCount).toBe(expected);
   });
 
   test("applies no answer of which a part could not be stored", async () => {
-    const { metastore } = withWriter(slow().mockRejectedValueOnce(new Error("full")));
-    await expect(metastore.apply(stub([{ versions: [] }, { versions: [], end: END }]))).rejects.toThrow("full");
+    const disk = jest.fn(async ({ name }: TableCall) => name === "stageBacklog" && Promise.reject(new Error("full")));
+    const { metastore } = withWriter(disk);
+    await expect(metastore.apply([...LONG, { versions: [], end: END }])).rejects.toThrow("full");
+    expect(disk.mock.calls.map(([{ name }]) => name)).toEqual(["beginBacklog", "stageBacklog", "discardBacklog"]);
   });
 
-  test("discards an answer that ends early, when its parts are stored", async () => {
-    let stagedParts = 0;
-    const disk = slow(({ name }: TableCall) => {
-      stagedParts = name === "discard" ? 0 : stagedParts + 1;
-    });
-    const { metastore } = withWriter(disk);
-    const applying = whileBlocked(
-      disk,
-      () => metastore.apply([{ versions: [] }]),
-      () => expect(disk).toHaveBeenCalledTimes(1),
-    );
-    await expect(applying).rejects.toMatchObject({ code: "PEER_FAILED" });
-    expect(stagedParts).toBe(0);
+  test.each([
+    ["short", LONG.slice(1), []],
+    ["long", LONG, ["beginBacklog", "discardBacklog"]],
+  ])("keeps nothing of a %s answer that ends early and has no bookmark", async (_what, parts, writes) => {
+    const disk = slow();
+    await expect(withWriter(disk).metastore.apply(parts)).rejects.toMatchObject({ code: "PEER_FAILED" });
+    expect(disk.mock.calls.map(([{ name }]) => name)).toEqual(writes);
   });
 
   test("stays readable until its writer is closed", async () => {
@@ -132,7 +131,7 @@ describe("a metadata store", () => {
     metastore.table = openTable(":memory:", "new");
     const parts = stub<ChangesPart[]>([{ versions: [], end: { ...END, seen: { a: 9 } } }]);
     await expect(metastore.apply(parts, former)).rejects.toThrow("was replaced meanwhile");
-    expect(call.mock.calls.map(([{ name }]) => name)).toEqual(["discard"]);
+    expect(call).not.toHaveBeenCalled();
   });
 
   test("replaces a database that a write finds corrupt, each time, but only if peers have the metadata", async () => {

@@ -279,9 +279,7 @@ test("a database moves to format 2 with its first version, and ignores a peer th
   expect(format()).toBe(2);
   const other = openTable(":memory:", "other");
   const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
-  other.transaction(() =>
-    other.apply(1, rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never),
-  );
+  other.transaction(() => other.apply(rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never));
   expect(other.listVersions(bucket, { limit: 9 }).files.map((each) => storedFormOf(each).details.etag)).toEqual([
     "two",
     "one",

@@ -1,6 +1,7 @@
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
+import { storeAsBacklog } from "./answers.ts";
 
 /** A defect that `randomSchedule` must find. */
 export type Mistake = "keep series" | "purge early" | "ignore purges" | "apply in parts";
@@ -111,7 +112,8 @@ function fetchChanges(to: Node, from: Node, nodes: readonly Node[], mistake?: Mi
     lacksNames: false,
   };
   const arrived = mistake === "apply in parts" ? versions.slice(0, 2) : versions;
-  to.table.transaction(() => to.table.apply(0, arrived, end));
+  if (isComplete) storeAsBacklog(to.table, [{ versions: arrived, end }]);
+  else to.table.transaction(() => to.table.apply(arrived, end));
   // Repair sends replicas of what is live.
   for (const { id, state } of versions) if (state === "live") to.replicas.add(id);
 }

@@ -70,7 +70,7 @@ function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[
 
 function failure(error: unknown): TableResult {
   const { errcode } = error as { errcode?: number };
-  const own = (["CORRUPT", "OVERLOADED"] as const).find((each) => hasCode(error, each));
+  const own = (["CORRUPT", "OVERLOADED", "NO_SPACE"] as const).find((each) => hasCode(error, each));
   const code = own ?? (errcode === SQLITE_FULL || errcode === SQLITE_IOERR_SHMSIZE ? "NO_SPACE" : "STORAGE_FAILED");
   return { error: { message: messageOf(error), code } };
 }

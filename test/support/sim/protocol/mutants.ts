@@ -232,6 +232,45 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a change is stored although too few nodes respond",
     ["metadata/replication/settling.ts", "if (!isFresh && this.isReachable(copies)) return;", "if (copies) return;"],
   ],
+  [
+    "backlog-in-steps",
+    "a backlog is one transaction",
+    ["metadata/store/backlog/application.ts", "comparedCount <= atOnceCount", "comparedCount >= 0"],
+  ],
+  [
+    "backlog-hidden",
+    "half a backlog answers reads",
+    ["metadata/store/backlog/backlog.ts", "table.hidesRows = this.isHalfApplied;", ""],
+  ],
+  [
+    "backlog-holds-writes",
+    "garbage is collected by half a backlog",
+    ["metadata/store/metadata-store.ts", "return mustWait ?", "return mustWait && !call ?"],
+  ],
+  [
+    "backlog-vector-last",
+    "half a backlog advances the version vector",
+    [
+      "metadata/store/backlog/application.ts",
+      "    saveState(db, { ...state,",
+      "adoptVectors(db, end); saveState(db, { ...state,",
+    ],
+  ],
+  [
+    "backlog-settings-last",
+    "half a backlog changes settings",
+    ["metadata/store/backlog/application.ts", "? OBJECTS : SETTINGS", "? OBJECTS : OBJECTS"],
+  ],
+  [
+    "backlog-resumed",
+    "an interrupted backlog is fetched again",
+    ["metadata/store/table.ts", "if (!backlog?.bookmark) clearStaged", "clearStaged"],
+  ],
+  [
+    "backlog-after-purge",
+    "a backlog is resumed although rows that it has sent are purged",
+    ["metadata/store/outgoing-changes.ts", "covers(then.since, then.purged)", "covers(then.since, {})"],
+  ],
 ];
 
 export const PROTOCOL_MUTANTS = RULES.map(([name, what, ...edits]) => ({

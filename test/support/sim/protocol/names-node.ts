@@ -14,6 +14,7 @@ import { Objects, type ObjectsOptions } from "../../../../src/objects/objects.ts
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
 import { SimClock } from "../sim-clock.ts";
+import { isHalfApplied, judgeWrite, TINY_BACKLOGS } from "./backlog-judge.ts";
 import type { Host, World } from "./world.ts";
 
 /** One start of a node that has only names: the production code above a table in memory. It stores no bytes. */
@@ -45,7 +46,9 @@ export class NamesNode {
     };
     const parts = { clock, random: world.random, log: silentLogger(), view: () => this.view() };
     this.table = openTable(":memory:", world.random.hex(6), host.disk);
-    const metastore = new MetadataStore({ path: ":memory:", ...parts }, this.table, this.writer());
+    const sizes = world.options.hasBacklogs && { backlogSizes: TINY_BACKLOGS };
+    const metastore = new MetadataStore({ path: ":memory:", ...parts, ...sizes }, this.table, this.writer());
+    if (isHalfApplied(this.table)) world.backlogs.restartedCount++;
     const buckets = new Buckets(metastore);
     const replicator = new Replicator({
       ...parts,
@@ -79,7 +82,7 @@ export class NamesNode {
       const turn = earlier.then(async () => {
         await process.sleep(world.between(0.1, 2));
         if (host.isFull) throw new CaskError("NO_SPACE", "the list of names: a simulated error");
-        const result = table.transaction(() => callTable(table, asked));
+        const result = judgeWrite(world, this, asked.name, () => table.transaction(() => callTable(table, asked)));
         world.afterWrite(host, asked.name);
         return result;
       });
@@ -118,7 +121,7 @@ export class NamesNode {
     const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "changeFile" | "queryMetadata"> = {
       fetchChanges: async (request, use) => {
         const answer = async ({ replicator }: NamesNode) => [...(await replicator.exchange.answerFetch(request))];
-        return use((await world.call(this, to, "fetch", answer)) as never);
+        return use(world.stream(this, to, await world.call(this, to, "fetch", answer)));
       },
       announceChanges: (told) =>
         world.call(this, to, "announce", (at) => at.replicator.exchange.answerAnnouncement(told)),

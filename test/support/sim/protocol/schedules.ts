@@ -1,3 +1,4 @@
+import { divergenceIn } from "./backlog-judge.ts";
 import { type Host, type Request, type Sent, World } from "./world.ts";
 
 /** Nodes and their quorum. */
@@ -37,6 +38,7 @@ export interface Outcome {
   readonly sentCount: number;
   readonly answeredCount: number;
   readonly locks: Locks;
+  readonly backlogs: World["backlogs"];
 }
 
 /** What a run proves about locks. Without both, its judge may have passed on nothing. */
@@ -56,7 +58,15 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
   // Half of the schedules retire series all the time, also those that go on.
   const spareSeriesCount = Math.floor(seed / 12) % 2 === 0 ? -nodes + 1 : undefined;
   const staleReads = isDefault ? "auto" : "never";
-  const world = new World({ seed, nodes, quorum, staleReads, removeEveryMs, spareSeriesCount });
+  const world = new World({
+    seed,
+    nodes,
+    quorum,
+    staleReads,
+    removeEveryMs,
+    spareSeriesCount,
+    hasBacklogs: hasBacklogs(seed),
+  });
   const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
   return outcomeOf(world, schedule);
 }
@@ -70,15 +80,21 @@ export async function runWithMajority(seed: number, Kind = Schedule): Promise<Ou
     needsMajority: true,
     staleReads: "auto",
     removeEveryMs: 1_500,
+    hasBacklogs: hasBacklogs(seed),
   });
   return outcomeOf(world, new Kind(world, [...FAULTS, "join", "remove"]));
 }
 
+/** Two of five seeds. No other choice has that period, so backlogs meet all of them. */
+function hasBacklogs(seed: number): boolean {
+  return seed % 5 < 2;
+}
+
 export async function outcomeOf(world: World, schedule: Schedule): Promise<Outcome> {
   const sent = await schedule.disturb();
-  const problem = (await schedule.recover()) ?? world.judge();
+  const problem = (await schedule.recover()) ?? world.judge() ?? divergenceIn(world);
   const counts = { sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
-  return { problem, log: world.log, ...counts, locks: schedule.locks };
+  return { problem, log: world.log, ...counts, locks: schedule.locks, backlogs: world.backlogs };
 }
 
 export function isAnswered({ answer }: Sent): boolean {
@@ -113,8 +129,12 @@ export class Schedule {
     // Faults are most telling just after a node has stored something.
     const share = this.pick([0, 0.03, 0.1]);
     world.afterWrite = (host, call) => {
-      if (/^(publish|hide|propose|choose)$/.test(call) && this.chance(share)) {
+      if (/^(publish|hide|propose|choose|stageBacklog|stepBacklog)$/.test(call) && this.chance(share)) {
         world.later(world.between(0, 8), () => this.strike(host));
+      }
+      if (/^(stage|step)Backlog$/.test(call) && !this.isHealed && this.chance(0.05)) {
+        world.say(`node ${host.uuid} is killed after ${call}`);
+        world.stop(host, world.between(0, 300));
       }
     };
   }

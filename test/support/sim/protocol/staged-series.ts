@@ -93,7 +93,7 @@ export const WITH_RETIRED_SERIES = {
       await wait(3_000);
       const [{ versions, end }] = [...node(1).table.answer({}, 0)] as [Required<ChangesPart>];
       const older = openTable(":memory:", "older");
-      older.apply(1, versions, { ...end, retired: undefined });
+      older.apply(versions, { ...end, retired: undefined });
       const [mark] = Object.keys(end.retired ?? {}) as [string];
       older.run("INSERT INTO series (name, seen) VALUES (?, 1)", mark);
       older.markComplete();

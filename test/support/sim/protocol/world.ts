@@ -1,5 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf, type StaleReads } from "../../../../src/metadata/object-version.ts";
+import type { ChangesPart } from "../../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { contradictionIn, type Operation, type Shown } from "../consistency/linearizable.ts";
 import { SimTime } from "../sim-clock.ts";
@@ -54,6 +55,8 @@ export interface WorldOptions {
   readonly keepMs?: number;
   readonly purgeAfterMs?: number;
   readonly spareSeriesCount?: number | undefined;
+  /** Shrinks the parts of answers and the steps of backlogs, so that a node which has missed a few changes has one. */
+  readonly hasBacklogs?: boolean;
 }
 
 export interface Request {
@@ -84,6 +87,10 @@ export class World {
   /** The shares of messages that are lost, and late. */
   trouble = { loss: 0, lateness: 0 };
   requestsCount = 0;
+  /** The rows that arrived in answers, the answers that were resumed, and the starts with a half-applied backlog. */
+  readonly backlogs = { rowCount: 0, resumedCount: 0, restartedCount: 0 };
+  /** The first rule that a node has broken. */
+  breach: string | null = null;
   private readonly histories = new Map<string, Operation[]>();
   private readonly heardMs = new Map<string, number>();
   private moment = 0;
@@ -234,6 +241,22 @@ export class World {
     });
   }
 
+  /** Delivers the parts of an answer one by one. The connection breaks if the sender dies, or a part is lost. */
+  async *stream(caller: NamesNode, from: string, parts: readonly ChangesPart[]): AsyncGenerator<ChangesPart> {
+    const sender = this.host(from)?.node;
+    for (const [i, part] of parts.entries()) {
+      if (i > 0) {
+        await caller.process.sleep(this.between(0.1, 2));
+        const isCut = this.fateOf(caller.host.uuid, from, "fetch", true) === "lost";
+        if (isCut || this.host(from)?.node !== sender || this.random.next() < this.trouble.loss)
+          throw new CaskError("PEER_FAILED", `the connection to ${from} broke`);
+      }
+      this.backlogs.rowCount += part.versions.length;
+      if (part.isResumed) this.backlogs.resumedCount++;
+      yield part;
+    }
+  }
+
   /** Sends the request of a client of S3. An answer that says it is stale is judged like any other, unless it is allowed. */
   send({ node, uuid }: Host, request: Request): Sent {
     const sent: Sent = {};
@@ -282,7 +305,7 @@ export class World {
       const last = contradictionIn(history)?.slice(-8);
       if (last) return [`${name} is not linearizable:`, ...last.map(({ text }) => text)].join("\n    ");
     }
-    return null;
+    return this.breach;
   }
 }
 

@@ -1,0 +1,167 @@
+import { CaskError, hasCode } from "../../../core/errors.ts";
+import {
+  type Bookmark,
+  CHANGES_PART_CHARS,
+  CHANGES_PART_COUNT,
+  type ChangesEnd,
+  type ChangesPart,
+  type VersionRecord,
+} from "../../../peer/replication-protocol.ts";
+import type { MetadataStore } from "../metadata-store.ts";
+import { catchingUp } from "../sqlite-file.ts";
+import type { BacklogState } from "./staged.ts";
+
+/** An answer with this many parts is *long*: its receiver was away, or has lost its metadata. */
+export const LONG_ANSWER_PARTS_COUNT = 5;
+
+/** Numbers of rows. Simulations use small ones. */
+export const BACKLOG_SIZES = {
+  /** A part of an answer. */
+  partCount: CHANGES_PART_COUNT,
+  /** A transaction of a backlog. */
+  stepCount: 2_000,
+  /** A complete node applies this much in one transaction, so that a burst of writes elsewhere doesn't hide its rows. */
+  atOnceCount: 20_000,
+};
+
+export type BacklogSizes = typeof BACKLOG_SIZES;
+
+/** Ends a batch early, because one row may list 10,000 parts. */
+const BATCH_MAX_CHARS = 2 * CHANGES_PART_CHARS;
+
+/** Whether an answer turns out to be a backlog with this part. `partNumber` begins at 1. */
+export function beginsBacklog({ isResumed, end }: ChangesPart, partNumber: number): boolean {
+  return partNumber === LONG_ANSWER_PARTS_COUNT || isResumed === true || end?.isComplete === true;
+}
+
+type Store = Pick<MetadataStore, "table" | "write" | "isComplete">;
+
+/**
+ * A *backlog* is a long answer or a full copy. It is first staged, which changes no row, and then applied in steps, which
+ * needs no peer. Both go on after a restart. A node has at most one.
+ */
+export class Backlog {
+  readonly sizes: BacklogSizes;
+  /** What the database had after the last write. */
+  state: BacklogState | undefined;
+  private readonly store: Store;
+  private readonly onApplied: (end: ChangesEnd) => void;
+  private isReceiving = false;
+  private finishing: Promise<void> | undefined;
+
+  constructor(store: Store, onApplied: (end: ChangesEnd) => void, sizes = BACKLOG_SIZES) {
+    this.store = store;
+    this.onApplied = onApplied;
+    this.sizes = sizes;
+    this.reload();
+  }
+
+  /** While this is true, rows can't be read, and writes to them wait. */
+  get isHalfApplied(): boolean {
+    return this.state?.end !== undefined;
+  }
+
+  get isInProgress(): boolean {
+    return this.isReceiving || this.isHalfApplied;
+  }
+
+  /** Returns how far a backlog has come that keeps this node from serving clients for a while, or null. */
+  progress(): { readonly rowCount: number; readonly appliedShare: number | null } | null {
+    if (!this.state) return null;
+    const { rowCount, batchCount, progress } = this.state;
+    if (this.isHalfApplied) return { rowCount, appliedShare: (progress?.mergedCount ?? 0) / (batchCount + 1) };
+    const isHeldUp = !this.store.isComplete || (this.isReceiving && rowCount > this.sizes.atOnceCount);
+    return isHeldUp ? { rowCount, appliedShare: null } : null;
+  }
+
+  /** Only the sender can resume its answer, because other nodes may have the same rows under other numbers. */
+  bookmarkFor(sender: string): Bookmark | undefined {
+    return this.state?.sender === sender ? this.state.bookmark : undefined;
+  }
+
+  /** Must be called when the database was replaced. */
+  reload(): void {
+    const { table } = this.store;
+    this.state = table.backlogState();
+    table.hidesRows = this.isHalfApplied;
+  }
+
+  /** Stages and applies an answer. `first` is its first part, which `parts` yields too. */
+  async receive(sender: string, first: ChangesPart, parts: AsyncIterable<ChangesPart>): Promise<void> {
+    const { store, sizes } = this;
+    if (this.isInProgress || (first.isResumed && !this.bookmarkFor(sender))) throw catchingUp();
+    this.isReceiving = true;
+    try {
+      if (!first.isResumed) await this.reloadAfter(store.write("beginBacklog", sender, first.bookmark));
+      const end = await this.stage(parts);
+      await this.reloadAfter(store.write("endBacklog", end, store.isComplete ? sizes.atOnceCount : sizes.stepCount));
+      if (!this.isHalfApplied) this.onApplied(end);
+    } catch (error) {
+      if (!this.state?.bookmark || hasCode(error, "NO_SPACE")) await this.discard();
+      throw error;
+    } finally {
+      this.isReceiving = false;
+    }
+    await this.finish();
+  }
+
+  /** Resolves when no backlog is half applied. If it rejects, the next call goes on. */
+  finish(): Promise<void> {
+    const end = this.state?.end;
+    if (!end) return Promise.resolve();
+    this.finishing ??= this.runSteps(end).finally(() => {
+      this.finishing = undefined;
+    });
+    return this.finishing;
+  }
+
+  /** Frees the space of an interrupted download if its sender won't resume it. Never rejects. */
+  async abandonIf(isObsolete: (sender: string) => boolean): Promise<void> {
+    if (this.state && !this.isInProgress && isObsolete(this.state.sender)) await this.discard();
+  }
+
+  private async discard(): Promise<void> {
+    // If the disk fails, the next backlog replaces this one.
+    await this.reloadAfter(this.store.write("discardBacklog")).catch(() => undefined);
+  }
+
+  /** One batch arrives while the previous one is written. */
+  private async stage(parts: AsyncIterable<ChangesPart>): Promise<ChangesEnd> {
+    let writing = Promise.resolve();
+    let batch: VersionRecord[] = [];
+    let chars = 0;
+    try {
+      for await (const { versions, end } of parts) {
+        batch.push(...versions);
+        chars += versions.reduce((sum, { details }) => sum + details.length, 0);
+        if (!end && batch.length < this.sizes.stepCount && chars < BATCH_MAX_CHARS) continue;
+        await writing;
+        writing = this.reloadAfter(this.store.write("stageBacklog", batch));
+        writing.catch(() => undefined); // it is awaited later
+        if (end) return end;
+        batch = [];
+        chars = 0;
+      }
+      throw endedEarly();
+    } finally {
+      await writing;
+    }
+  }
+
+  private async runSteps(end: ChangesEnd): Promise<void> {
+    try {
+      while (this.isHalfApplied) await this.reloadAfter(this.store.write("stepBacklog", this.sizes.stepCount));
+    } finally {
+      if (!this.isHalfApplied) this.onApplied(end);
+    }
+  }
+
+  /** A write that has failed may have been made all the same. */
+  private async reloadAfter(write: Promise<unknown>): Promise<void> {
+    await write.finally(() => this.reload());
+  }
+}
+
+export function endedEarly(): CaskError {
+  return new CaskError("PEER_FAILED", "the list of metadata changes ended early");
+}

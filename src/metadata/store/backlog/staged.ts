@@ -1,0 +1,138 @@
+/**
+ * Keeps a backlog in the table `staged` until it is applied. Compressed, it takes about a tenth of the space of its
+ * rows. Older releases empty that table when they start, so the progress is kept there too, and goes with the rows.
+ */
+import { constants, deflateSync, inflateSync } from "node:zlib";
+import { CaskError } from "../../../core/errors.ts";
+import type { Bookmark, ChangesEnd, VersionRecord } from "../../../peer/replication-protocol.ts";
+import type { SqliteFile } from "../sqlite-file.ts";
+import { expanded, versionVector } from "../version-vectors.ts";
+
+/** Values of the column `answer`. Older releases use the positive ones. */
+const STATE = 0;
+const BATCHES = -1;
+const POSTPONED = -2;
+
+/** A row and its index entries take about twice its text, and this much more. */
+const ROW_OVERHEAD_BYTES = 300;
+
+export interface Download {
+  /** The UUID of the peer. */
+  readonly sender: string;
+  /** Missing if the peer can't resume its answer. */
+  readonly bookmark?: Bookmark | undefined;
+  readonly batchCount: number;
+  readonly rowCount: number;
+  /** About how much space the rows need that are new to this node. */
+  readonly neededBytes: number;
+}
+
+/** Where `application.ts` goes on. */
+export interface Progress {
+  /** The last id that was compared with a full copy, or null if no row is left. */
+  listedId: string | null;
+  mergedCount: number;
+  postponedCount: number;
+  /** The format of the database, apart from the backlog. */
+  format: number;
+  readonly wasEmpty: boolean;
+}
+
+export interface BacklogState extends Download {
+  /** Set when all of the answer has arrived. From then on, the backlog can only be finished, and not discarded. */
+  readonly end?: ChangesEnd;
+  readonly progress?: Progress;
+}
+
+export function backlogState(db: SqliteFile): BacklogState | undefined {
+  return db.defines("staged") ? load(db, STATE, 0) : undefined;
+}
+
+export function saveState(db: SqliteFile, state: BacklogState): void {
+  save(db, STATE, 0, state);
+}
+
+/** Replaces any earlier download. */
+export function beginBacklog(db: SqliteFile, sender: string, bookmark?: Bookmark): void {
+  if (!discardBacklog(db)) throw new Error("another backlog is half applied");
+  saveState(db, { sender, bookmark, batchCount: 0, rowCount: 0, neededBytes: 0 });
+}
+
+/** Returns the state of a backlog that is still arriving. */
+export function downloadOf(db: SqliteFile): Download {
+  const state = backlogState(db);
+  if (!state || state.end) throw new Error("the backlog was replaced while it arrived");
+  return state;
+}
+
+/** Stores the next rows of the answer. */
+export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[]): void {
+  const { sender, bookmark, batchCount, rowCount, neededBytes } = downloadOf(db);
+  const seen = expanded(db, versionVector(db));
+  const reached = { ...bookmark?.reached };
+  let newBytes = 0;
+  for (const { series, number, name, details } of versions) {
+    reached[series] = number;
+    if (number > (seen[series] ?? 0)) newBytes += 2 * (name.length + details.length) + ROW_OVERHEAD_BYTES;
+  }
+  save(db, BATCHES, batchCount, versions);
+  saveState(db, {
+    sender,
+    bookmark: bookmark && { ...bookmark, reached },
+    batchCount: batchCount + 1,
+    rowCount: rowCount + versions.length,
+    neededBytes: neededBytes + newBytes,
+  });
+}
+
+/** Returns false if it is too late for that. */
+export function discardBacklog(db: SqliteFile): boolean {
+  if (backlogState(db)?.end) return false;
+  clearStaged(db);
+  return true;
+}
+
+export function clearStaged(db: SqliteFile): void {
+  db.run("DELETE FROM staged");
+}
+
+/** The batch is deleted, so that its rows can use its space. */
+export function takeBatch(db: SqliteFile, index: number): VersionRecord[] {
+  return take(db, BATCHES, index);
+}
+
+/** Keeps rows for the last transaction. */
+export function postpone(db: SqliteFile, index: number, versions: readonly VersionRecord[]): void {
+  save(db, POSTPONED, index, versions);
+}
+
+export function takePostponed(db: SqliteFile, index: number): VersionRecord[] {
+  return take(db, POSTPONED, index);
+}
+
+function take(db: SqliteFile, kind: number, index: number): VersionRecord[] {
+  const versions = load<VersionRecord[]>(db, kind, index);
+  if (!versions) throw damaged(db);
+  db.run("DELETE FROM staged WHERE answer = ? AND id = ?", kind, String(index));
+  return versions;
+}
+
+function save(db: SqliteFile, kind: number, index: number, value: unknown): void {
+  const packed = deflateSync(JSON.stringify(value), { level: constants.Z_BEST_SPEED });
+  db.run("INSERT OR REPLACE INTO staged VALUES (?, ?, ?)", kind, String(index), packed);
+}
+
+function load<T>(db: SqliteFile, kind: number, index: number): T | undefined {
+  const sql = "SELECT versions FROM staged WHERE answer = ? AND id = ?";
+  const row = db.get<{ versions: Uint8Array }>(sql, kind, String(index));
+  try {
+    return row && JSON.parse(inflateSync(row.versions).toString());
+  } catch (error) {
+    throw damaged(db, error); // the compressed form has a checksum
+  }
+}
+
+function damaged(db: SqliteFile, cause?: unknown): CaskError {
+  db.onDamaged();
+  return new CaskError("CORRUPT", "the stored backlog is malformed", cause);
+}

@@ -1,0 +1,83 @@
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { CaskError } from "../../src/core/errors.ts";
+import { BACKLOG_SIZES } from "../../src/metadata/store/backlog/backlog.ts";
+import { WriterThread } from "../../src/metadata/store/writer/thread.ts";
+import { AS_OPERATOR, DiskNodes } from "../support/processes/disk-nodes.ts";
+import { until } from "../support/processes/processes.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const OBJECT_COUNT = 20;
+
+const folders = new TemporaryFolders();
+let nodes: DiskNodes;
+
+beforeAll(() => Object.assign(BACKLOG_SIZES, { partCount: 2, stepCount: 4, atOnceCount: 10 }));
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await nodes.stop();
+  await folders.removeAll();
+});
+
+async function send(node: number, path: string, init: RequestInit = {}) {
+  const response = await fetch(nodes.urls[node] + path, { ...init, headers: { ...AS_OPERATOR, ...init.headers } });
+  return { status: response.status, body: await response.text() };
+}
+
+async function putAll(body: string): Promise<void> {
+  for (let i = 0; i < OBJECT_COUNT; i++) {
+    expect((await send(0, `/files/docs/${i}`, { method: "PUT", body })).status).toBeLessThan(300);
+  }
+}
+
+/** Lets the disk fail after two steps of a backlog. */
+function stopHalfway() {
+  const { call } = WriterThread.prototype;
+  let stepCount = 0;
+  const spy = jest.spyOn(WriterThread.prototype, "call").mockImplementation(function (this: WriterThread, asked) {
+    const fails = asked.name === "stepBacklog" && ++stepCount > 2;
+    return fails ? Promise.reject(new CaskError("STORAGE_FAILED", "EIO")) : call.call(this, asked);
+  });
+  return { hasStopped: async () => stepCount > 2, goOn: () => spy.mockRestore() };
+}
+
+test.each(["returning", "new"])(
+  "a %s node with half a backlog restarts, reports it, and lets its peers answer",
+  async (kind) => {
+    const folder = await folders.make();
+    nodes = await DiskNodes.start(folder, 3, { CASK_WRITE_QUORUM: "2" });
+    await putAll("old");
+    const { key } = JSON.parse((await send(0, "/", { method: "POST", body: "a blob" })).body);
+    await nodes.stop([2]);
+    if (kind === "new") rmSync(join(folder, "node2"), { recursive: true });
+    await putAll("new");
+    const { hasStopped, goOn } = stopHalfway();
+    await nodes.startOne(2);
+    await until("the backlog is half applied", hasStopped);
+    await nodes.stop([2]);
+    await nodes.startOne(2);
+    await until("it has met its peers", async () =>
+      (await nodes.status(2)).members.every(({ state }) => state === "alive"),
+    );
+
+    await until("it has joined", async () => /is fetching metadata: \d+ % of/.test((await send(2, "/readyz")).body));
+    expect((await send(2, "/readyz")).status).toBe(503);
+    for (const path of ["/healthz", "/metrics", "/status/?notices", "/files/docs/", `/file/${key}/`]) {
+      expect({ path, ...(await send(2, path)) }).toMatchObject({ path, status: 200 });
+    }
+    expect((await send(2, "/", { headers: { accept: "text/html" } })).body).toMatch(/\d+ % of \d+ rows applied/);
+    expect(await nodes.run("status", 0)).toMatch(/\d+ % of \d+ rows applied/);
+    expect((await send(2, "/", { method: "POST", body: "another blob" })).status).toBe(200);
+    for (let i = 0; i < OBJECT_COUNT; i++) expect((await send(2, `/files/docs/${i}`)).body).toBe("new");
+    expect(await (await fetch(`${nodes.s3Url(2)}/docs/0`)).text()).toBe("new");
+    expect((await send(2, "/files/docs/0?versions")).status).toBe(503);
+    const failing = (await nodes.status(2)).workers.filter(({ state }) => state === "failing");
+    expect(failing.filter((worker) => !JSON.stringify(worker).includes("EIO"))).toEqual([]);
+
+    goOn();
+    await until("it is ready", async () => (await send(2, "/readyz")).status === 200, 70_000);
+    await nodes.start();
+    expect((await send(2, "/files/docs/0", { method: "PUT", body: "newer" })).status).toBeLessThan(300);
+  },
+  120_000,
+);
