@@ -132,7 +132,7 @@ function summaryOf(machine: Machine) {
 }
 
 function databaseOf(machine: Machine): string {
-  return join(machine.mountPoint(1), "data", "files.sqlite");
+  return join(machine.mountPoint(1), "data", ".cask", "files.sqlite");
 }
 
 function sizeOf(path: string): number {

@@ -24,7 +24,7 @@ export function clusterNotices(status: Status): Notice[] {
 
 /** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */
 export function isFetchingMetadata({ names, members }: Status): boolean {
-  return !names.complete && members.length > 0;
+  return (!names.complete || names.catching_up !== undefined) && members.length > 0;
 }
 
 /** Whether a node's id was chosen by a person, rather than being a random UUID. */
@@ -164,7 +164,12 @@ function aboutMetadata(status: Status): Notice[] {
       'If they are right, run "cask purge".';
     notices.push({ level: "warn", text });
   }
-  if (isFetchingMetadata(status)) {
+  if (status.names.catching_up) {
+    notices.push({
+      level: "warn",
+      text: `This node ${status.names.catching_up}. Upload objects through the others meanwhile.`,
+    });
+  } else if (isFetchingMetadata(status)) {
     const text =
       "This node fetches object metadata from the others. " +
       "It needs an answer from each: start those that are down, or remove them.";

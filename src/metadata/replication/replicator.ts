@@ -409,10 +409,11 @@ export class Replicator {
   }
 
   status() {
-    const { members, freshness, reads } = this;
+    const { members, freshness, reads, catchUp } = this;
     const { metastore, view, clock } = this.options;
     return {
       complete: members.isComplete,
+      ...(catchUp !== null && { catching_up: catchUp }),
       majority: members.needsMajority,
       learners: members.learners.toSorted(),
       quorum: members.quorum,
