@@ -70,7 +70,7 @@ test.each(["returning", "new"])(
     expect((await send(2, "/", { method: "POST", body: "another blob" })).status).toBe(200);
     for (let i = 0; i < OBJECT_COUNT; i++) expect((await send(2, `/files/docs/${i}`)).body).toBe("new");
     expect(await (await fetch(`${nodes.s3Url(2)}/docs/0`)).text()).toBe("new");
-    expect((await send(2, "/files/docs/0?versions")).status).toBe(503);
+    expect((await fetch(`${nodes.s3Url(2)}/docs?versions`)).status).toBe(503);
     const failing = (await nodes.status(2)).workers.filter(({ state }) => state === "failing");
     expect(failing.filter((worker) => !JSON.stringify(worker).includes("EIO"))).toEqual([]);
 

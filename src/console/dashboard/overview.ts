@@ -31,7 +31,7 @@ export interface DashboardSnapshot {
   readonly survey: Survey;
   readonly nodes: readonly ShownNode[];
   readonly buckets: readonly BucketTotals[];
-  readonly ended?: EndedTotals;
+  readonly ended?: EndedTotals | undefined;
   /** The standalone blobs, or null if they could not be counted. */
   readonly blobs?: BlobTotals | null;
   /** The cluster's capacity. It is missing until this node has all metadata. */
@@ -78,7 +78,7 @@ export async function takeSnapshot(context: StatusContext): Promise<DashboardSna
     };
   });
   const buckets = context.objects.buckets.totals();
-  const ended = await context.objects.buckets.endedTotals();
+  const ended = isFetchingMetadata(status) ? undefined : await context.objects.buckets.endedTotals();
   return {
     status: { ...status, members: built },
     survey,
@@ -86,7 +86,7 @@ export async function takeSnapshot(context: StatusContext): Promise<DashboardSna
     buckets,
     ended,
     blobs,
-    space: isFetchingMetadata(status) ? undefined : clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
+    space: ended && clusterSpaceOf(survey, objectSizesOf(buckets, ended)),
   };
 }
 

@@ -16,7 +16,10 @@ const CACHED_MAX_COUNT = 10_000;
 
 /** What records need from `MetadataStore`. */
 interface Store {
-  readonly table: Pick<MetadataTable, "list" | "recordEntries" | "recordPageEnd" | "verifyRecords" | "onDamaged">;
+  readonly table: Pick<
+    MetadataTable,
+    "list" | "despiteBacklog" | "recordEntries" | "recordPageEnd" | "verifyRecords" | "onDamaged"
+  >;
   readonly recordChanges: number;
   readonly isComplete: boolean;
   newId(): string;
@@ -86,7 +89,10 @@ export class Records {
 
   /** Returns the first keys after `afterKey`, unverified. It is for collections that are too large for `list`. */
   keys({ prefix }: Collection<unknown>, limit: number, afterKey = ""): string[] {
-    const { files } = this.store.table.list(SYSTEM_BUCKET, { prefix, from: `${prefix}${afterKey}\0`, limit });
+    const { table } = this.store;
+    const { files } = table.despiteBacklog(() =>
+      table.list(SYSTEM_BUCKET, { prefix, from: `${prefix}${afterKey}\0`, limit }),
+    );
     return files.map(({ name }) => name.slice(prefix.length));
   }
 

@@ -56,18 +56,26 @@ const QUERIES = {
   backlogState,
 };
 
-/**
- * The queries that work while a backlog is half applied. Settings change only in its last transaction. A deleted blob
- * may be refused as soon as its ban has arrived, and a new id may well exceed those that are still hidden.
- */
+/** The queries that work while a backlog is half applied. None of them may be a generator. */
 const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
+  // Settings change only in the backlog's last transaction.
   "recordEntries",
+  "recordPageEnd",
   "verifyRecords",
   "eventSources",
   "eventRules",
   "queuesOf",
+  "bornMs",
+  "lastPurgeMs",
+  "erasureTask",
+  "hasErased",
+  // A blob may be refused as soon as its ban has arrived.
+  "hasDeletedBlobs",
   "isDeleted",
+  // No answer depends on these.
   "greatestId",
+  "leastUsedMs",
+  "mayFree",
 ]);
 
 function pick<Module, Name extends keyof Module>(module: Module, ...names: Name[]): Pick<Module, Name> {
@@ -109,9 +117,9 @@ function prepare(db: SqliteFile): void {
   db.exec(SCHEMA);
   trackPurgedEvents(db);
   if (format === 0) db.exec("PRAGMA user_version = 1");
+  buildMissingIndexes(db);
   if (backlog?.end) return; // its rows may belong to series that the vector lacks
   if (!backlog?.bookmark) clearStaged(db);
   db.exec("DELETE FROM series WHERE seen = 0");
   vectors.dropBareMarks(db);
-  buildMissingIndexes(db);
 }
