@@ -10,6 +10,7 @@ import { form, http, page, peer } from "./probe.ts";
 import { KEY_POLICY } from "./s3-probes.ts";
 
 const LARGE = `/files/${BUCKETS.large}/`;
+const CAPPED = { isCapped: true };
 const BLOB = "a standalone blob";
 const BLOB_HASH = `sha1:${hash("sha1", BLOB)}`;
 
@@ -33,14 +34,14 @@ const OBJECT_PROBES = [
     http(`GET /files/${bucket}/?versions&limit=1&prefix=${key}`, { captures: /"version_id":"(?<version>\w+)/ }),
     http(`GET /files/${bucket}/${key}?version_id={version}`),
     http(`POST /files/${bucket}/${key}?restore={version}`),
-    http(`GET /files/${bucket}/?as_of={recent}&limit=100`),
-    http(`GET /files/${bucket}/?as_of={recent}&changes`),
+    http(`GET /files/${bucket}/?as_of={recent}&limit=100`, CAPPED),
+    http(`GET /files/${bucket}/?as_of={recent}&changes`, CAPPED),
     http(`GET /files/${bucket}/?events`),
-    http(`GET /files/${bucket}/?events&cursor={recent}&limit=100`),
+    http(`GET /files/${bucket}/?events&cursor={recent}&limit=100`, CAPPED),
     http(`GET /files/${bucket}/?share=${key}`),
     page(`GET /files/${bucket}/?limit=2`),
     page(`GET /files/${bucket}/?deleted&limit=100`),
-    page(`GET /files/${bucket}/?as_of={recent}&prefix=${key.replace(/[^/]*$/, "")}`),
+    page(`GET /files/${bucket}/?as_of={recent}&prefix=${key.replace(/[^/]*$/, "")}`, CAPPED),
     page(`GET /files/${bucket}/?details=${key}`),
     page(`GET /files/${bucket}/?settings`),
   ]),
@@ -73,13 +74,16 @@ const BLOB_PROBES = [
   http("DELETE /cache/entry"),
 ];
 
-const PAGES = "/ /files/ /upload/ /join/ /config/ /log/ /login/ /logout/ /placement/ /keys/ /assets/style.css";
+const PAGES = "/files/ /upload/ /join/ /config/ /log/ /login/ /logout/ /placement/ /keys/ /assets/style.css";
 const REPORTS =
-  "/status/ /status/?notices /metrics /healthz /readyz /openapi.json /webhooks/ /policies/ /backup-state/";
+  "/status/ /healthz /readyz /openapi.json /webhooks/ /policies/ /backup-state/";
 
 const OPERATOR_PROBES = [
   ...PAGES.split(" ").map((path) => page(`GET ${path}`)),
   ...REPORTS.split(" ").map((path) => http(`GET ${path}`)),
+  page("GET /", CAPPED),
+  http("GET /status/?notices", CAPPED),
+  http("GET /metrics", CAPPED),
   form("POST /login/", { ...ROOT }),
   form("POST /logout/", {}),
   http("POST /policies/", { body: { name: "viewing", policy: KEY_POLICY } }),

@@ -11,6 +11,8 @@ import { http, type Probe } from "./probe.ts";
 import { S3_PROBES } from "./s3-probes.ts";
 import type { AgedServer } from "./server.ts";
 
+export const PROBES = [...S3_PROBES, ...HTTP_PROBES];
+
 const SETTINGS = { CASK_MEMORY: "1GiB", CASK_ENCRYPTION_KEYS: Buffer.alloc(32, "aged store").toString("base64") };
 
 /** A server is idle if it reads fewer pages than this within QUIET_MS. */
@@ -50,11 +52,11 @@ export class Measurement {
   }
 
   /** Sends each request to all servers in turn, because even CPU time varies with the load of the machine. */
-  static async runRequests(measurements: readonly Measurement[], roundCount: number): Promise<void> {
+  static async runRequests(measurements: readonly Measurement[], roundCount: number, probes = PROBES): Promise<void> {
     const recent = new Date().toISOString();
     for (let round = 0; round < roundCount; round++) {
       for (const { values } of measurements) Object.assign(values, { recent, round: String(round) });
-      for (const [index, probe] of [...S3_PROBES, ...HTTP_PROBES].entries()) {
+      for (const [index, probe] of probes.entries()) {
         const name = `${probe.api} ${probe.line} (probe ${index})`;
         for (const measurement of measurements) await measurement.request(name, probe);
       }

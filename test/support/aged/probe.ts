@@ -7,6 +7,8 @@ import type { Call } from "./server.ts";
 export interface Probe extends Call {
   /** Its named groups capture values from the response. */
   readonly captures?: RegExp;
+  /** It searches or samples up to a limit, so its cost grows until a store has some ten thousand rows of a kind. */
+  readonly isCapped?: boolean;
 }
 
 type Details = Omit<Probe, "api" | "line">;
