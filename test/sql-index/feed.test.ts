@@ -8,6 +8,19 @@ const feedOf = (isReady = true) =>
     rows: async (id) => (IDS.includes(id) ? [[id]] : []),
   });
 
+test("goes on after a part in which its source has only skipped rows", () => {
+  const feed = new Feed({
+    isReady: () => true,
+    list: (after, _limit, last) => IDS.filter((id) => id > after && id <= last),
+    reach: (after) => (after === "" ? "5" : undefined),
+    rows: async () => [],
+  });
+  const skipped = { after: "", last: "5", ids: [] };
+  expect(feed.nextPart(0, 9)).toEqual(skipped);
+  feed.compared(skipped, []);
+  expect(feed.nextPart(0, 9)).toEqual({ after: "5", last: "z", ids: IDS });
+});
+
 test("compares all ids in parts when its source is ready, and again after a day", () => {
   expect(feedOf(false).nextPart(0, 2)).toBeNull();
   expect(feedOf(false).isComparing).toBe(false);

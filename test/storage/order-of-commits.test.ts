@@ -199,7 +199,11 @@ describe("a disk", () => {
       .mockResolvedValue(
         stub<Segments>({ set, find, ...steps.slow({ read: EIO, isInPlace: EIO, restoreHeaders: null, close: null }) }),
       );
-    return { steps, index: set.index, backend: await DiskBackend.open(stub({ segmentBlobMaxBytes })) };
+    return {
+      steps,
+      index: set.index,
+      backend: await DiskBackend.open(stub({ clock: { nowMs: () => 0 }, segmentBlobMaxBytes })),
+    };
   }
 
   test.each([

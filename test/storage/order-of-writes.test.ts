@@ -317,7 +317,13 @@ describe("compaction", () => {
       [1, 2, 9].map((segment) => each({ kind: "deletion", key: KEY, target: { segment } }));
     const segments = { set, ...steps.slow({ readRecords, move, deleteAgain: null, drop: null }) };
     const compaction = new Compaction(
-      stub({ segments, volume: async () => null, mutex: new KeyedMutex(), rate: steps.slow({ take: null }) }),
+      stub({
+        segments,
+        clock: { nowMs: () => 0 },
+        volume: async () => null,
+        mutex: new KeyedMutex(),
+        rate: steps.slow({ take: null }),
+      }),
     );
     return { steps, set, step: () => steps.of(() => compaction.step(signal)) };
   }

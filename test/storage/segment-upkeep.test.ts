@@ -276,8 +276,8 @@ test.each([
   for (let i = 0; i < count; i++) set.stored(keyOfBytes(Buffer.of(i)), { ...PLACE, sizeBytes: bytes - 48 });
   const take = jest.fn();
   const segments = { set, ...new Steps().slow({ readRecords: null, move: true, deleteAgain: null }) };
-  await new Compaction(stub({ segments, volume: async () => null, mutex: new KeyedMutex(), rate: { take } })).step(
-    new AbortController().signal,
-  );
+  await new Compaction(
+    stub({ segments, clock: { nowMs: () => 0 }, volume: async () => null, mutex: new KeyedMutex(), rate: { take } }),
+  ).step(new AbortController().signal);
   expect(take.mock.calls.map(([taken]) => taken / bytes)).toEqual(groups);
 });

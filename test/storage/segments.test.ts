@@ -1,6 +1,8 @@
+import { Pacer } from "../../src/core/async/steps.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { Stat } from "../../src/storage/backend.ts";
 import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
+import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
 import { RECORD_HEADER_BYTES, SEGMENT_HEADER_BYTES } from "../../src/storage/segments/record-format.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
@@ -30,6 +32,31 @@ async function remove(backend: DiskBackend, bytes: Buffer): Promise<void> {
 }
 
 const compact = (backend: DiskBackend) => backend.compact(new AbortController().signal);
+
+test("a search of the index pauses even if it finds nothing", async () => {
+  const index = new BlobIndex();
+  for (let i = 0; i < 5_000; i++) index.noteFile(keyOfBytes(Buffer.from(String(i))));
+  let nowMs = 0;
+  const pacer = new Pacer({ nowMs: () => (nowMs += 10) }, AbortSignal.abort(new Error("cancelled")));
+  await expect(index.keysWhere(() => false, pacer).next()).rejects.toThrow("cancelled");
+});
+
+test("compaction moves the first records of a large segment before it reads the last ones", async () => {
+  const disk = new SimDisk();
+  const backend = await open(disk, { maxSegmentBytes: 2 ** 22, segmentBlobMaxBytes: 2 ** 16 });
+  const blobs = Array.from({ length: 75 }, (_, i) => bytesOf(60_000, i + 1));
+  const kept = blobs.filter((_, i) => i % 5 === 0);
+  for (const blob of blobs) await storeBlob(backend, blob);
+  for (const blob of blobs) if (!kept.includes(blob)) await remove(backend, blob);
+  const calls: string[] = [];
+  disk.beforeCall = ({ name, path, bytes = 0 }) => {
+    if (name === "read" && path === FIRST) calls.push(bytes > 2 ** 16 ? "scan" : "move");
+    return undefined;
+  };
+  expect(await compact(backend)).toEqual({ segment: 1, corrupt: [] });
+  expect(calls.slice(0, calls.lastIndexOf("scan"))).toContain("move");
+  expect(await listKeys(await killed(disk))).toEqual(kept.map(keyOfBytes).sort());
+});
 
 describe("replicas in segments are found again", () => {
   const blobs = Array.from({ length: 60 }, (_, i) => bytesOf(200 + 37 * i, i + 1));

@@ -1,6 +1,11 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { Clock } from "./clock.ts";
-import { beginSlice } from "./slice.ts";
+
+/** A request takes about ten turns of the event loop, and may wait for a step in each. */
+const STEP_MS = 3;
+
+/** Only every fourth item reads the clock, so each step handles at least three. */
+const ITEMS_PER_READING = 4;
 
 /** A step also ends after so many items, so that it is bounded whatever the clock says. */
 export const STEP_ITEMS_MAX = 1_000;
@@ -20,20 +25,22 @@ export class Pacer {
   itemCount = 0;
   private readonly clock: Pick<Clock, "nowMs">;
   private readonly signal: AbortSignal | undefined;
-  private isSliceOver: () => boolean;
+  private stepEndMs: number;
   private countAtPause = 0;
   private isStepOver = false;
 
   constructor(clock: Pick<Clock, "nowMs">, signal?: AbortSignal) {
     this.clock = clock;
     this.signal = signal;
-    this.isSliceOver = beginSlice(clock);
+    this.stepEndMs = clock.nowMs() + STEP_MS;
   }
 
   /** Call it before each item. Once it has returned true, it does so until the next `pause`. */
   readonly mustPause = (): boolean => {
     this.itemCount++;
-    this.isStepOver ||= this.itemCount - this.countAtPause > STEP_ITEMS_MAX || this.isSliceOver();
+    const stepCount = this.itemCount - this.countAtPause;
+    const readsClock = stepCount % ITEMS_PER_READING === 0;
+    this.isStepOver ||= stepCount > STEP_ITEMS_MAX || (readsClock && this.clock.nowMs() >= this.stepEndMs);
     return this.isStepOver;
   };
 
@@ -41,7 +48,7 @@ export class Pacer {
   async pause(): Promise<void> {
     await turn();
     this.signal?.throwIfAborted();
-    this.isSliceOver = beginSlice(this.clock);
+    this.stepEndMs = this.clock.nowMs() + STEP_MS;
     this.countAtPause = this.itemCount;
     this.isStepOver = false;
   }

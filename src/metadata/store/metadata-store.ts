@@ -2,7 +2,6 @@ import { rename } from "node:fs/promises";
 import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { patient } from "../../core/async/patient-clock.ts";
-import { beginSlice } from "../../core/async/slice.ts";
 import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -155,11 +154,6 @@ export class MetadataStore {
   /** A number that changes with every write. It is undefined while a write is running. */
   get revision(): number | undefined {
     return this.recent.revision;
-  }
-
-  /** Starts a time slice for a long read. The result says when to yield to other requests. */
-  beginSlice(): () => boolean {
-    return beginSlice(this.options.clock);
   }
 
   /** Paces one long read, which `signal` cancels. */

@@ -122,24 +122,26 @@ export class Compaction {
     const corrupt = new Set<Key>();
     const collect = (record: ScannedRecord) => {
       if (record.kind === "deletion") {
-        if (this.isNeeded(record, segment, 0)) deletions.push(record);
+        if (this.isNeeded(record, segment, 0)) deletions.push({ key: record.key, target: record.target });
         return;
       }
       const place = { segment: segment.id, offset: record.offset, sizeBytes: record.sizeBytes };
       if (segments.set.index.isAt(record.key, place)) blobs.push([record.key, place]);
     };
-    const moveCollected = async () => {
-      for (const key of await this.move(blobs.splice(0), signal)) corrupt.add(key);
+    const moveBlobs = async (some: readonly Moved[]) => {
+      for (const key of await this.move(some, signal)) corrupt.add(key);
+    };
+    const moveDeletions = async () => {
       while (deletions.length > 0) await segments.deleteAgain(deletions.splice(0, STEP_ITEMS_MAX));
     };
-    await segments.readRecords(segment, collect, moveCollected);
-    await moveCollected();
+    await segments.readRecords(segment, collect, () => moveBlobs(blobs.splice(0)).then(moveDeletions));
+    await moveBlobs(blobs);
 
     if (segment.liveBytes > 0) {
       const rest = await this.restOf(segment, new Pacer(clock, signal));
-      for (const [key, place] of rest) if (!corrupt.has(key)) blobs.push([key, place]);
-      await moveCollected();
+      await moveBlobs(rest.filter(([key]) => !corrupt.has(key)));
     }
+    await moveDeletions();
     if (segment.liveBytes === 0) await segments.drop(segment);
     return [...corrupt];
   }

@@ -165,11 +165,12 @@ test("continues 50 ms later after the last key of an answer that may lack the re
 
 test("on a slow disk, it pauses within a page, and still finds only real differences", async () => {
   const { own, other, comparison, damage, asked } = await setUp([..."abcdefg"]);
-  const pauses = jest.spyOn(own, "beginSlice").mockReturnValue(() => true);
+  const pacer = { mustPause: () => true, pause: jest.fn() };
+  jest.spyOn(own, "pacer").mockReturnValue(stub(pacer));
   expect(await comparison.step()).toBe("idle");
   expect(asked).toEqual([0]);
-  expect(pauses.mock.calls.length).toBe(7);
-  jest.spyOn(other, "beginSlice").mockReturnValue(() => true);
+  expect(pacer.pause).toHaveBeenCalledTimes(6);
+  jest.spyOn(other, "pacer").mockReturnValue(stub(pacer));
   damage("size = 4", "f");
   expect([await comparison.step(), asked, own.table.find("docs", "f")?.sizeBytes]).toEqual(["idle", [0, 7], 0]);
 });

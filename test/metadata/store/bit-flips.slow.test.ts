@@ -45,6 +45,7 @@ async function violationsAfterFlip(bit: number): Promise<string[]> {
   node.table.onDamaged = () => {
     isReplaced = true;
   };
+  await node.metastore.records.verifyAtStart(node.table.checkRecords(), node.metastore.pacer());
   const widened = async (at: RecordNode) => (await allowedRequests(at)).filter((each) => !allowed.includes(each));
   const violations = await widened(node);
   if (!isHarmless && !isReplaced && !node.errors.join().includes("damaged")) violations.push("not logged");

@@ -75,8 +75,7 @@ const BLOB_PROBES = [
 ];
 
 const PAGES = "/files/ /upload/ /join/ /config/ /log/ /login/ /logout/ /placement/ /keys/ /assets/style.css";
-const REPORTS =
-  "/status/ /healthz /readyz /openapi.json /webhooks/ /policies/ /backup-state/";
+const REPORTS = "/status/ /healthz /readyz /openapi.json /webhooks/ /policies/ /backup-state/";
 
 const OPERATOR_PROBES = [
   ...PAGES.split(" ").map((path) => page(`GET ${path}`)),
