@@ -22,7 +22,7 @@ const STUCK_AFTER_MS = 30_000;
 /** Uploads wait for the transaction of one batch. */
 const BATCH_COUNT = 200;
 
-/** The hashes of deleted blobs that one step forgets. With a step each minute, that is 29 million a day. */
+/** The hashes of deleted blobs that an idle step forgets. With one each minute, that is 29 million a day. */
 const FORGOTTEN_MAX_COUNT = 20_000;
 
 export interface GarbageCollectorOptions
@@ -79,8 +79,9 @@ export class GarbageCollector {
       this.onCollected();
     }
     const purged = await metastore.write("purge", nowMs - keepMs - purgeAfterMs, replicator.stable(), BATCH_COUNT);
-    await this.forgetOldDeletions(nowMs, signal);
-    return Math.max(ended, removed, purged) >= BATCH_COUNT ? "busy" : "idle";
+    const isBusy = Math.max(ended, removed, purged) >= BATCH_COUNT;
+    await this.forgetOldDeletions(nowMs, isBusy ? BATCH_COUNT : FORGOTTEN_MAX_COUNT, signal);
+    return isBusy ? "busy" : "idle";
   }
 
   /** Collects the versions that ended by a time, except in buckets with their own keep period. Returns how many. */
@@ -228,9 +229,9 @@ export class GarbageCollector {
     }
   }
 
-  private async forgetOldDeletions(nowMs: number, signal: AbortSignal): Promise<void> {
+  private async forgetOldDeletions(nowMs: number, maxCount: number, signal: AbortSignal): Promise<void> {
     const { metastore } = this.options;
-    for (let count = 0; count < FORGOTTEN_MAX_COUNT; count += BATCH_COUNT) {
+    for (let count = 0; count < maxCount; count += BATCH_COUNT) {
       if (signal.aborted || !metastore.table.hasOldDeletions(nowMs)) return;
       await metastore.write("forgetOldDeletions", nowMs, BATCH_COUNT);
     }

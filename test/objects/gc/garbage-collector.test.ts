@@ -316,7 +316,7 @@ describe("a step of the removal", () => {
       deletedByKey: () => ["recent"],
       bansSince: () => [],
       nextDeletedBlob: (from: string) => (from <= EARLIER ? EARLIER : undefined),
-      hasOldDeletions: () => false,
+      hasOldDeletions: jest.fn(() => false),
       recall: () => undefined,
       erasureTask: () => null,
       totalsOf: () => ({ bytes: 10 }),
@@ -418,6 +418,21 @@ describe("a step of the removal", () => {
     steps.answer(name, count);
     expect(await step()).toBe(result);
   });
+
+  it.each([
+    { purgedCount: 0, batchCount: 100 },
+    { purgedCount: 200, batchCount: 1 },
+  ])(
+    "forgets $batchCount batches of old deletions after purging $purgedCount rows",
+    async ({ purgedCount, batchCount }) => {
+      const { steps, table, step } = setUp();
+      steps.answer("purge", purgedCount);
+      table.hasOldDeletions.mockReturnValue(true);
+      await step();
+      expect(steps.args["forgetOldDeletions"]).toEqual([NOW_MS, 200]);
+      expect(table.hasOldDeletions).toHaveBeenCalledTimes(batchCount);
+    },
+  );
 
   it("notes only the versions whose replicas are gone", async () => {
     const { steps, log, step } = setUp();
