@@ -38,7 +38,9 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
   {
     why: "They stop after the first rows.",
     places: {
-      "apply-answer.ts apply": 1,
+      "application.ts endBacklog": 1,
+      "application.ts firstProgress": 1,
+      "application.ts listSeenRows": 1,
       "changes.ts shrink": 1,
       "gc.ts endDeleteMarkers": 1,
       "horizons.ts bornMs": 1,
@@ -139,8 +141,7 @@ function runReplication(): void {
   for (const version of table.page(first, 99).versions) table.isDamaged(version);
   const peer = new WrittenTable().table;
   for (const { versions, end } of table.answer({}, 0)) {
-    // The second time, the peer looks for rows that were purged.
-    if (end) for (const answer of [1, 2]) peer.apply(answer, versions, { ...end, isComplete: true });
+    if (end) peer.apply(versions, end);
   }
 }
 
