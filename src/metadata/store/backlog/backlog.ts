@@ -7,8 +7,9 @@ import {
   type ChangesPart,
   type VersionRecord,
 } from "../../../peer/replication-protocol.ts";
-import type { MetadataStore } from "../metadata-store.ts";
 import { catchingUp } from "../sqlite-file.ts";
+import type { MetadataTable } from "../table.ts";
+import type { WriteName } from "../writes.ts";
 import type { BacklogState } from "./staged.ts";
 
 /** An answer with this many parts is *long*: its receiver was away, or has lost its metadata. */
@@ -34,7 +35,12 @@ export function beginsBacklog({ isResumed, end }: ChangesPart, partNumber: numbe
   return partNumber === LONG_ANSWER_PARTS_COUNT || isResumed === true || end?.isComplete === true;
 }
 
-type Store = Pick<MetadataStore, "table" | "write" | "isComplete">;
+/** What a backlog needs of `MetadataStore`. */
+interface Store {
+  readonly table: Pick<MetadataTable, "backlogState" | "hidesRows">;
+  readonly isComplete: boolean;
+  write<K extends WriteName>(name: K, ...args: Parameters<MetadataTable[K]>): Promise<unknown>;
+}
 
 /**
  * A *backlog* is a long answer or a full copy. It is first staged, which changes no row, and then applied in steps, which
