@@ -3,6 +3,7 @@ import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
+import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
@@ -53,7 +54,7 @@ export function backupRoutes(context: OperatorContext): Router {
 
 /** `GET /backup/`: lists the metadata, or with `?blobs` the blob hashes. */
 export async function sendListing(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const signal = closeSignal(res);
+  const signal = listingSignal(res, context.clock);
   const lines = req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
   await sendLines(res, withFinalLine(context, lines, signal), WRITE_MIN_CHARS);
 }
