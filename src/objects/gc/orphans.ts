@@ -1,5 +1,6 @@
 import type { Buckets } from "../../buckets/buckets.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -148,7 +149,9 @@ export class Orphans {
   private async unknown(read: readonly FoundVersion[], signal: AbortSignal): Promise<FoundVersion[]> {
     const { metastore } = this.options;
     const isUnknown = ({ id, key }: FoundVersion) => metastore.table.version(id) === null && !metastore.isDeleted(key);
-    const unknown = read.filter(isUnknown);
+    const unknown: FoundVersion[] = [];
+    for await (const found of new Pacer(this.options.clock, signal).each(read))
+      if (isUnknown(found)) unknown.push(found);
     if (unknown.length === 0) return [];
     await this.askAll(signal);
     return unknown.filter(isUnknown);

@@ -87,7 +87,7 @@ describe("the footers of replicas", () => {
     const found = new Orphans(
       stub({
         log,
-        clock: { sleep },
+        clock: { sleep, nowMs: () => 0 },
         rate: { take: waits.rate },
         foreground: { yieldTo: waits.clients },
         metastore: {
