@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { checkBucket } from "../core/bucket-name.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, NotYetError } from "../core/errors.ts";
 import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";
 import { corruptRecord, isCorrupt, type Reading } from "../metadata/collection.ts";
@@ -134,6 +134,16 @@ export class Buckets {
     const { table } = this.metastore;
     if (this.has(COMMON, bucket) || table.list(bucket, { limit: 1 }).files.length > 0) return true;
     return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
+  }
+
+  /** Like `exists`, but false while this node can't tell. It is for paths that are either a bucket or an endpoint. */
+  isKnown(bucket: string): boolean {
+    try {
+      return this.exists(bucket);
+    } catch (error) {
+      if (error instanceof NotYetError) return false;
+      throw error;
+    }
   }
 
   /** Makes the bucket of a version last until it is deleted, even if nobody has created it. */

@@ -16,7 +16,11 @@ export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
 export async function buildReplicas(
   { config, machine, clock, random, log }: Required<NodeDependencies>,
   { backend: inner, segments }: OpenedBackend,
-  { isAlone, metrics, metastore }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted"> },
+  {
+    isAlone,
+    metrics,
+    metastore,
+  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted" | "backlog"> },
 ) {
   const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -40,7 +44,8 @@ export async function buildReplicas(
   }
   const { CASK_KEEP_FREE: keepFreeBytes, CASK_WRITEABLE: writeable } = config;
   const isDraining = () => identity.drainingSinceMs !== null;
-  const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, clock, log });
+  const reservedBytes = () => metastore.backlog.reservedBytes;
+  const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, reservedBytes, clock, log });
   await writes.look(); // the first announcement needs the free space
   const queue = new RepairQueue();
   const localPeer = new LocalPeer({

@@ -43,6 +43,8 @@ export interface WriteStateOptions extends Services {
   readonly keepFreeBytes: number;
   readonly writeable: boolean;
   readonly isDraining?: () => boolean;
+  /** Free space that the metadata is about to take. */
+  readonly reservedBytes?: () => number;
 }
 
 /** Only a small write (`probe`) proves that writes fail: uploads may wait or hit a bad sector. */
@@ -222,7 +224,7 @@ export class WriteState {
   }
 
   private get unchargedBytes(): number {
-    return this.freeOrStagedBytes - (this.chargedBytes - this.seenBytes);
+    return this.freeOrStagedBytes - (this.chargedBytes - this.seenBytes) - (this.options.reservedBytes?.() ?? 0);
   }
 
   /** Must be called when a blob is about to be written. */

@@ -23,7 +23,7 @@ export function redirectToConsole(context: S3Context, request: S3Request, respon
 /** Whether the path is a start page of MinIO's browser. A bucket named `minio` takes precedence. */
 function isStartPage({ objects }: S3Context, { bucket, key, isInHost }: S3Request): boolean {
   if (bucket !== "minio") return bucket === "";
-  return !isInHost && MINIO_PAGES.includes(key) && !objects.buckets.exists(bucket);
+  return !isInHost && MINIO_PAGES.includes(key) && !objects.buckets.isKnown(bucket);
 }
 
 /** Health checks written for MinIO pose as a browser by their user agent alone. Scripts in a page send `Origin`. */

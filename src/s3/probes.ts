@@ -45,7 +45,7 @@ export function answerProbe(context: S3Context, req: IncomingMessage, res: Serve
 
 /** Whether the request is for one of MinIO's Prometheus paths. A bucket named `minio` takes precedence. */
 export function asksForMetrics({ objects }: S3Context, { method, bucket, key, isInHost }: S3Request): boolean {
-  return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !objects.buckets.exists(bucket);
+  return bucket === "minio" && method === "GET" && !isInHost && METRICS.test(key) && !objects.buckets.isKnown(bucket);
 }
 
 /** Whether a request with a probe's path is meant for a bucket or an object of that name. */

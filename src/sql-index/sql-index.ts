@@ -111,8 +111,7 @@ export class SqlIndex {
       node: { ...this.options.self(), updated: isoTime(wallMs) },
       silentSince: isoTime(wallMs - SILENT_MS),
       states: newStates === this.writtenStates ? undefined : states,
-      replicas: await this.replicas.take(BATCH_COUNT),
-      files: await this.files.take(BATCH_COUNT),
+      ...(await this.takeChanges()),
     };
     try {
       const written = await this.thread.call(signal, "write", batch);
@@ -125,6 +124,17 @@ export class SqlIndex {
       throw error;
     }
     if (isDue && this.writesFiles) await this.removeNodes(signal);
+  }
+
+  private async takeChanges() {
+    try {
+      return { replicas: await this.replicas.take(BATCH_COUNT), files: await this.files.take(BATCH_COUNT) };
+    } catch (error) {
+      // The ids that were taken are in no batch, so only a comparison finds them again.
+      this.replicas.compareAll();
+      this.files.compareAll();
+      throw error;
+    }
   }
 
   private noteWritten({ batch, writesFiles }: Written): void {

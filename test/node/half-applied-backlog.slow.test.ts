@@ -71,6 +71,7 @@ test.each(["returning", "new"])(
     for (let i = 0; i < OBJECT_COUNT; i++) expect((await send(2, `/files/docs/${i}`)).body).toBe("new");
     expect(await (await fetch(`${nodes.s3Url(2)}/docs/0`)).text()).toBe("new");
     expect((await fetch(`${nodes.s3Url(2)}/docs?versions`)).status).toBe(503);
+    expect((await fetch(`${nodes.s3Url(2)}/minio/v2/metrics/cluster`)).status).toBe(200);
     const failing = (await nodes.status(2)).workers.filter(({ state }) => state === "failing");
     expect(failing.filter((worker) => !JSON.stringify(worker).includes("EIO"))).toEqual([]);
 

@@ -70,6 +70,17 @@ describe("free space", () => {
     await expect(upload()).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
+  test("replicas leave the space free that a backlog of metadata is about to take", async () => {
+    const backend = { space: async () => ({ freeBytes: KEEP + 1_000, totalBytes: null }) };
+    let reserved = 2_000;
+    const options = { backend, keepFreeBytes: KEEP, writeable: true, clock: new ManualClock(), log: silentLogger() };
+    const watch = new WriteState({ ...options, reservedBytes: () => reserved });
+    await watch.look(0);
+    await expect(watch.charge(100)).rejects.toMatchObject({ code: "NO_SPACE" });
+    reserved = 0;
+    expect(watch.charge(100)).toBeUndefined();
+  });
+
   test("concurrent checks don't forget an upload that began after them", async () => {
     const { watch, look, disk } = setUp();
     await look(KEEP + 1_000);

@@ -2,7 +2,7 @@ import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { resumeAfter } from "../../metadata/object-key.ts";
+import { keyAfter } from "../../metadata/object-key.ts";
 import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
@@ -55,9 +55,10 @@ export async function listHistory(
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
   const times = { now: isoOf(context.objects.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
-  const from = below ? after : resumeAfter(after, prefix, delimiter);
+  const from = below ? after : keyAfter(after, prefix, delimiter);
   const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
-  const budget = query.has("versions") ? undefined : new ScanBudget(context.clock);
+  // A short page could end at a key inside a common prefix, and a policy may allow only listings that hide such keys.
+  const budget = query.has("versions") || delimiter !== "" ? undefined : new ScanBudget(context.clock);
   const asked = { prefix, delimiter, from, limit, budget, signal: listingSignal(res, context.clock) };
   const { files, folders, next, last } = await visible.list(all, asked);
   const lastVersion = next !== null && query.has("versions") ? files.at(-1) : undefined;

@@ -226,8 +226,9 @@ export function deletedVersion(db: SqliteFile, bucket: string, name: string): Ob
 
 /** Returns the version of a bucket that was deleted or overwritten last, unless it is garbage-collected. */
 export function lastEnded(db: SqliteFile, bucket: string): ObjectVersion | null {
-  const sql = `SELECT * FROM versions INDEXED BY unremoved
-    WHERE state = ${GONE} AND removed = 0 AND ${IS_OBJECT} AND bucket = ? ORDER BY changed_ms DESC LIMIT 1`;
+  const sql = `SELECT * FROM versions INDEXED BY ${indexOr(db, "ended_data", "unremoved")}
+    WHERE state = ${GONE} AND removed = 0 AND ${IS_NOT_MARKER} AND ${IS_OBJECT} AND bucket = ?
+    ORDER BY changed_ms DESC LIMIT 1`;
   const row = db.get<VersionRow>(sql, bucket);
   return row ? db.checked(() => decodeObject(row)) : null;
 }

@@ -25,7 +25,7 @@ const MISSING = { XMinioAdminNoSuchUser: noSuchAccessKey, XMinioAdminNoSuchPolic
 /** Admin paths take precedence over a bucket named `minio`, or `mc admin user disable` would store an object. */
 export function asksForAdmin({ objects }: S3Context, request: S3Request): boolean {
   if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
-  return nameOf(request) in COMMANDS || !objects.buckets.exists(request.bucket);
+  return nameOf(request) in COMMANDS || !objects.buckets.isKnown(request.bucket);
 }
 
 function nameOf({ method, key }: S3Request): string {

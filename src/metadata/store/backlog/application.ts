@@ -7,6 +7,7 @@
  * 4. Choose the current version of each changed object.
  * 5. In one transaction, do the same for the settings, and adopt the version vectors.
  */
+
 import { CaskError } from "../../../core/errors.ts";
 import type { ObjectLocation } from "../../../peer/metadata-protocol.ts";
 import type { ChangesEnd, Vector, VersionRecord } from "../../../peer/replication-protocol.ts";
@@ -16,6 +17,7 @@ import { adoptVectors, mergeAll } from "../apply-answer.ts";
 import { keepLatest } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
 import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
+import { countObjects } from "../lists.ts";
 import { rowOf } from "../rows.ts";
 import { HALF_APPLIED_FORMAT } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -32,6 +34,8 @@ import {
   takeBatch,
   takePostponed,
 } from "./staged.ts";
+
+const LISTED_ID_BYTES = 50;
 
 /** The scratch sets of a group of rows. */
 interface Group {
@@ -57,12 +61,13 @@ function groupOf({ bucket, name }: ObjectLocation): Group {
  */
 export function endBacklog(db: SqliteFile, end: ChangesEnd, atOnceCount: number): void {
   const download = downloadOf(db);
-  saveState(db, { ...download, end });
+  const neededBytes = download.neededBytes + (end.isComplete ? LISTED_ID_BYTES * countObjects(db) : 0);
+  saveState(db, { ...download, neededBytes, end });
   const countRows = "SELECT count(*) FROM (SELECT 1 FROM versions LIMIT ?)";
   const [comparedCount] = end.isComplete ? (db.getColumns(countRows, atOnceCount + 1) as [number]) : [0];
   if (download.rowCount + comparedCount <= atOnceCount) {
     while (!stepBacklog(db, atOnceCount));
-  } else if (db.freeBytes() < download.neededBytes) {
+  } else if (db.freeBytes() < neededBytes) {
     // A node that got stuck halfway could not even collect its garbage.
     throw new CaskError("NO_SPACE", `the disk lacks room for a backlog of ${download.rowCount} rows`);
   }

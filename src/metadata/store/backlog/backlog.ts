@@ -80,6 +80,12 @@ export class Backlog {
     return isHeldUp ? { rowCount, appliedShare: null } : null;
   }
 
+  /** The space that the rest of a half-applied backlog needs. Replicas must leave it free. */
+  get reservedBytes(): number {
+    const appliedShare = this.progress()?.appliedShare ?? 1;
+    return Math.ceil((1 - appliedShare) * (this.state?.neededBytes ?? 0));
+  }
+
   /** Only the sender can resume its answer, because other nodes may have the same rows under other numbers. */
   bookmarkFor(sender: string): Bookmark | undefined {
     return this.state?.sender === sender ? this.state.bookmark : undefined;

@@ -13,9 +13,6 @@ const STATE = 0;
 const BATCHES = -1;
 const POSTPONED = -2;
 
-/** A row and its index entries take about twice its text, and this much more. */
-const ROW_OVERHEAD_BYTES = 300;
-
 export interface Download {
   /** The UUID of the peer. */
   readonly sender: string;
@@ -71,9 +68,10 @@ export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[])
   const seen = expanded(db, versionVector(db));
   const reached = { ...bookmark?.reached };
   let newBytes = 0;
-  for (const { series, number, name, details } of versions) {
+  for (const version of versions) {
+    const { series, number } = version;
     reached[series] = number;
-    if (number > (seen[series] ?? 0)) newBytes += 2 * (name.length + details.length) + ROW_OVERHEAD_BYTES;
+    if (number > (seen[series] ?? 0)) newBytes += storedBytesOf(version);
   }
   save(db, BATCHES, batchCount, versions);
   saveState(db, {
@@ -83,6 +81,14 @@ export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[])
     rowCount: rowCount + versions.length,
     neededBytes: neededBytes + newBytes,
   });
+}
+
+/** Estimates the space of a row with its index entries. The factors are measured. */
+function storedBytesOf({ bucket, name, details }: VersionRecord): number {
+  const keyBytes = bucket.length + Buffer.byteLength(name);
+  const textBytes = keyBytes + Buffer.byteLength(details);
+  const overflowPageBytes = textBytes > 950 ? 4_096 : 0;
+  return Math.ceil(1.15 * textBytes) + 4 * keyBytes + overflowPageBytes + 320;
 }
 
 /** Returns false if it is too late for that. */
