@@ -25,6 +25,7 @@ import {
   HAS_ENDED,
   IS_CLAIM,
   IS_MARKER,
+  IS_NOT_MARKER,
   IS_OBJECT,
   IS_PENDING,
   LAST_USE,

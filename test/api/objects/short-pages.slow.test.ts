@@ -54,12 +54,13 @@ test("the CLI reports the progress of a search every two seconds", () => {
   expect(note.mock.calls).toEqual([["looking for changes: checked up to b"]]);
 });
 
-test("a point-in-time listing continues after an empty page, also within a common prefix", async () => {
+test("a point-in-time listing continues after an empty page", async () => {
+  expect(await page(`as_of=${at.toISOString()}`)).toMatchObject({ files: [], next: "a/0 added" });
   expect(await listOf(docs.list({ at }))).toHaveLength(SKIP_COUNT + 2);
-  const query = `as_of=${at.toISOString()}&delimiter=/`;
-  const first = await page(query);
-  expect(first).toMatchObject({ files: [], folders: [] });
-  expect(await page(query, first.next)).toMatchObject({ folders: ["a/"], next: null });
+});
+
+test("a listing with a delimiter reveals no key inside a common prefix", async () => {
+  expect(await page(`as_of=${at.toISOString()}&delimiter=/`)).toMatchObject({ folders: ["a/"], next: null });
 });
 
 test("deleted and replaced objects share the end of a short page", async () => {
