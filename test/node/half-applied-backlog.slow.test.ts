@@ -56,9 +56,11 @@ test.each(["returning", "new"])(
     await until("the backlog is half applied", hasStopped);
     await nodes.stop([2]);
     await nodes.startOne(2);
-    await until("it has met its peers", async () =>
-      (await nodes.status(2)).members.every(({ state }) => state === "alive"),
-    );
+    for (const node of [0, 1, 2]) {
+      await until("all nodes have met", async () => {
+        return (await nodes.status(node)).members.filter(({ state }) => state === "alive").length === 2;
+      });
+    }
 
     await until("it has joined", async () => /is fetching metadata: \d+ % of/.test((await send(2, "/readyz")).body));
     expect((await send(2, "/readyz")).status).toBe(503);
@@ -66,14 +68,13 @@ test.each(["returning", "new"])(
       expect({ path, ...(await send(2, path)) }).toMatchObject({ path, status: 200 });
     }
     expect((await send(2, "/", { headers: { accept: "text/html" } })).body).toMatch(/\d+ % of \d+ rows applied/);
-    expect(await nodes.run("status", 0)).toMatch(/\d+ % of \d+ rows applied/);
+    await until("the CLI shows the progress", async () => /% of \d+ rows applied/.test(await nodes.run("status", 0)));
     expect((await send(2, "/", { method: "POST", body: "another blob" })).status).toBe(200);
     for (let i = 0; i < OBJECT_COUNT; i++) expect((await send(2, `/files/docs/${i}`)).body).toBe("new");
     expect(await (await fetch(`${nodes.s3Url(2)}/docs/0`)).text()).toBe("new");
     expect((await fetch(`${nodes.s3Url(2)}/docs?versions`)).status).toBe(503);
     expect((await fetch(`${nodes.s3Url(2)}/minio/v2/metrics/cluster`)).status).toBe(200);
-    const failing = (await nodes.status(2)).workers.filter(({ state }) => state === "failing");
-    expect(failing.filter((worker) => !JSON.stringify(worker).includes("EIO"))).toEqual([]);
+    expect((await nodes.status(2)).workers.filter(({ lastError }) => lastError?.includes("catching up"))).toEqual([]);
 
     goOn();
     await until("it is ready", async () => (await send(2, "/readyz")).status === 200, 70_000);

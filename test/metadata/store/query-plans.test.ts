@@ -103,6 +103,7 @@ function runListings(bucket: string): void {
   table.listAt(bucket, { ...page, atMs: 0 });
   for (const ttlSeconds of [null, 1]) table.listChanges(bucket, { ...page, atMs: 0, ttlSeconds });
   table.deletedVersion(bucket, "a");
+  table.lastEnded(bucket);
   table.hasDeleteMarker(bucket, "a");
   table.hasNullVersion(bucket, "none");
   table.uploads(bucket);
