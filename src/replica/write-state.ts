@@ -196,6 +196,9 @@ export class WriteState {
       this.chargedBytes += sizeBytes;
       return;
     }
+    if (this.options.reservedBytes?.()) {
+      throw new CaskError("NO_SPACE", "this node needs its free space for the metadata that it is fetching");
+    }
     if (purpose === "upload") throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
     if (purpose === "rebalance" && roomFor(purpose, volume) >= 0) this.tooLargeMs = this.options.clock.nowMs();
     this.updateShortage();

@@ -1,4 +1,4 @@
-/** A small version of `npm run campaign aged-store`. It counts pages and rows, so the load of the machine can't fail it. */
+/** A small version of `npm run campaign aged-store`. It counts pages and rows, which hardly vary with the load. */
 
 import { unmeasuredRoutes } from "../support/aged/coverage.ts";
 import { shapeOf } from "../support/aged/generator.ts";

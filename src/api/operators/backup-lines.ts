@@ -19,8 +19,9 @@ type Query = Readonly<Record<string, unknown>>;
 /** Returns policies, access keys and bucket settings, then versions. At a null, other requests may have their turn. */
 export async function metadataLines(context: OperatorContext, query: Query): Promise<Iterable<BackupLine | null>> {
   const since = "since" in query ? positionIn(query["since"]) : undefined;
-  const items = await context.objects.listForBackup({ withNoncurrent: "versions" in query, since });
   const bucketLines = await prepareBucketLines(context);
+  // Nothing may pause between the read barrier and the snapshot, because the database could be replaced meanwhile.
+  const items = await context.objects.listForBackup({ withNoncurrent: "versions" in query, since });
   function* lines(): Generator<BackupLine | null> {
     for (const item of items) {
       if (item === null) yield null;

@@ -62,6 +62,7 @@ export class SqliteFile {
   private readonly defined = new Set<string>();
   private readonly path: string;
   private readonly opened: Stats | undefined;
+  private holdsSnapshot = false;
   private hasSyncFailed = false;
 
   /** Opens a database, which is read-only without `series`. `image` is a database in memory, from `serialize`. */
@@ -313,12 +314,15 @@ export class SqliteFile {
 
   /** Like `checked`, and all statements of `read` see the same snapshot, which a running statement holds for them. */
   inSnapshot<T>(read: () => T): T {
+    if (this.holdsSnapshot) return this.checked(read);
     return this.checked(() => {
       const holder = this.statement("SELECT 1 FROM sqlite_schema").iterate();
       try {
         holder.next();
+        this.holdsSnapshot = true;
         return read();
       } finally {
+        this.holdsSnapshot = false;
         holder.return?.();
       }
     });

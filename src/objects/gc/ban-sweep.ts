@@ -5,14 +5,14 @@ import type { DeletionSweepOptions } from "./deletion-sweep.ts";
 const PAUSE_PER_BAN_MS = 50;
 
 /**
- * Removes the replicas of blobs that an operator has deleted. A step looks only at the new bans. Now and then it passes
- * over all of them, because an upload that was being committed during its ban leaves a replica.
+ * Removes the replicas of blobs that an operator has deleted. A step looks only at the new bans. Now and then, and for
+ * each purge, it passes over all of them, because an upload that was being committed during its ban leaves a replica.
  */
 export class BanSweep {
   private readonly options: DeletionSweepOptions;
   /** The changes whose bans are carried out. */
   private position: Vector = {};
-  private lastPass = { endedMs: 0, banCount: 0 };
+  private lastPass = { endedMs: 0, banCount: 0, purgeMs: 0 };
 
   constructor(options: DeletionSweepOptions) {
     this.options = options;
@@ -21,7 +21,9 @@ export class BanSweep {
   async step(signal: AbortSignal): Promise<void> {
     const { metastore, tryRemove } = this.options;
     const { table, clock } = metastore;
-    const coversAll = Math.abs(clock.wallMs() - this.lastPass.endedMs) >= PAUSE_PER_BAN_MS * this.lastPass.banCount;
+    const isPassDue = Math.abs(clock.wallMs() - this.lastPass.endedMs) >= PAUSE_PER_BAN_MS * this.lastPass.banCount;
+    const purgeMs = table.lastPurgeMs();
+    const coversAll = isPassDue || purgeMs !== this.lastPass.purgeMs;
     const position = table.versionVector();
     const bans = coversAll ? table.deletedByKey() : table.bansSince(this.position);
     const pacer = metastore.pacer(signal);
@@ -33,6 +35,6 @@ export class BanSweep {
     }
     if (!areGone) return;
     this.position = position;
-    if (coversAll) this.lastPass = { endedMs: clock.wallMs(), banCount: pacer.itemCount };
+    if (coversAll) this.lastPass = { endedMs: clock.wallMs(), banCount: pacer.itemCount, purgeMs };
   }
 }

@@ -55,7 +55,12 @@ export class Erasure {
     if (task !== this.begunTask) segments?.beginErasure();
     this.begunTask = task;
     this.left.versions = metastore.table.countUnremoved();
-    await backend.deleteQuarantined?.((key) => !metastore.backlog.isHalfApplied && metastore.isDeleted(key));
+    let hasMetBacklog = false;
+    await backend.deleteQuarantined?.((key) => {
+      hasMetBacklog ||= metastore.backlog.isHalfApplied;
+      return !hasMetBacklog && metastore.isDeleted(key);
+    });
+    if (hasMetBacklog) return { afterMs: RETRY_MS };
     while (segments && segments.unerasedCount > 0) {
       signal.throwIfAborted();
       const { segment, corrupt } = await segments.compact(signal);

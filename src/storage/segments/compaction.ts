@@ -59,6 +59,8 @@ export class Compaction {
   private readonly postponed = new Map<number, { readonly neededBytes: number; readonly roomBytes: number }>();
   /** The ids of the segments that must be compacted, however full they are. */
   private readonly unerased = new Set<number>();
+  /** The segments whose compaction has failed. They are read before anything is copied, or each retry would add copies. */
+  private readonly interrupted = new Set<number>();
   private readonly steps = new KeyedMutex();
 
   constructor(options: CompactionOptions) {
@@ -105,7 +107,10 @@ export class Compaction {
     this.postponed.delete(segment.id);
     // Each move also writes a deletion record, which is never larger than the moved one.
     const fitsWhole = 2 * this.needed(segment) <= roomIn(volume);
-    const corrupt = await (fitsWhole ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
+    const mayStream = fitsWhole && !this.interrupted.has(segment.id);
+    this.interrupted.add(segment.id);
+    const corrupt = await (mayStream ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
+    this.interrupted.delete(segment.id);
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };

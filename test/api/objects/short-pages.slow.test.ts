@@ -9,6 +9,7 @@ import { ScanBudget } from "../../../src/metadata/store/scan-budget.ts";
 import { SKIP_COUNT } from "../../../src/metadata/store/versions/key-rows.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { listOf } from "../../conformance/steps.ts";
+import { until } from "../../support/processes/processes.ts";
 
 const LAST_SKIPPED = `a/${1_000 + SKIP_COUNT - 1}`;
 
@@ -23,6 +24,7 @@ beforeAll(async () => {
   for (const text of ["first", "second"]) await Promise.all(names.map((name) => docs.put(name, text)));
   await docs.put("a/deleted", "text");
   at = new Date((await docs.versions({ prefix: "a/deleted" }).next()).value.since);
+  await until("that moment is over", async () => Date.now() > at.getTime());
   await docs.delete("a/deleted");
   await docs.put("a/0 added", "text");
 });

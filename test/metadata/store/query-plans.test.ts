@@ -48,10 +48,6 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
   },
   { why: "Only rows from a wrong clock have ids in the future.", places: { "horizons.ts correctPast": 1 } },
   { why: "A quota counts the parts of all open uploads in its bucket.", places: { "lists.ts unfinishedBytes": 1 } },
-  {
-    why: "During a purge, it counts up to a limit, and passes over the later deletions in the index.",
-    places: { "erasure.ts countUnremoved": 1 },
-  },
   { why: "It is only the beginning of other statements.", places: { "current-version.ts RANKED": 1 } },
 ];
 

@@ -108,6 +108,10 @@ describe("the sweep of bans", () => {
 
     await network.clock.advance(60_000);
     await sweep.step(signal);
+    expect(tried.splice(0)).toEqual([hashAt(1), hashAt(2)]);
+
+    await metastore.records.put(LAST_PURGE, "", {});
+    await sweep.step(signal);
     expect(tried).toEqual([hashAt(1), hashAt(2)]);
   });
 });

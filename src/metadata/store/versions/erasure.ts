@@ -52,10 +52,19 @@ export function hasErased(db: SqliteFile, uuid: string): boolean {
 
 /** Counts the purged versions whose data this node has not removed yet. Parts count with their upload. */
 export function countUnremoved(db: SqliteFile): number {
-  const rows = `SELECT 1 FROM versions INDEXED BY ${indexOr(db, "ended_data", "gone")}
-    WHERE state = ${GONE} AND removed = 0 AND changed_ms <= ?
-    AND ${IS_NOT_MARKER} AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ${COUNTED_MAX_COUNT}`;
-  return db.get<{ count: number }>(`SELECT count(*) AS count FROM (${rows})`, lastPurgeMs(db))?.count ?? 0;
+  const ended = `versions INDEXED BY ${indexOr(db, "ended_data", "unremoved")}
+    WHERE state = ${GONE} AND removed = 0 AND ${IS_NOT_MARKER}`;
+  const nextBucket = `SELECT bucket FROM ${ended} AND bucket > ? ORDER BY bucket LIMIT 1`;
+  const countInBucket = `SELECT count(*) AS count FROM (SELECT 1 FROM ${ended} AND bucket = ? AND changed_ms <= ?
+    AND NOT (bucket = '${SYSTEM_BUCKET}' AND name GLOB '${PARTS}*') LIMIT ?)`;
+  const purgeMs = lastPurgeMs(db);
+  let total = 0;
+  let bucket: string | undefined = SYSTEM_BUCKET; // it sorts first
+  while (bucket !== undefined && total < COUNTED_MAX_COUNT) {
+    total += db.get<{ count: number }>(countInBucket, bucket, purgeMs, COUNTED_MAX_COUNT - total)?.count ?? 0;
+    bucket = db.get<{ bucket: string }>(nextBucket, bucket)?.bucket;
+  }
+  return total;
 }
 
 /** `busy`: a reader needs the log. `large`: it would take long. `lackingBytes`: it needs that much more free space. */
