@@ -1,4 +1,5 @@
 import { KeyedMutex } from "../../src/core/async/keyed-mutex.ts";
+import { Pacer } from "../../src/core/async/steps.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BlobIndex } from "../../src/storage/segments/blob-index.ts";
 import { writeCheckpoint } from "../../src/storage/segments/checkpoint.ts";
@@ -29,7 +30,7 @@ async function open(disk = new SimDisk(), options: Partial<SegmentsOptions> = {}
     root: "/",
     files: new SimProcess(disk).files,
     random: new SeededRandom(1),
-    clock: { wallMs: () => 7_999 },
+    clock: { nowMs: () => 0, wallMs: () => 7_999 },
     index: new BlobIndex(),
     lastSegment: 0,
     onCreated: async () => undefined,
@@ -54,8 +55,19 @@ test.each([
   [-1, 0],
   [2 ** 50, 4_294_967_295],
 ])("at %i ms, a record has the time %i", async (ms, seconds) => {
-  const { disk } = await withRecord({ clock: { wallMs: () => ms } });
+  const { disk } = await withRecord({ clock: { nowMs: () => 0, wallMs: () => ms } });
   expect(disk.bytesOf(FIRST).readUInt32LE(64 + 36)).toBe(seconds);
+});
+
+test("a start pauses between the records of one read", async () => {
+  const { disk, segments } = await open();
+  const blobs = Array.from({ length: 20 }, (_, i) => Buffer.of(i));
+  for (const bytes of blobs) await segments.store(keyOfBytes(bytes), bytes, null);
+  const pause = jest.spyOn(Pacer.prototype, "pause");
+  let nowMs = 0;
+  const restarted = await open(disk, { clock: { nowMs: () => (nowMs += 10), wallMs: () => 0 } });
+  expect(pause).toHaveBeenCalled();
+  expect(restarted.segments.set.index.count).toBe(blobs.length);
 });
 
 test("a record is padded with zeros, not with the bytes of an earlier one", async () => {

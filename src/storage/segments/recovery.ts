@@ -1,4 +1,6 @@
 import { constants } from "node:fs";
+import type { Clock } from "../../core/async/clock.ts";
+import { Pacer } from "../../core/async/steps.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { SEGMENT_SCAN_BYTES } from "../../core/limits.ts";
@@ -13,6 +15,7 @@ import { type ActiveSegment, SYNCING_FLAG } from "./writer.ts";
 
 export interface LoadSegmentsOptions {
   readonly files: FileSystem;
+  readonly clock: Pick<Clock, "nowMs">;
   readonly folder: SegmentFolder;
   readonly set: SegmentSet;
   readonly maxSegmentBytes: number;
@@ -168,6 +171,7 @@ class SegmentLoading {
           sizeBytes,
           onRecord,
           settleTail: this.settling(segment),
+          pacer: new Pacer(this.options.clock),
           window: this.window,
         }),
       );

@@ -1,4 +1,5 @@
 import type { FileHandle } from "node:fs/promises";
+import type { Pacer } from "../../core/async/steps.ts";
 import { keyOfBytes } from "../../core/key.ts";
 import { SEGMENT_SCAN_BYTES } from "../../core/limits.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
@@ -33,6 +34,8 @@ export interface SegmentScanOptions extends Pick<SegmentFile, "salt"> {
   readonly onRecord: (record: ScannedRecord) => void;
   /** Awaited before each read, so that the caller need not keep all records in memory. */
   readonly beforeRead?: (() => Promise<void>) | undefined;
+  /** For a slow `onRecord`: one read can hold thousands of records. */
+  readonly pacer?: Pacer;
   /** A buffer from `scanWindow()`, to be reused for several segments. */
   readonly window?: Buffer;
 }
@@ -68,9 +71,11 @@ class SegmentScan {
   }
 
   async run(): Promise<Scanned> {
+    const { pacer } = this.options;
     let offset = this.durableEnd;
     let hasFooting = true;
     while (offset + RECORD_HEADER_BYTES <= this.options.sizeBytes) {
+      if (pacer?.mustPause()) await pacer.pause();
       if (!this.isInWindow(offset, RECORD_HEADER_BYTES)) {
         await this.options.beforeRead?.();
         await this.read(offset, RECORD_HEADER_BYTES);

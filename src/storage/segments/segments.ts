@@ -39,7 +39,7 @@ export interface SegmentsOptions {
   readonly root: string;
   readonly files: FileSystem;
   readonly random: Random;
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Pick<Clock, "nowMs" | "wallMs">;
   readonly index: BlobIndex;
   readonly lastSegment: number;
   /** Records the id of a new segment, which is used only after this has resolved. */
