@@ -7,8 +7,9 @@ import { GONE } from "../stored-row.ts";
 const SAMPLE_COUNT = 5_000;
 const SAMPLE_MIN_COUNT = 20;
 
-/** Requests wait while rows are counted. */
+/** The rows that are counted at most, in all and by one statement. */
 const COUNTED_MAX_COUNT = 200_000;
+const BATCH_COUNT = 5_000;
 
 const ENDED = `FROM versions INDEXED BY deleted_names WHERE state = ${GONE} AND removed = 0`;
 
@@ -42,17 +43,33 @@ export function* endedTotals(db: SqliteFile): Generator<void, EndedTotals> {
 function* countEnded(db: SqliteFile): Generator<void, { counts: Map<string, number>; hasMore: boolean }> {
   const bucketAfter = (bucket: string) =>
     db.get<{ bucket: string }>(`SELECT bucket ${ENDED} AND bucket > ? ORDER BY bucket LIMIT 1`, bucket)?.bucket;
-  const counting = `SELECT count(*) AS count FROM (SELECT 1 ${ENDED} AND bucket = ? LIMIT ?)`;
   const counts = new Map<string, number>();
   let leftCount = COUNTED_MAX_COUNT;
   for (let bucket = bucketAfter(SYSTEM_BUCKET); bucket && !counts.has(bucket); bucket = bucketAfter(bucket)) {
-    const count = db.get<{ count: number }>(counting, bucket, leftCount + 1)?.count ?? 0;
+    const count = yield* countEndedIn(db, bucket, leftCount);
     counts.set(bucket, Math.min(count, leftCount));
     leftCount -= count;
     yield;
     if (leftCount < 0) break;
   }
   return { counts, hasMore: leftCount < 0 };
+}
+
+/** Counts the ended rows of a bucket in batches. It stops once it has found more than `maxCount`. */
+function* countEndedIn(db: SqliteFile, bucket: string, maxCount: number): Generator<void, number> {
+  const rest = `${ENDED} AND bucket = ? AND (name, id) > (?, ?)`;
+  const selectBatchEnd = `SELECT name, id ${rest} ORDER BY name, id LIMIT 1 OFFSET ?`;
+  const countRest = `SELECT count(*) AS count FROM (SELECT 1 ${rest} LIMIT ${BATCH_COUNT})`;
+  let last = { name: "", id: "" };
+  let count = 0;
+  while (count <= maxCount) {
+    const batchEnd = db.get<typeof last>(selectBatchEnd, bucket, last.name, last.id, BATCH_COUNT - 1);
+    if (!batchEnd) return count + (db.get<{ count: number }>(countRest, bucket, last.name, last.id)?.count ?? 0);
+    last = batchEnd;
+    count += BATCH_COUNT;
+    yield;
+  }
+  return count;
 }
 
 /** Rows that `endOfOldest` reads at most. */
