@@ -72,9 +72,11 @@ function followMetadata(metastore: MetadataStore, index: SqlIndex): (signal: Abo
 
     const now = metastore.table.versionVector();
     if (index.status().writes_files && !isDeepStrictEqual(seen, now)) {
-      for await (const { versions } of metastore.pacer(signal).each(metastore.changes(seen))) {
-        for (const { id } of versions.filter((version) => !isInternal(version))) {
-          for (const each of [id, ...metastore.table.rearrangedBy(id)]) index.noteFile(each);
+      const pacer = metastore.pacer(signal);
+      for await (const { versions } of pacer.each(metastore.changes(seen))) {
+        for await (const version of pacer.each(versions)) {
+          if (isInternal(version)) continue;
+          for (const id of [version.id, ...metastore.table.rearrangedBy(version.id)]) index.noteFile(id);
         }
       }
     }
