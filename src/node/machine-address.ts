@@ -5,7 +5,6 @@ import { SharedRun } from "../core/async/shared-run.ts";
 import { sendJson } from "../http/transfer/responses.ts";
 import { PATH } from "../peer/protocol.ts";
 import { pathOf, pathTo, routeAt } from "../protocol/routes.ts";
-import type { WriteState } from "../replica/write-state.ts";
 import { type Handover, requestMetrics } from "./supervised.ts";
 
 const METRICS_WAIT_MS = 5_000;
@@ -50,10 +49,10 @@ export class MachineAddress {
     };
   }
 
-  /** While this node's drive fails or lacks room, its S3 clients must reconnect, and so get another node. */
-  wrapS3(handler: RequestListener, writes: Pick<WriteState, "isFailing" | "hasLackedRoom">): RequestListener {
+  /** While this node refuses uploads, its S3 clients must reconnect, and so get another node. */
+  wrapS3(handler: RequestListener, refusesUploads: () => boolean): RequestListener {
     return (req, res) => {
-      if (writes.isFailing || writes.hasLackedRoom) res.shouldKeepAlive = false;
+      if (refusesUploads()) res.shouldKeepAlive = false;
       handler(req, res);
     };
   }

@@ -258,6 +258,8 @@ function builtAtFirstUse(build: () => Promise<RequestListener>): RequestListener
 async function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
+  const needsStandIn = () => status.writes.isFailing || status.replicator.catchUp !== null;
+  const refusesUploads = () => needsStandIn() || status.writes.hasLackedRoom;
   const dashboard = new Dashboard(status);
   const contexts = mainPortContexts(parts, base, status, dashboard);
   addGauges(parts.metrics, status);
@@ -289,11 +291,11 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
       ...listening,
       port: config.CASK_PORT,
       ...(address?.isOwn && BEHIND_SUPERVISOR),
-      handler: address?.wrap(handler, () => status.writes.isFailing || status.replicator.catchUp !== null) ?? handler,
+      handler: address?.wrap(handler, needsStandIn) ?? handler,
       fastPath,
       onStop,
     }),
     cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
-    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, status.writes) ?? s3, config.CASK_S3_API_HOST),
+    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, refusesUploads) ?? s3, config.CASK_S3_API_HOST),
   };
 }

@@ -33,12 +33,15 @@ async function chosenAmong(reports: object[]): Promise<number[]> {
 
 const FULL = { isShortOfSpace: true };
 const UNHEALTHY = { isHealthy: false };
+const CATCHING_UP = { isHealthy: false, isCatchingUp: true };
 const FAILED = { isHealthy: false, hasDriveFailed: true };
 
 test.each([
   ["a drive with room to full ones", [FULL, {}, FULL]],
   ["a full drive to unhealthy nodes", [UNHEALTHY, FULL, FAILED]],
   ["an unhealthy node to failed drives", [FAILED, UNHEALTHY, FAILED]],
+  ["an unhealthy node to those that catch up", [CATCHING_UP, UNHEALTHY, CATCHING_UP]],
+  ["a node that catches up to failed drives", [FAILED, CATCHING_UP, FAILED]],
 ])("S3 connections prefer %s", async (_what, reports) => {
   expect(await chosenAmong(reports)).toEqual([1]);
 });

@@ -167,7 +167,7 @@ function aboutMetadata(status: Status): Notice[] {
   if (status.names.catching_up) {
     notices.push({
       level: "warn",
-      text: `This node ${status.names.catching_up}. Upload objects through the others meanwhile.`,
+      text: `This node ${status.names.catching_up}. Only the other nodes take uploads of objects meanwhile.`,
     });
   } else if (isFetchingMetadata(status)) {
     const text =

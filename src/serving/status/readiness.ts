@@ -28,7 +28,7 @@ function servesStaleReads({ replicator }: StatusContext, port: Port): boolean {
 }
 
 /** Describes how uncertain metadata affects object downloads, or returns null if it doesn't. */
-export function doubtAboutNames({ serves_stale, cut_off }: Status["names"]): string | null {
+export function doubtAboutNames({ serves_stale, cut_off, catching_up }: Status["names"]): string | null {
   if (serves_stale) return "has served objects that may be out of date, because too few nodes respond";
-  return cut_off ? "can't confirm that its metadata is current, because too few nodes respond" : null;
+  return cut_off && !catching_up ? "can't confirm that its metadata is current, because too few nodes respond" : null;
 }

@@ -107,9 +107,9 @@ export class Compaction {
     this.postponed.delete(segment.id);
     // Each move also writes a deletion record, which is never larger than the moved one.
     const fitsWhole = 2 * this.needed(segment) <= roomIn(volume);
-    const mayStream = fitsWhole && !this.interrupted.has(segment.id);
+    if (fitsWhole && this.interrupted.has(segment.id)) await segments.readRecords(segment, () => undefined);
     this.interrupted.add(segment.id);
-    const corrupt = await (mayStream ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
+    const corrupt = await (fitsWhole ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
     this.interrupted.delete(segment.id);
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
