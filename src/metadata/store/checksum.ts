@@ -19,6 +19,18 @@ export function hasChecksum(details: string): boolean {
   return SUM.test(details.slice(-SUM_CHARS));
 }
 
+/**
+ * Returns the same as `JSON.parse`, which interns strings of up to ten characters. The checksums of a long listing would
+ * pile up in V8's table of such strings, and that stalls the thread each time it grows.
+ */
+export function parseDetails(text: string): StoredDetails {
+  const sum = SUM.exec(text.slice(-SUM_CHARS))?.[1];
+  if (sum === undefined) return JSON.parse(text);
+  const details = JSON.parse(`${text.slice(0, -SUM_CHARS)},"sum":""}`);
+  details.sum = sum;
+  return details;
+}
+
 /** Verifies a row's checksum. Pending versions and rows of older releases have none, and only need to parse. */
 export function isIntact(row: CheckedColumns): boolean {
   const { details } = row;

@@ -19,6 +19,7 @@ import type {
   Publication,
   Version,
 } from "../object-version.ts";
+import { parseDetails } from "./checksum.ts";
 import { type Ordered, timeOfId } from "./order.ts";
 import {
   ABORTED,
@@ -72,7 +73,7 @@ export function decodeRow(row: DecodedColumns): MetadataRow {
 /** Decodes a row from a query that selects no uploads. `text` may be its details `withoutParts`. */
 export function decodeVersion(row: DecodedColumns, text = row.details): Version {
   if (!isMarkerRow(row)) return decodeObject(row, text);
-  const details: StoredDetails = JSON.parse(text);
+  const details = parseDetails(text);
   return {
     kind: "deleteMarker",
     id: row.id,
@@ -88,7 +89,7 @@ export function decodeVersion(row: DecodedColumns, text = row.details): Version 
 
 /** Decodes a row from a query that selects only objects. `text` may be its details `withoutParts`. */
 export function decodeObject(row: DecodedColumns, text = row.details): ObjectVersion {
-  const details: StoredDetails = JSON.parse(text);
+  const details = parseDetails(text);
   return {
     kind: "object",
     id: row.id,

@@ -1,5 +1,5 @@
 import { etagOf } from "../../../src/metadata/object-version.ts";
-import { isIntact } from "../../../src/metadata/store/checksum.ts";
+import { isIntact, parseDetails } from "../../../src/metadata/store/checksum.ts";
 import {
   decodeObject,
   decodeRow,
@@ -109,4 +109,13 @@ describe("a field of a newer release survives", () => {
     expect(encodeListedObject(decodeObject(row), true).details).toBe(row.details);
     expect(JSON.stringify(storedFormOf(decodeObject(row)).details)).toBe(row.details);
   });
+});
+
+test.each([
+  '{"parts":[],"shownMs":1,"sum":"0123abcd"}',
+  '{"parts":[],"sum":"0123abcd","later":1}',
+  '{"parts":[],"metadata":{"a":"","sum":"0123abcd"}}',
+  '{"parts":[]}',
+])("parsing keeps the fields of %s and their order", (text) => {
+  expect(JSON.stringify(parseDetails(text))).toBe(text);
 });
