@@ -125,7 +125,7 @@ const CHANGES_REQUEST = v.object({
   header,
   /** Asks the receiver to run a read barrier before it answers. With `often`, it should keep renewing its leases. */
   wantsCurrent: v.optional(v.picklist(["once", "often"])),
-  /** Asks for the rest of an earlier answer. The receiver may begin anew instead, as all do before version 0.7. */
+  /** Asks for the rest of an earlier answer. The receiver may start over instead, as all do before version 0.7. */
   bookmark: v.optional(BOOKMARK),
 });
 

@@ -73,7 +73,7 @@ async function killAt(pattern: RegExp, threshold: number, mustResume: boolean): 
   replaced.start(command);
   await until("it has gone on after the kill", async () => {
     const reached = await progress();
-    if (mustResume && reached < threshold) problems.add(`${pattern} began anew`);
+    if (mustResume && reached < threshold) problems.add(`${pattern} started over`);
     return reached > 1.2 * threshold;
   });
 }

@@ -176,7 +176,7 @@ export class IncomingChanges {
     this.long = { uuid, ...Promise.withResolvers<void>() };
   }
 
-  /** Whether to keep an interrupted download rather than begin anew. Only progress earns its sender another wait. */
+  /** Whether to keep an interrupted download rather than start over. The wait restarts only after progress. */
   private awaitsOtherSender(uuid: string): boolean {
     const { metastore, clock } = this.options;
     const { state } = metastore.backlog;
