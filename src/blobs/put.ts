@@ -1,10 +1,9 @@
-import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import { failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
 import { isLargeTransfer, TRANSFERS } from "../core/memory/transfers.ts";
-import { isShortOf } from "../core/space-policy.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import {
   type ReceivedBody,
@@ -13,9 +12,9 @@ import {
   type StagedUpload,
   tooLarge,
 } from "../replica/staged-upload.ts";
-import type { WriteState } from "../replica/write-state.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
+import { type AdmissionOptions, admitUpload } from "./admission.ts";
 import { type Replicated, type ReplicateOptions, replicate } from "./replicate.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
@@ -32,10 +31,8 @@ export interface PutResult extends Replicated {
   readonly key: Key;
 }
 
-export interface PutOptions {
-  readonly view: () => ClusterView;
+export interface PutOptions extends AdmissionOptions {
   readonly backend: Pick<Backend, "stage" | "store">;
-  readonly writes: Pick<WriteState, "admit" | "isLow" | "makeRoom" | "reason">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
   /** Called if an upload succeeded with fewer replicas than wanted. */
@@ -75,11 +72,10 @@ export class Put {
 
   /** The first half of `put`: reads the body. `encode` changes the bytes before they are staged, and limits them. */
   async receive(upload: Upload, encode?: (maxBytes: number) => ReceivedUpload): Promise<ReceivedBody> {
-    const { backend, maxUploadBytes, writes } = this.options;
+    const { backend, maxUploadBytes } = this.options;
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
-    await this.refuseEarly(upload.sizeBytes, maxBytes);
-    this.refuseIfTooManyAreFull(upload.quorum);
-    await writes.admit(upload.sizeBytes);
+    if (upload.sizeBytes !== undefined && upload.sizeBytes > maxBytes) throw tooLarge(maxBytes, upload.sizeBytes);
+    await admitUpload(upload, this.options);
     const read = () => {
       if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
       return receiveUpload({ ...upload, backend, maxBytes });
@@ -140,32 +136,6 @@ export class Put {
     for await (const chunk of stage.read()) parts.push(chunk);
     const bytes = Buffer.concat(parts);
     if (keyOfBytes(bytes) === key) cache.put(key, bytes);
-  }
-
-  /**
-   * Throws NO_SPACE if full nodes make the quorum unreachable. Otherwise each failed upload would leave useless
-   * replicas on the nodes that still have room, until these are full too.
-   */
-  private refuseIfTooManyAreFull(quorum: number | undefined): void {
-    const { nodes, writeQuorum } = this.options.view();
-    const fullCount = nodes.filter(({ writeable, shortage }) => !writeable && isShortOf("upload", shortage)).length;
-    if (fullCount === 0 || nodes.length - fullCount >= (quorum ?? writeQuorum)) return;
-    throw new CaskError("NO_SPACE", `the disks of ${fullCount} of ${nodes.length} nodes are full: ${SPACE_ADVICE}`);
-  }
-
-  /** Refuses an upload before its body is read if it is too large or no node could store it. */
-  private async refuseEarly(sizeBytes: number | undefined, maxBytes: number): Promise<void> {
-    const { view, writes } = this.options;
-    if (sizeBytes !== undefined && sizeBytes > maxBytes) throw tooLarge(maxBytes, sizeBytes);
-    if (writes.makeRoom) await writes.makeRoom(sizeBytes ?? 0);
-    if (view().nodes.some((node) => node.writeable)) return;
-    if (writes.isLow)
-      throw new CaskError(
-        "NO_SPACE",
-        `the disk of this node is almost full, and no other node accepts new blobs: ${SPACE_ADVICE}`,
-      );
-    const own = writes.reason === null ? "" : ` (this one: ${writes.reason})`;
-    throw new CaskError("READ_ONLY", `no node accepts new blobs${own}`);
   }
 }
 
