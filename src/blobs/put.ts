@@ -3,7 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
-import { isLargeTransfer, TRANSFERS } from "../core/memory/transfers.ts";
+import { isLargeTransfer, TRANSFERS, type Transfer } from "../core/memory/transfers.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import {
   type ReceivedBody,
@@ -81,7 +81,7 @@ export class Put {
       return receiveUpload({ ...upload, backend, maxBytes });
     };
     const needsMemory = "chunks" in upload && !upload.isCopy && isLargeTransfer(upload.sizeBytes);
-    return needsMemory ? asLargeTransfer(read) : read();
+    return needsMemory ? asLargeTransfer(upload.sizeBytes, read) : read();
   }
 
   /** The second half of `put`: makes the replicas. */
@@ -140,10 +140,17 @@ export class Put {
 }
 
 /** Waits for memory before the body is read. The transfer lasts until the body is released. */
-async function asLargeTransfer(read: () => Promise<ReceivedBody>): Promise<ReceivedBody> {
-  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
+async function asLargeTransfer(
+  sizeBytes: number | undefined,
+  read: () => Promise<ReceivedBody>,
+): Promise<ReceivedBody> {
+  let isReceiving = true;
+  // An arriving body goes into pooled buffers and its stage, which have their own limits.
+  const transfer: Transfer = { direction: "upload", sizeBytes, bufferedBytes: () => (isReceiving ? 0 : null) };
+  const end = TRANSFERS.tryBegin(transfer) ?? (await TRANSFERS.wait(transfer));
   try {
     const body = await read();
+    isReceiving = false;
     const release = () => {
       body.release();
       end();

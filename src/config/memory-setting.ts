@@ -1,3 +1,5 @@
+import { formatBytes } from "../core/format.ts";
+import type { Logger } from "../core/log.ts";
 import { BACKUP_BYTES, machineBudget } from "../core/memory/budget.ts";
 import type { Values } from "./settings.ts";
 
@@ -5,7 +7,12 @@ type MemorySettings = Pick<Values, "CASK_MEMORY" | "CASK_BACKUP">;
 
 /** The memory for the nodes that run with these settings. */
 export function budgetOf(config: MemorySettings): number {
-  return Math.max(0, machineBudget(config.CASK_MEMORY) - backupBytesOf(config));
+  return Math.max(0, machineBudget(config.CASK_MEMORY).bytes - backupBytesOf(config));
+}
+
+export function logBudget(config: MemorySettings, log: Logger): void {
+  const { bytes, source } = machineBudget(config.CASK_MEMORY);
+  log.info({ budgetBytes: bytes }, `the memory budget is ${formatBytes(bytes)}, from ${source}`);
 }
 
 /**

@@ -40,6 +40,6 @@ export function restartIfMemoryIsSmall(): void {
   if (process.platform !== "linux" || process.permission) return;
   const { argv, execArgv } = process;
   const start = { argv, execArgv, env: processVariables(), hasChannel: process.channel !== undefined };
-  const variables = variablesForRestart(start, machineBudget(undefined));
+  const variables = variablesForRestart(start, machineBudget(undefined).bytes);
   if (variables) process.execve?.(process.execPath, [process.argv0, ...argv.slice(1)], variables);
 }

@@ -1,4 +1,5 @@
 import type { BlobTotals } from "../blobs/counter.ts";
+import { TRANSFERS } from "../core/memory/transfers.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { GossipStatus } from "../gossip/gossip.ts";
 import type { ClusterSpace } from "../protocol/status.ts";
@@ -25,6 +26,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_cache_hits", "Blobs served from the memory cache", () => cache.figures().hits);
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
+  addTransfers(metrics);
   addFiles(metrics, sources);
   addBlobs(metrics, sources);
   addSpace(metrics, sources);
@@ -32,6 +34,13 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   addS3(metrics, sources);
   addRepair(metrics, sources);
   addGossip(metrics, sources);
+}
+
+function addTransfers(metrics: Metrics): void {
+  const waiting = "Large transfers that wait for memory";
+  const refused = "Large transfers that were refused for lack of memory";
+  metrics.family("cask_transfers_waiting", waiting, "direction", () => TRANSFERS.waitingCounts);
+  metrics.gauge("cask_transfers_refused", refused, () => TRANSFERS.refusedCount);
 }
 
 function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void {

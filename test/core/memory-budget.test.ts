@@ -1,29 +1,16 @@
-import { totalmem } from "node:os";
 import { loadConfig } from "../../src/config/config.ts";
-import { budgetOf, memorySettingFor } from "../../src/config/memory-setting.ts";
+import { budgetOf, logBudget, memorySettingFor } from "../../src/config/memory-setting.ts";
 import { MIB } from "../../src/core/limits.ts";
-import {
-  affordableServingCount,
-  machineBudget,
-  nodeBudgets,
-  PROGRAM_BYTES,
-  sizesFor,
-} from "../../src/core/memory/budget.ts";
+import { affordableServingCount, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
 import { budgetCheck } from "../../src/node/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 
-afterEach(() => jest.restoreAllMocks());
-
-test("the budget is the setting, or else the container's limit, or else the machine's memory", () => {
-  const limit = jest.spyOn(process, "constrainedMemory").mockReturnValue(200 * MIB);
-  expect(machineBudget(300 * MIB)).toBe(300 * MIB);
-  expect(machineBudget(undefined)).toBe(200 * MIB);
-  for (const noLimit of [0, 2 ** 64]) {
-    limit.mockReturnValue(noLimit);
-    expect(machineBudget(undefined)).toBe(totalmem());
-  }
+test("the log names the budget and its source", () => {
+  const log = spyLog();
+  logBudget(loadConfig({ CASK_MEMORY: "300MiB" }).config, log);
+  expect(log.info).toHaveBeenCalledWith({ budgetBytes: 300 * MIB }, expect.stringMatching(/is 300.*from CASK_MEMORY$/));
 });
 
 test("no size shrinks when the budget grows, and the cache reaches 64 MiB at 1 GiB", () => {

@@ -4,6 +4,7 @@
  */
 import { totalmem } from "node:os";
 import { KIB, MIB } from "../limits.ts";
+import { cgroupLimits, type ReadText } from "./cgroups.ts";
 
 /** The pages of Node.js that a busy node runs. They count toward the budget of each node, but a machine holds them once. */
 export const PROGRAM_BYTES = 40 * MIB;
@@ -33,8 +34,8 @@ const SERVING_AMONG_OTHERS_BYTES = 256 * MIB;
 /** The index of a node has an entry for each replica, in pages that are partly empty. */
 const INDEX_ENTRY_BYTES = 64;
 
-/** The budget allows one more large transfer for each 12 MiB. The transfer itself holds up to a quarter of that. */
-const BYTES_PER_TRANSFER = 12 * MIB;
+/** An upload that waits for memory holds its request and the first chunk of its body. */
+const WAITING_UPLOAD_BYTES = 96 * KIB;
 
 export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;
 
@@ -43,10 +44,12 @@ export function sizesFor(budgetBytes: number) {
   const spareBytes = Math.max(0, budgetBytes - BUSY_BYTES);
   const fraction = Math.min(1, spareBytes / (AMPLE_BYTES - BUSY_BYTES));
   const between = (least: number, most: number) => Math.floor(least + fraction * (most - least));
+  const transferBytes = 6 * MIB + Math.floor(spareBytes / 4);
   return {
     budgetBytes,
-    /** Large uploads and downloads at a time. Further ones wait. */
-    transferCount: 2 + Math.floor(spareBytes / BYTES_PER_TRANSFER),
+    /** The allowance for large uploads and downloads. Further ones begin only while memory is measured to be free. */
+    transferBytes,
+    waitingUploadCount: Math.floor(transferBytes / WAITING_UPLOAD_BYTES),
 
     /** The default of CASK_CACHE_BYTES. */
     blobCacheBytes: between(0, 64 * MIB),
@@ -107,9 +110,20 @@ export function setBudget(bytes: number): void {
   current = sizesFor(bytes);
 }
 
+export interface MachineBudget {
+  readonly bytes: number;
+  /** Where the number comes from, in words for the log. */
+  readonly source: string;
+}
+
 /** `configuredBytes`: CASK_MEMORY. Without it, the budget is the limit of the container, or else the machine's memory. */
-export function machineBudget(configuredBytes: number | undefined): number {
-  return configuredBytes ?? Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
+export function machineBudget(configuredBytes: number | undefined, read?: ReadText): MachineBudget {
+  if (configuredBytes !== undefined) return { bytes: configuredBytes, source: "CASK_MEMORY" };
+  let lowest = { bytes: totalmem(), source: "the machine's memory" };
+  for (const { limitBytes, path } of cgroupLimits(read)) {
+    if (limitBytes < lowest.bytes) lowest = { bytes: limitBytes, source: `the cgroup limit in ${path}` };
+  }
+  return lowest;
 }
 
 export interface MachineNodes {

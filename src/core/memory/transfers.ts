@@ -4,21 +4,26 @@ import { CaskError } from "../errors.ts";
 import { KIB, MIB } from "../limits.ts";
 import { type MemorySizes, memorySizes, PROGRAM_BYTES } from "./budget.ts";
 import { containerRoomBytes } from "./container.ts";
+import { InFlight } from "./in-flight.ts";
 import { usedBytes } from "./usage.ts";
 
 /** A smaller transfer holds no more memory while it runs than while it waits, so it never waits. */
 const LARGE_MIN_BYTES = 64 * KIB + 1;
 
-/** The most that a transfer adds to the memory in use. */
-const TRANSFER_BYTES = 3 * MIB;
+/** At its peak, a transfer holds three buffers, which are no larger than its content or than 1 MiB. */
+const PEAK_BUFFER_COUNT = 3;
+const BUFFER_MAX_BYTES = MIB;
 
-/** A waiting upload holds the first chunk of its body. */
-export const WAITING_PER_SLOT_COUNT = 32;
+/** The connection, the request and a few small chunks of a transfer that goes at its client's pace. */
+const STREAM_BYTES = 256 * KIB;
 
-/** By this time, the buffers of a transfer are part of the measured memory. */
+/** A measurement reads several files, so it is used for this time. */
+export const MEASURE_EVERY_MS = 50;
+
+/** By this time, a transfer that goes at its client's pace has its buffers, so they are part of the measured memory. */
 export const MEASURED_AFTER_MS = 500;
 
-/** A transfer that lasts this long has a slow client, and gives up its slot unless the whole container is short of memory. */
+/** A transfer that lasts this long keeps no others waiting unless the whole container is short of memory. */
 export const SLOW_AFTER_MS = 5_000;
 
 /** A waiting download holds only its request, so more of them may wait. */
@@ -28,32 +33,56 @@ export function isLargeTransfer(sizeBytes: number | undefined): boolean {
   return sizeBytes === undefined || sizeBytes >= LARGE_MIN_BYTES;
 }
 
+export interface Transfer {
+  /** A copy counts as an upload. */
+  readonly direction: "upload" | "download";
+  readonly sizeBytes: number | undefined;
+  /**
+   * While the client sets the pace, returns the bytes that are buffered for it. Returns null while the node opens, copies
+   * or replicates the content.
+   */
+  bufferedBytes(): number | null;
+}
+
 /** Ends a transfer. Further calls have no effect. */
 export type EndTransfer = () => void;
 
 export interface TransfersOptions {
-  readonly sizes: () => Pick<MemorySizes, "budgetBytes" | "transferCount">;
+  readonly sizes: () => Pick<MemorySizes, "budgetBytes" | "transferBytes" | "waitingUploadCount">;
   readonly usedBytes: () => number;
   readonly containerRoomBytes: () => number;
   readonly clock: Clock;
 }
 
+interface Running {
+  readonly transfer: Transfer;
+  readonly begunMs: number;
+  /** Whether the last measurement included its buffers. Otherwise, its peak is deducted from the free memory. */
+  isMeasured: boolean;
+}
+
 interface Waiting extends PromiseWithResolvers<EndTransfer> {
+  readonly transfer: Transfer;
   readonly untilMs: number;
-  readonly isDownload: boolean;
 }
 
 /**
- * Lets the large uploads and downloads of clients wait for memory. A fixed number of slots would let a few slow clients
- * block all others. So while transfers wait, the oldest running ones give up their slots as far as memory is really free.
+ * Lets the large uploads and downloads of clients wait for memory, in the order of their arrival. A transfer is charged
+ * for its peak at first, and then for the bytes that it holds, so that slow clients cost little (decision 126).
  *
- * Transfers between nodes never wait here. Their sender holds a slot, so two nodes would wait for each other.
+ * Transfers between nodes never wait here. Their sender is charged already, so two nodes would wait for each other.
  */
 export class Transfers {
+  readonly waitingCounts = { upload: 0, download: 0 };
+  refusedCount = 0;
   private readonly options: TransfersOptions;
-  /** The transfers that hold a slot, from the oldest. */
-  private readonly running = new Set<{ readonly begunMs: number }>();
+  private readonly running = new InFlight<Running>();
   private readonly waiting: Waiting[] = [];
+  /** The sum of the peaks of all running transfers. */
+  private peakBytes = 0;
+  /** What the last measurement has left for further transfers. */
+  private roomBytes = 0;
+  private measuredMs = Number.NEGATIVE_INFINITY;
   private isWatching = false;
 
   constructor(options: TransfersOptions) {
@@ -61,73 +90,116 @@ export class Transfers {
   }
 
   /** Returns null if the caller must `wait`. */
-  tryBegin(): EndTransfer | null {
-    const { sizes, clock } = this.options;
-    if (this.running.size >= sizes().transferCount) return null;
-    const transfer = { begunMs: clock.nowMs() };
-    this.running.add(transfer);
-    return () => {
-      this.running.delete(transfer);
-      this.admitWaiting();
-    };
+  tryBegin(transfer: Transfer): EndTransfer | null {
+    return this.waiting.length === 0 && this.hasRoomFor(transfer) ? this.begin(transfer) : null;
   }
 
   /** Rejects with OVERLOADED if the transfer can't begin in time. */
-  wait({ isDownload = false } = {}): Promise<EndTransfer> {
-    const forUploads = WAITING_PER_SLOT_COUNT * this.options.sizes().transferCount;
-    const maxCount = isDownload ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
-    const isFull =
-      this.waiting.length >= maxCount &&
-      this.waiting.filter((each) => each.isDownload === isDownload).length >= maxCount;
-    if (isFull) return Promise.reject(outOfMemory());
+  wait(transfer: Transfer): Promise<EndTransfer> {
+    const { direction } = transfer;
+    const forUploads = this.options.sizes().waitingUploadCount;
+    const maxCount = direction === "download" ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
+    if (this.waitingCounts[direction] >= maxCount) return Promise.reject(this.refuse());
     const untilMs = this.options.clock.nowMs() + WAIT_MAX_MS;
-    const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs, isDownload };
+    const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs, transfer };
     this.waiting.push(waiting);
+    this.waitingCounts[direction]++;
     if (!this.isWatching) this.watch();
     return waiting.promise;
   }
 
-  private admitWaiting(): void {
-    while (this.waiting.length > 0) {
-      const end = this.tryBegin();
-      if (!end) return;
-      this.waiting.shift()?.resolve(end);
+  private begin(transfer: Transfer): EndTransfer {
+    const bytes = peakBytesOf(transfer);
+    const running = { transfer, begunMs: this.options.clock.nowMs(), isMeasured: false };
+    const remove = this.running.add(running);
+    this.peakBytes += bytes;
+    this.roomBytes -= bytes;
+    let hasEnded = false;
+    return () => {
+      if (hasEnded) return;
+      hasEnded = true;
+      remove();
+      this.peakBytes -= bytes;
+      if (!running.isMeasured) this.roomBytes += bytes;
+      this.serveQueue();
+    };
+  }
+
+  private hasRoomFor(transfer: Transfer): boolean {
+    const { sizes, clock } = this.options;
+    const bytes = peakBytesOf(transfer);
+    if (this.peakBytes + bytes <= sizes().transferBytes) return true;
+    if (clock.nowMs() >= this.measuredMs + MEASURE_EVERY_MS) {
+      this.measuredMs = clock.nowMs();
+      this.roomBytes = this.measureRoom();
+    }
+    return bytes <= this.roomBytes;
+  }
+
+  private measureRoom(): number {
+    const { budgetBytes, transferBytes } = this.options.sizes();
+    const { unmeasuredBytes, heldBytes, heldBySlowBytes } = this.updateCharges();
+    const freeInContainer = this.options.containerRoomBytes();
+    const freeInBudget = budgetBytes - this.options.usedBytes();
+    // The allowance holds even if the budget looks used up, because malloc keeps what earlier transfers have freed.
+    const freeInAllowance = transferBytes - heldBytes;
+    const withinAllowance = Math.min(freeInAllowance, freeInContainer);
+    // `containerRoomBytes` keeps room for half of the program's code. To go beyond the allowance, all of it must fit.
+    const beyondAllowance = Math.min(
+      Math.max(freeInBudget, freeInAllowance + heldBySlowBytes),
+      freeInContainer - PROGRAM_BYTES / 2,
+    );
+    return Math.max(withinAllowance, beyondAllowance) - unmeasuredBytes;
+  }
+
+  /** Decides which transfers a measurement includes now. Adds up what those hold, and the peaks of the others. */
+  private updateCharges() {
+    const charges = { unmeasuredBytes: 0, heldBytes: 0, heldBySlowBytes: 0 };
+    for (const running of this.running.items()) {
+      const ageMs = this.measuredMs - running.begunMs;
+      const isSlow = ageMs >= SLOW_AFTER_MS;
+      const peakBytes = peakBytesOf(running.transfer);
+      const bufferedBytes = running.transfer.bufferedBytes();
+      const heldBytes = bufferedBytes === null ? peakBytes : Math.min(peakBytes, STREAM_BYTES + bufferedBytes);
+      running.isMeasured = isSlow || (bufferedBytes !== null && ageMs >= MEASURED_AFTER_MS);
+      if (running.isMeasured) charges.heldBytes += heldBytes;
+      else charges.unmeasuredBytes += peakBytes;
+      if (isSlow) charges.heldBySlowBytes += heldBytes;
+    }
+    return charges;
+  }
+
+  private serveQueue(): void {
+    while (this.waiting[0]) {
+      const { transfer, untilMs, resolve, reject } = this.waiting[0];
+      if (this.hasRoomFor(transfer)) resolve(this.begin(transfer));
+      else if (untilMs <= this.options.clock.nowMs()) reject(this.refuse());
+      else return;
+      this.waiting.shift();
+      this.waitingCounts[transfer.direction]--;
     }
   }
 
   private watch(): void {
-    const { clock } = this.options;
     this.isWatching = this.waiting.length > 0;
     if (!this.isWatching) return;
-    clock.timer(MEASURED_AFTER_MS, () => {
-      this.freeSlots();
-      this.admitWaiting();
-      while (this.waiting[0] && this.waiting[0].untilMs <= clock.nowMs()) this.waiting.shift()?.reject(outOfMemory());
+    this.options.clock.timer(MEASURE_EVERY_MS, () => {
+      this.serveQueue();
       this.watch();
     });
   }
 
-  private freeSlots(): void {
-    const { sizes, clock } = this.options;
-    const freeInBudget = sizes().budgetBytes - this.options.usedBytes();
-    // `containerRoomBytes` keeps room for half of the program's code. A transfer may take long, so all of it must fit.
-    const freeInContainer = this.options.containerRoomBytes() - PROGRAM_BYTES / 2;
-    let neededBytes = 0;
-    for (const transfer of this.running) {
-      const ageMs = clock.nowMs() - transfer.begunMs;
-      const freeBytes = ageMs >= SLOW_AFTER_MS ? Math.max(freeInBudget, freeInContainer) : freeInBudget;
-      neededBytes += TRANSFER_BYTES;
-      if (neededBytes > freeBytes || ageMs < MEASURED_AFTER_MS) return;
-      this.running.delete(transfer);
-    }
+  private refuse(): CaskError {
+    this.refusedCount++;
+    return new CaskError(
+      "OVERLOADED",
+      "this node has no memory for another large transfer: send fewer at a time, or give it more (CASK_MEMORY)",
+    );
   }
 }
 
-function outOfMemory(): CaskError {
-  return new CaskError(
-    "OVERLOADED",
-    "this node has no memory for another large transfer: send fewer at a time, or give it more (CASK_MEMORY)",
-  );
+function peakBytesOf({ sizeBytes = BUFFER_MAX_BYTES }: Transfer): number {
+  return PEAK_BUFFER_COUNT * Math.min(sizeBytes, BUFFER_MAX_BYTES);
 }
 
 /** Like the memory itself, it is shared by the whole process. The simulator sets no budget, so nothing waits there. */
@@ -138,10 +210,11 @@ export const TRANSFERS = new Transfers({
   clock: new SystemClock(),
 });
 
-/** Runs `work` once there is memory for a transfer of this size. */
+/** Runs `work` once there is memory for a copy of this size. */
 export async function asTransfer<T>(sizeBytes: number, work: () => Promise<T>): Promise<T> {
   if (!isLargeTransfer(sizeBytes)) return work();
-  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
+  const transfer: Transfer = { direction: "upload", sizeBytes, bufferedBytes: () => null };
+  const end = TRANSFERS.tryBegin(transfer) ?? (await TRANSFERS.wait(transfer));
   try {
     return await work();
   } finally {

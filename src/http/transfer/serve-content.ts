@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
-import { isLargeTransfer, TRANSFERS } from "../../core/memory/transfers.ts";
+import { isLargeTransfer, TRANSFERS, type Transfer } from "../../core/memory/transfers.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
@@ -28,7 +28,7 @@ export interface ServeOptions {
   readonly nowMs?: number;
   /** A client that accepts no bytes for this time is disconnected. */
   readonly stallMs: number;
-  /** Other nodes and the node's own backup neither wait for memory nor take the slots of clients. */
+  /** Other nodes and the node's own backup neither wait for memory nor use the allowance of clients. */
   readonly isInternal?: boolean;
 }
 
@@ -72,20 +72,22 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
     const range = rangeOrExplain(req, res, size);
     if (range) {
       const length = range.end - range.start + 1;
-      if (needsMemory(length) && !(await beginTransfer(res))) return;
+      if (needsMemory(length) && !(await beginTransfer(res, length))) return;
       // Unlike a range, the whole content can be verified by its hash while it is sent.
       const opened = await (length === size ? content.open(signal) : content.openRange(size, range, signal));
       const headers = { ...withLength(options, length), "content-range": `bytes ${range.start}-${range.end}/${size}` };
       return send(res, { opened, status: 206, headers, stallMs });
     }
   }
-  if (needsMemory(content.sizeBytes) && !(await beginTransfer(res))) return;
+  if (needsMemory(content.sizeBytes) && !(await beginTransfer(res, content.sizeBytes))) return;
   return sendWhole(res, await content.open(signal), options);
 }
 
 /** Waits for the memory of a large download, which lasts until the response closes. Returns false if the client has left. */
-async function beginTransfer(res: ServerResponse): Promise<boolean> {
-  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait({ isDownload: true }));
+async function beginTransfer(res: ServerResponse, sizeBytes: number | undefined): Promise<boolean> {
+  const bufferedBytes = () => (res.headersSent ? res.writableLength : null);
+  const transfer: Transfer = { direction: "download", sizeBytes, bufferedBytes };
+  const end = TRANSFERS.tryBegin(transfer) ?? (await TRANSFERS.wait(transfer));
   if (res.closed) end();
   else res.once("close", end);
   return !res.closed;
