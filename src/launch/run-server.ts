@@ -1,5 +1,5 @@
 import { type Environment, setDiskThreads } from "../config/config.ts";
-import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
+import { budgetOf, logBudget, memorySettingFor } from "../config/memory-setting.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
@@ -92,6 +92,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
+  logBudget(machine.config, services.log);
   const machineBytes = budgetOf(machine.config);
   const nodeCount = machine.folders.length;
   const servingCount = affordableServingCount(machineBytes, { nodeCount, servingCount: SERVING_MAX_COUNT });
@@ -123,8 +124,9 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   const supervisor: Supervisor = new Supervisor(nodes, {
     ...services,
     restarts: true,
-    onEnd: (child) => gateway.release(child),
+    onEnd: () => gateway.reassign(),
     async onMessage({ process: sender }, message) {
+      gateway.onMessage(sender, message);
       if (message.kind === "cluster id") await machine.noteClusterId(message.id);
       if (message.kind === "ask metrics" && sender) send(sender, { kind: "metrics", text: await gathering.run() });
     },
@@ -141,6 +143,5 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     [process.exitCode] = await Promise.all([supervisor.run(), serve()]);
   } finally {
     supervisor.stop();
-    for (const child of supervisor.children) gateway.release(child);
   }
 }

@@ -5,7 +5,7 @@ import { SharedRun } from "../core/async/shared-run.ts";
 import { sendJson } from "../http/transfer/responses.ts";
 import { PATH } from "../peer/protocol.ts";
 import { pathOf, pathTo, routeAt } from "../protocol/routes.ts";
-import { type Handover, requestMetrics } from "./supervised.ts";
+import { type FirstNode, requestMetrics } from "./supervised.ts";
 
 const METRICS_WAIT_MS = 5_000;
 
@@ -24,7 +24,7 @@ export class MachineAddress {
   readonly port: number;
   /** Whether this is the node of the first drive. */
   readonly isOwn: boolean;
-  firstNode: Handover["firstNode"] = null;
+  firstNode: FirstNode = null;
   private readonly gathering: SharedRun<string | null>;
 
   constructor({ port, isOwn }: Pick<MachineAddress, "port" | "isOwn">, clock: Clock) {
@@ -42,7 +42,7 @@ export class MachineAddress {
   wrap(handler: RequestListener, needsStandIn: () => boolean): RequestListener {
     return (req, res) => {
       const standsIn = !this.isOwn && req.socket.localPort === this.port;
-      // The supervisor chooses a node for each connection, so a new one reaches whichever is best by then.
+      // The supervisor lends the port to the best node, so a new connection reaches whichever that is by then.
       if (standsIn || (this.isOwn && needsStandIn())) res.shouldKeepAlive = false;
       if (standsIn) this.standIn(handler, req, res);
       else handler(req, res);

@@ -161,9 +161,9 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
       servers.releaseS3();
       return ports;
     },
-    adopt(socket, { api, firstNode }) {
+    adopt: (socket, api) => servers[api]?.adopt(socket),
+    noteFirstNode(firstNode) {
       if (built.machine.address) built.machine.address.firstNode = firstNode;
-      servers[api]?.adopt(socket);
     },
     condition: () => conditionOf(status),
     metrics: async () => (await built.metrics.page()).text,

@@ -1,5 +1,6 @@
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
+import { logBudget } from "../config/memory-setting.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
@@ -49,10 +50,11 @@ async function main({
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);
-  let stopping = false;
+  if (!isSupervised) logBudget(config, log);
+  const stopper = new AbortController();
   const stopAndExit = async (code: number) => {
-    if (stopping) return;
-    stopping = true;
+    if (stopper.signal.aborted) return;
+    stopper.abort();
     await node.stop();
     process.exit(code);
   };
@@ -77,13 +79,7 @@ async function main({
   const { port, s3ApiPort } = await node.start(onListening);
   fitHeap();
   onStart?.({ port, s3ApiPort });
-  if (isSupervised)
-    serveSupervisor(
-      node,
-      port,
-      () => stopping,
-      () => void stopAndExit(EXIT.stopped),
-    );
+  if (isSupervised) serveSupervisor(node, port, stopper.signal, () => void stopAndExit(EXIT.stopped));
 }
 
 /** Makes this process a node, until a signal ends it. */

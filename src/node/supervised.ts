@@ -2,6 +2,7 @@
 import type { ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
+import { type Api, type ListenerOrder, type ListenerOutcome, SharedListeners } from "./shared-listeners.ts";
 
 /** The first argument of a node that a supervisor starts. */
 export const SUPERVISED = "--supervised";
@@ -27,24 +28,24 @@ export interface Report extends Condition {
   readonly kind: "report";
   /** Where the node itself listens for cask's own API. */
   readonly port: number;
+  /** The node accepts no more connections. */
+  readonly isStopping: boolean;
 }
 
-/** Comes with each connection. */
-export interface Handover {
-  readonly kind: "connection";
-  readonly api: "s3" | "main";
-  /** Null while the node of the machine's first drive does not run. */
-  readonly firstNode: { readonly port: number; readonly isResponsive: boolean } | null;
-}
+/** The node of the machine's first drive, or null while it does not run. */
+export type FirstNode = { readonly port: number; readonly isResponsive: boolean } | null;
 
 /** A node asks for the metrics of the machine, and the supervisor for those of a node. */
 type AboutMetrics = { readonly kind: "ask metrics" } | { readonly kind: "metrics"; readonly text: string | null };
 
-export type FromNode = Report | AboutMetrics | { readonly kind: "cluster id"; readonly id: string };
+export type FromNode = Report | AboutMetrics | ListenerOutcome | { readonly kind: "cluster id"; readonly id: string };
+
+type FromSupervisor = AboutMetrics | ListenerOrder | { readonly kind: "first node"; readonly firstNode: FirstNode };
 
 export interface Supervisable {
-  /** Serves a connection that another process has accepted. */
-  adopt(socket: Socket, handover: Handover): void;
+  /** Serves a connection to one of the machine's addresses. */
+  adopt(socket: Socket, api: Api): void;
+  noteFirstNode(firstNode: FirstNode): void;
   condition(): Condition;
   /** The metrics of this node alone. */
   metrics(): Promise<string>;
@@ -53,7 +54,7 @@ export interface Supervisable {
 type Channel = NodeJS.EventEmitter & Partial<Pick<ChildProcess, "send">>;
 
 /** Does nothing if the other process has ended. */
-export function send(channel: Channel, message: FromNode): void {
+export function send(channel: Channel, message: FromNode | FromSupervisor): void {
   channel.send?.(message, undefined, undefined, () => undefined);
 }
 
@@ -72,20 +73,29 @@ export function requestMetrics(channel: Channel, clock: Clock, waitMs: number): 
   });
 }
 
-/** Takes connections from the supervisor, and reports to it. `stop` is called when the supervisor has ended. */
-export function serveSupervisor(node: Supervisable, port: number, isStopping: () => boolean, stop: () => void): void {
+/** Accepts connections when the supervisor says so, and reports to it. `stop` is called when the supervisor has ended. */
+export function serveSupervisor(node: Supervisable, port: number, stopping: AbortSignal, stop: () => void): void {
   const clock = new SystemClock();
-  process.on("message", async (message: Handover | AboutMetrics, socket) => {
-    if (message.kind === "connection" && socket) node.adopt(socket as Socket, message);
+  const listeners = new SharedListeners({
+    onConnection: (socket, api) => node.adopt(socket, api),
+    onOutcome: (outcome) => send(process, outcome),
+    stopping,
+  });
+  // The next supervisor can't bind the machine's ports while this node listens on them.
+  process.once("disconnect", stop);
+  process.on("message", async (message: FromSupervisor, socket) => {
+    if (message.kind === "listen" || message.kind === "stop listening") listeners.follow(message, socket);
+    if (message.kind === "first node") node.noteFirstNode(message.firstNode);
     if (message.kind === "ask metrics")
       send(process, { kind: "metrics", text: await node.metrics().catch(() => null) });
   });
   let condition: Condition | undefined;
   const report = () => {
     if (!process.connected) return stop();
+    const isStopping = stopping.aborted;
     // A stopping node may have closed its metadata database, so it is not asked again.
-    condition = condition && isStopping() ? condition : node.condition();
-    send(process, { kind: "report", port, ...condition, ...(isStopping() && { isHealthy: false }) });
+    condition = condition && isStopping ? condition : node.condition();
+    send(process, { kind: "report", port, isStopping, ...condition, ...(isStopping && { isHealthy: false }) });
     clock.timer(REPORT_EVERY_MS, report);
   };
   report();

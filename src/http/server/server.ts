@@ -98,7 +98,7 @@ export class HttpServer {
     });
   }
 
-  /** Serves a connection that another process has accepted. */
+  /** Serves a connection that was accepted at another port. */
   adopt(socket: Socket): void {
     this.acceptors.adopt(socket);
   }
