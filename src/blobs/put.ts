@@ -15,7 +15,7 @@ import {
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { type AdmissionOptions, admitUpload } from "./admission.ts";
-import { type Replicated, type ReplicateOptions, replicate } from "./replicate.ts";
+import { type Replicated, type ReplicateOptions, type ReplicationServices, replicate } from "./replicate.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
@@ -31,12 +31,10 @@ export interface PutResult extends Replicated {
   readonly key: Key;
 }
 
-export interface PutOptions extends AdmissionOptions {
+export interface PutOptions extends AdmissionOptions, ReplicationServices {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
-  /** Called if an upload succeeded with fewer replicas than wanted. */
-  readonly onUnderReplicated: (key: Key, replicas: number) => void;
   readonly clock: Clock;
 }
 
@@ -86,10 +84,9 @@ export class Put {
 
   /** The second half of `put`: makes the replicas. */
   async store(upload: StagedUpload, how: Omit<ReplicateOptions, "upload" | "view" | "clock">): Promise<PutResult> {
-    const { view, clock, writes, onUnderReplicated } = this.options;
-    const replicated = await replicate({ upload, view: view(), clock, ...how });
+    const { view, clock, writes } = this.options;
+    const replicated = await replicate({ upload, view: view(), clock, ...how }, this.options);
     const { success, copies, wanted, failures } = replicated;
-    if (success && copies.length < wanted) onUnderReplicated(upload.key, copies.length);
     if (success) await this.remember(upload).catch(() => undefined); // the blob is stored; the cache is optional
     if (success) this.outcomes.note(null);
     else

@@ -1,10 +1,14 @@
-import { type ClusterView, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
+import { type ClusterView, failureDomainOf, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
+import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
-import { PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
+import type { Key } from "../core/key.ts";
+import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
 import type { BlobSource, PutReceipt } from "../peer/peer.ts";
+import type { InTransit } from "../replica/in-transit.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 import { isSmall } from "../replica/verify.ts";
+import type { LateUploads } from "./late-uploads.ts";
 
 /** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
 export const PUT_HEDGE_MS = 1_500;
@@ -44,6 +48,15 @@ const BUSY_NODES_WAIT_MS = 20;
 /** If gossip reports too few live nodes, other nodes that have answered within this time get replicas, too. */
 const HEARD_LATELY_MS = 2_000;
 
+/** What all uploads of a node share. Each part only saves time or traffic. */
+export interface ReplicationServices {
+  readonly slowPeers?: SlowPeers | undefined;
+  readonly lateUploads?: LateUploads | undefined;
+  readonly inTransit?: InTransit | undefined;
+  /** Called if an upload has succeeded, and its last transfer ends with fewer replicas than wanted. */
+  readonly onUnderReplicated?: (key: Key, replicas: number) => void;
+}
+
 export interface ReplicateOptions {
   readonly upload: StagedUpload;
   readonly view: ClusterView;
@@ -60,40 +73,47 @@ export interface ReplicateOptions {
 }
 
 /**
- * Sends an upload to the first CASK_REPLICATION writeable nodes of its key in parallel. If one
- * fails, the next node gets a replica; if one is slow, the next node is tried beside it. Once
- * `quorum` replicas are durable, it waits for the others at most as long again, or
- * one of the times above, and not for nodes that are known to be unreachable. Replicas are counted
- * by volume. Rejects with KEY_COLLISION if a node holds other bytes under the key, and with DELETED
+ * Sends an upload to the first CASK_REPLICATION writeable nodes of its key in parallel. If one fails, the next node gets a
+ * replica; if one stalls, the next node is tried beside it. Once `quorum` replicas are durable, it waits for the others at
+ * most as long again, or one of the times above, and not for nodes that are known to be slow or unreachable. Their
+ * transfers go on in the background.
+ *
+ * Replicas are counted by volume. Rejects with KEY_COLLISION if a node holds other bytes under the key, and with DELETED
  * if the blob was deleted. Other failures are in the result.
  */
-export function replicate(options: ReplicateOptions): Promise<Replicated> {
-  return new Copying(options).run();
+export function replicate(options: ReplicateOptions, services: ReplicationServices = {}): Promise<Replicated> {
+  return new Copying(options, services).run();
 }
 
 class Copying {
   private readonly options: ReplicateOptions;
+  private readonly services: ReplicationServices;
+  /** Slow owners whose backlog is too long. Repair sends their replicas, unless the upload can't succeed without them. */
+  private readonly deferred: ViewNode[] = [];
   private readonly queue: ViewNode[];
   private readonly wanted: number;
   private readonly quorum: number;
   private readonly copies = new Map<string, Copy>();
+  private readonly holders: ViewNode[] = [];
   /** The zones that have a replica so far. */
   private readonly zones = new Set<string>();
   private readonly zonesNeeded: number;
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
   private readonly controller = new AbortController();
-  private readonly running = new Map<Promise<void>, ViewNode>();
+  private readonly running = new Map<Promise<Timing>, ViewNode>();
   /** When each node last took a chunk of the upload. */
   private readonly progressMs = new Map<ViewNode, number>();
   private refusal: CaskError | undefined;
   private readonly begunMs: number;
   private isWaitOver = false;
+  private hasAnswered = false;
   private cancelHedge: () => void = () => undefined;
   private cancelExtraWait: () => void = () => undefined;
   private wake: () => void = () => undefined;
 
-  constructor(options: ReplicateOptions) {
+  constructor(options: ReplicateOptions, services: ReplicationServices) {
     this.options = options;
+    this.services = services;
     this.wanted = options.view.replication;
     this.quorum = options.quorum ?? options.view.writeQuorum;
     const staying = options.needsTwoZones ? options.view.nodes.filter(({ draining }) => !draining) : [];
@@ -110,11 +130,14 @@ class Copying {
     !live && !draining && this.begunMs - (peer.lastHeardMs ?? Number.NEGATIVE_INFINITY) < HEARD_LATELY_MS;
 
   async run(): Promise<Replicated> {
-    const { signal } = this.options;
+    const { signal, upload } = this.options;
+    const endTransit = this.services.inTransit?.begin(upload.key, "upload");
     const onAbort = () => this.controller.abort(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
+      if (this.services.lateUploads?.isHalfFull) this.deferSlowOwners();
       this.startMissing();
+      this.compareNodes();
       this.watchForSlow();
       while (!this.isSettled()) {
         await new Promise<void>((resolve) => {
@@ -125,14 +148,62 @@ class Copying {
       this.cancelHedge();
       this.cancelExtraWait();
       signal?.removeEventListener("abort", onAbort);
-      // creating an Error takes long
-      if (this.running.size > 0) this.controller.abort(new Error("enough replicas were stored"));
-      // The stage is released after this, so no replica may still be reading from it.
-      await Promise.all(this.running.keys());
+      this.hasAnswered = true;
+      await this.finish(() => {
+        endTransit?.();
+        const isShort = this.hasSucceeded && this.copies.size < this.wanted;
+        if (isShort) this.services.onUnderReplicated?.(upload.key, this.copies.size);
+      });
     }
     signal?.throwIfAborted();
     if (this.refusal) throw this.refusal;
     return this.result();
+  }
+
+  /** Lets the remaining transfers go on in the background, or else aborts them. Calls `onEnd` after the last one. */
+  private async finish(onEnd: () => void): Promise<void> {
+    if (this.running.size === 0) return onEnd();
+    const { upload, view } = this.options;
+    const ended = Promise.all(this.running.keys()).then(onEnd);
+    const areWanted = this.hasSucceeded && this.copies.size < this.wanted && !this.controller.signal.aborted;
+    if (areWanted && this.services.lateUploads?.tryAdd(upload.stage.sizeBytes, ended)) {
+      upload.inUseUntil = ended;
+      // This node's own replica is never left behind, so that a slow disk holds back its clients.
+      await [...this.running].find(([, { uuid }]) => uuid === view.self)?.[0];
+      return;
+    }
+    this.controller.abort(new Error("enough replicas were stored"));
+    await ended; // the stage is released after this
+  }
+
+  private compareNodes(): void {
+    if (this.running.size < 3) return; // no node could be slower than the majority
+    const { upload, view } = this.options;
+    const kind = upload.stage.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? "small replica" : "large replica";
+    this.services.slowPeers?.compare(kind, view.self, () => [...this.running.keys()]);
+  }
+
+  private isSlow({ uuid }: ViewNode): boolean {
+    return this.services.slowPeers?.has(uuid) ?? false;
+  }
+
+  /** Whether replicas on these nodes make it needless to wait for a slow one. Two drives of one machine do not. */
+  private canDoWithout(slow: ViewNode, holders: readonly ViewNode[]): boolean {
+    const domains = new Set(holders.map(failureDomainOf));
+    return holders.length >= Math.max(2, this.quorum) && (domains.size > 1 || domains.has(failureDomainOf(slow)));
+  }
+
+  private deferSlowOwners(): void {
+    const owners = this.queue.slice(0, this.wanted);
+    const fast = owners.filter((node) => !this.isSlow(node));
+    for (const node of owners) {
+      if (fast.includes(node) || !this.canDoWithout(node, fast)) continue;
+      this.deferred.push(...this.queue.splice(this.queue.indexOf(node), 1));
+    }
+  }
+
+  private recallDeferred(): void {
+    this.queue.unshift(...this.deferred.splice(0));
   }
 
   private isSettled(): boolean {
@@ -140,7 +211,7 @@ class Copying {
       (this.copies.size >= this.wanted && this.hasEnoughZones) ||
       this.running.size === 0 ||
       this.isWaitOver ||
-      (this.isEnough && this.isRestUnreachable()) ||
+      (this.isEnough && this.isRestDispensable()) ||
       this.refusal !== undefined ||
       this.controller.signal.aborted
     );
@@ -154,13 +225,23 @@ class Copying {
     return this.copies.size >= this.quorum && this.hasEnoughZones;
   }
 
-  private isRestUnreachable(): boolean {
-    return [...this.running.values()].every(({ peer }) => peer.unreachableBecause != null);
+  private get hasSucceeded(): boolean {
+    return this.isEnough && this.refusal === undefined;
+  }
+
+  private isRestDispensable(): boolean {
+    const isDispensable = (node: ViewNode) =>
+      node.peer.unreachableBecause != null || (this.isSlow(node) && this.canDoWithout(node, this.holders));
+    return [...this.running.values()].every(isDispensable);
   }
 
   private startMissing(): void {
-    while (this.copies.size + this.running.size < this.wanted && this.queue.length > 0) this.startNext();
-    if (this.running.size === 0 && !this.hasEnoughZones) this.startNext();
+    if (this.failures.length > 0) this.recallDeferred();
+    const wantedNow = this.wanted - this.deferred.length;
+    while (this.copies.size + this.running.size < wantedNow && this.queue.length > 0) this.startNext();
+    if (this.running.size > 0 || this.hasEnoughZones) return;
+    this.recallDeferred();
+    this.startNext();
   }
 
   /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
@@ -177,25 +258,28 @@ class Copying {
     if (!node) return;
     const work = this.send(node).finally(() => {
       this.running.delete(work);
-      if (!this.controller.signal.aborted) this.startMissing();
+      if (!this.controller.signal.aborted && !this.hasAnswered) this.startMissing();
       this.wake();
     });
     this.running.set(work, node);
   }
 
-  private async send(node: ViewNode): Promise<void> {
+  private async send(node: ViewNode): Promise<Timing> {
     const { key } = this.options.upload;
     try {
       const { store, outcome } = await node.peer.put(key, this.sourceFor(node), this.controller.signal);
       const same = this.copies.get(store);
       if (same) throw new Error(`has a copy of the data folder of ${same.node}, which counts as the same replica`);
       const wasEnough = this.isEnough;
+      this.holders.push(node);
       this.zones.add(zoneOf(node));
       this.copies.set(store, { node: node.uuid, store, outcome });
       if (!wasEnough && this.isEnough) this.limitExtraWait();
+      return { node, tookMs: this.options.clock.nowMs() - this.begunMs };
     } catch (error) {
       if (hasCode(error, "KEY_COLLISION") || hasCode(error, "DELETED")) this.refusal = error;
       this.failures.push({ node, error });
+      return { node, tookMs: Number.POSITIVE_INFINITY };
     }
   }
 
@@ -218,8 +302,7 @@ class Copying {
   /** The upload has succeeded, so a slow node may delay the response only briefly. */
   private limitExtraWait(): void {
     const { clock, quorum, isBusy } = this.options;
-    const stored = [...this.copies.values()].map(({ node }) => node);
-    const rest = [...this.running.values()].filter(({ uuid }) => !stored.includes(uuid));
+    const rest = [...this.running.values()].filter((node) => !this.holders.includes(node));
     const usualMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
     const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
     const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
@@ -229,19 +312,28 @@ class Copying {
     });
   }
 
-  /** Starts another replica for each slow one. A transfer is not slow while it moves and is within its uncapped allowance. */
+  /** Starts another replica for each one that is not on time. */
   private watchForSlow(): void {
-    const { clock, upload } = this.options;
-    const transferMs = Math.floor(upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
-    this.cancelHedge = clock.timer(PUT_HEDGE_MS + Math.min(transferMs, TRANSFER_MAX_MS), () => {
+    this.cancelHedge = this.options.clock.timer(PUT_HEDGE_MS + Math.min(this.transferMs, TRANSFER_MAX_MS), () => {
       if (this.isSettled()) return;
-      const sinceMs = clock.nowMs() - PUT_HEDGE_MS;
-      const moving = [...this.running.values()].filter((node) => (this.progressMs.get(node) ?? sinceMs) > sinceMs);
-      const onTime = sinceMs < this.begunMs + transferMs ? moving.length : 0;
-      const slow = Math.max(1, this.wanted - this.copies.size) - onTime;
-      for (let i = 0; i < slow; i++) this.startNext(true);
+      const onTimeCount = [...this.running.values()].filter((node) => this.isOnTime(node)).length;
+      const overdueCount = Math.max(1, this.wanted - this.deferred.length - this.copies.size) - onTimeCount;
+      if (overdueCount > 0) this.recallDeferred();
+      for (let i = 0; i < overdueCount; i++) this.startNext(true);
       this.watchForSlow();
     });
+  }
+
+  private get transferMs(): number {
+    return Math.floor(this.options.upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
+  }
+
+  /** A transfer is on time while it moves and is within its uncapped allowance. */
+  private isOnTime(node: ViewNode): boolean {
+    // Another replica would only add to the load of a busy link. It helps if the quorum needs a node that alone is slow.
+    if (node.peer.isLinkBusy && !(this.isSlow(node) && this.quorum >= this.wanted)) return true;
+    const sinceMs = this.options.clock.nowMs() - PUT_HEDGE_MS;
+    return (this.progressMs.get(node) ?? sinceMs) > sinceMs && sinceMs < this.begunMs + this.transferMs;
   }
 
   private result(): Replicated {

@@ -5,6 +5,7 @@ import { Semaphore } from "../core/async/semaphore.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
+import { lastSignOfLife, lenient } from "../peer/lenient-clock.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
 
 const SEARCH_CONCURRENCY = 64;
@@ -21,7 +22,10 @@ export type SearchResult =
   /** `certain`: enough members answered "absent" to rule out an acknowledged blob. */
   | { readonly found: false; readonly certain: boolean; readonly unsure: readonly string[] };
 
-/** All members together have SEARCH_TIMEOUT_MS to answer. Rejects only if `signal` is aborted. */
+/**
+ * All members together have SEARCH_TIMEOUT_MS to answer. Those that show signs of life get more time, if the result
+ * depends on them. Rejects only if `signal` is aborted.
+ */
 export async function askEverybody(
   key: Key,
   view: ClusterView,
@@ -29,16 +33,28 @@ export async function askEverybody(
   signal?: AbortSignal,
 ): Promise<LookupAnswer[]> {
   const gate = new Semaphore("search", SEARCH_CONCURRENCY, MEMBERS_MAX_COUNT + 1);
-  const timeout = new IdleTimeout(clock, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
+  const answered = new Map<ViewNode, LookupAnswer>();
+  const timeouts = lenient(clock, () => lastSignOfLife(stillNeeded(answered, view)));
+  const timeout = new IdleTimeout(timeouts, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
   try {
-    const ask = (node: ViewNode) =>
-      gate.run(() => askOne(key, node, timeout.signal), timeout.signal).catch((error) => unknown(node, error));
+    const ask = async (node: ViewNode) => {
+      const asking = gate.run(() => askOne(key, node, timeout.signal), timeout.signal);
+      const answer = await asking.catch((error) => unknown(node, error));
+      answered.set(node, answer);
+      return answer;
+    };
     const answers = await Promise.all(view.nodes.map(ask));
     signal?.throwIfAborted();
     return answers;
   } finally {
     timeout.stop();
   }
+}
+
+function stillNeeded(answered: ReadonlyMap<ViewNode, LookupAnswer>, view: ClusterView): ViewNode[] {
+  const waitedFor = view.nodes.filter((node) => !answered.has(node));
+  const result = judge([...answered.values(), ...waitedFor.map((node) => unknown(node, "no answer yet"))], view);
+  return result.found || result.certain ? [] : waitedFor;
 }
 
 /** `unmet`: nodes that may know members which were not asked. */

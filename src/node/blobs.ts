@@ -1,8 +1,11 @@
 import { Get } from "../blobs/get.ts";
+import { LateUploads } from "../blobs/late-uploads.ts";
 import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
+import { SlowPeers } from "../cluster/slow-peers.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../core/key.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
@@ -34,7 +37,10 @@ export function buildBlobs(options: BlobsOptions) {
   });
   // Counting one replica less gives a new upload priority over other blobs with the same number of replicas.
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
-  const put = new Put({ view, backend, writes, cache, maxUploadBytes, onUnderReplicated, clock });
+  const slowPeers = new SlowPeers(clock);
+  const lateUploads = new LateUploads(memorySizes().stagedBytes);
+  const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
+  const put = new Put({ ...replication, view, backend, writes, cache, maxUploadBytes, clock });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
-  return { cache, get, put, vouchServer };
+  return { cache, get, put, vouchServer, slowPeers };
 }

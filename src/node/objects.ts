@@ -44,7 +44,7 @@ interface ObjectPartsOptions extends Services {
   readonly metastore: MetadataStore;
   readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten" | "onMeeting">;
   readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
-  readonly blobs: Pick<Blobs, "put" | "get" | "cache">;
+  readonly blobs: Pick<Blobs, "put" | "get" | "cache" | "slowPeers">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
   readonly backend: Pick<Replicas["backend"], "mayBeHere" | "nextMaybeHere">;
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
@@ -82,6 +82,7 @@ export function buildObjects(options: ObjectPartsOptions) {
     staleReads: settings.CASK_STALE_READS,
     needsMajority: settings.CASK_NAMES_QUORUM === "majority",
     spareSeriesCount: settings.spareSeriesCount,
+    slowPeers: blobs.slowPeers,
     ...parts,
   });
   const { exchange, decider, rounds } = replicator;

@@ -10,6 +10,8 @@ import {
   SMALL_BODY_MAX_BYTES,
   WHOLE_BLOB_MAX_BYTES,
 } from "../core/limits.ts";
+import { connectorOn } from "./connector.ts";
+import { lenient } from "./lenient-clock.ts";
 import { agentOptions, tlsAdvice } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
 import { HEADER } from "./protocol.ts";
@@ -29,7 +31,10 @@ export const PEER_QUEUE_TIMEOUT_MS = 60_000;
 /** Requests waiting for a connection. Further ones are rejected with OVERLOADED. */
 export const PEER_QUEUE_MAX_COUNT = 10_000;
 
-/** Concurrent requests to one peer. Larger uploads are counted separately. */
+/** A link counts as busy for this time after the peer has reported that it waits for bytes. */
+const LINK_BUSY_MS = 3_000;
+
+/** Concurrent requests to one peer, of each kind: messages, transfers of small blobs, and large uploads. */
 export const PEER_REQUESTS_MAX_COUNT = 64;
 
 export interface PeerConnectionOptions {
@@ -63,12 +68,13 @@ export interface RequestSlot {
 export interface RunOptions {
   readonly stallMs: number;
   readonly signal: AbortSignal | undefined;
+  /** The size of the blob, if the request sends one. */
   readonly sizeBytes?: number;
 }
 
 /**
- * What all peers on other nodes have in common. Large transfers have their own limits, so that they
- * never delay short requests.
+ * What all peers on other nodes have in common. Transfers have their own limits, so that messages never queue behind
+ * them. A request times out when nothing at all arrives from the peer.
  */
 export abstract class PeerConnection {
   readonly uuid: string;
@@ -77,11 +83,15 @@ export abstract class PeerConnection {
   private readonly options: PeerConnectionOptions;
   private readonly pool: Pool;
   private readonly prefix: string;
-  private readonly requests: Semaphore;
+  private readonly timeouts: Clock;
+  private readonly messages: Semaphore;
+  private readonly smallTransfers: Semaphore;
   private readonly uploads: Semaphore;
   private readonly downloads: Semaphore;
   /** When the last bytes arrived from the node (`Clock.nowMs`). */
   lastHeardMs = Number.NEGATIVE_INFINITY;
+  private awaitedBytesMs = Number.NEGATIVE_INFINITY;
+  private isHanging = false;
   private failedCount = 0;
   private lastFailure = "";
 
@@ -92,14 +102,28 @@ export abstract class PeerConnection {
     this.clock = options.clock;
     const url = new URL(options.baseUrl);
     this.prefix = url.pathname.replace(/\/+$/, "");
-    this.requests = new Semaphore(`requests to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
-    this.uploads = new Semaphore(`large uploads to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
+    this.timeouts = lenient(options.clock, () => this.signOfLifeMs);
+    const gate = (what: string) =>
+      new Semaphore(`${what} to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
+    this.messages = gate("requests");
+    this.smallTransfers = gate("requests with blobs");
+    this.uploads = gate("large uploads");
     this.downloads = new Semaphore(`downloads from ${options.baseUrl}`, PEER_DOWNLOADS_MAX_COUNT, 0);
+    const agent = agentOptions(options.authorities);
     this.pool = new (undici().Pool)(url.origin, {
-      connections: 2 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
-      ...agentOptions(options.authorities),
+      ...agent,
+      connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
+      connect: connectorOn(this.timeouts, agent.connect),
       keepAliveTimeout: 30_000,
     });
+  }
+
+  get signOfLifeMs(): number {
+    return this.isHanging ? Number.NEGATIVE_INFINITY : this.lastHeardMs;
+  }
+
+  get isLinkBusy(): boolean {
+    return this.clock.nowMs() < this.awaitedBytesMs + LINK_BUSY_MS;
   }
 
   /** Why no request gets a response from that node; null if some do. */
@@ -108,8 +132,8 @@ export abstract class PeerConnection {
   }
 
   protected async run<T>(what: string, options: RunOptions, work: (stall: IdleTimeout) => Promise<T>): Promise<T> {
-    const { stallMs, signal, sizeBytes = 0 } = options;
-    const gate = sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.uploads : this.requests;
+    const { stallMs, signal, sizeBytes } = options;
+    const gate = this.gateFor(sizeBytes);
     await this.enter(gate, signal);
     const stall = this.stallTimer(what, stallMs, signal);
     try {
@@ -122,14 +146,19 @@ export abstract class PeerConnection {
     }
   }
 
+  private gateFor(sizeBytes: number | undefined): Semaphore {
+    if (sizeBytes === undefined) return this.messages;
+    return sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.uploads : this.smallTransfers;
+  }
+
   /** Like `run`, for work that resolves with an unread body. */
   protected async open(
     what: string,
     signal: AbortSignal | undefined,
     work: (place: RequestSlot) => Promise<BlobBody | null>,
   ): Promise<BlobBody | null> {
-    await this.enter(this.requests, signal);
-    let gate = this.requests;
+    await this.enter(this.smallTransfers, signal);
+    let gate = this.smallTransfers;
     const stall = this.stallTimer(what, PEER_STALL_TIMEOUT_MS, signal);
     const leave = once(() => {
       stall.stop();
@@ -167,7 +196,7 @@ export abstract class PeerConnection {
       signal: stall.signal,
       onInfo: () => this.heard(stall), // 102 Processing
     });
-    this.heard(stall);
+    this.heard(stall, answer.headers);
     try {
       this.assertNode(answer);
     } catch (wrong) {
@@ -181,7 +210,7 @@ export abstract class PeerConnection {
   protected async ask(asked: PeerRequest, stall: IdleTimeout, maxBytes = SMALL_BODY_MAX_BYTES): Promise<WholeAnswer> {
     const answer = await wholeAnswer(this.pool, this.optionsOf(asked), {
       signal: stall.signal,
-      onProgress: () => this.heard(stall),
+      onProgress: (headers) => this.heard(stall, headers),
       maxBytes,
       tooLong: () => this.tooLong(),
     });
@@ -245,12 +274,13 @@ export abstract class PeerConnection {
   /** Requests in the queue would wait for the same timeout again. */
   private refuseWaiting(reason: CaskError): void {
     if (this.clock.nowMs() - this.lastHeardMs < PEER_ASK_TIMEOUT_MS) return;
-    this.requests.refuseWaiting(reason);
-    this.uploads.refuseWaiting(reason);
+    for (const gate of [this.messages, this.smallTransfers, this.uploads]) gate.refuseWaiting(reason);
   }
 
-  private heard(stall: IdleTimeout): void {
+  private heard(stall: IdleTimeout, headers?: WholeAnswer["headers"]): void {
     this.lastHeardMs = this.clock.nowMs();
+    if (headers) this.isHanging = headers[HEADER.hanging] === "true";
+    if (headers?.[HEADER.awaitsBytes] === "true") this.awaitedBytesMs = this.lastHeardMs;
     this.failedCount = 0;
     stall.progress();
   }
@@ -292,7 +322,7 @@ export abstract class PeerConnection {
 
   private stallTimer(what: string, ms: number, signal?: AbortSignal): IdleTimeout {
     const reason = () => new CaskError("PEER_SLOW", `${this.baseUrl} made no progress for ${ms} ms (${what})`);
-    return new IdleTimeout(this.clock, ms, reason, signal);
+    return new IdleTimeout(this.timeouts, ms, reason, signal);
   }
 }
 

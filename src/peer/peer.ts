@@ -47,8 +47,11 @@ export interface PutReceipt {
   readonly outcome: "stored" | "known" | "replaced";
 }
 
+/** `inTransit`: the node is receiving the blob, or sending the replicas of its upload. */
+export type ReplicaStatus = StoredStatus & { readonly inTransit?: true };
+
 /** `verifiedAtMs`: wall clock, or null if it was not hashed since the node started. */
-export type ReplicaStatus =
+type StoredStatus =
   | {
       readonly state: "present";
       /** Null for Go nodes, which do not report it. */
@@ -138,6 +141,10 @@ export interface Peer extends ReplicaRequests, RepairRequests {
    */
   describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
   readonly lastHeardMs?: number;
+  /** Like `lastHeardMs`, but a peer that reports hanging storage gives no sign of life. */
+  readonly signOfLifeMs?: number;
+  /** Whether replicas on their way to the peer are held up by the network, and not by the peer itself. */
+  readonly isLinkBusy?: boolean;
   /** Why no request gets a response from the peer; null if some do. */
   readonly unreachableBecause?: string | null;
   /** Undefined for Go nodes, and for this node as its own peer. */

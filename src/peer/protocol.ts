@@ -25,6 +25,10 @@ export const HEADER = {
   purpose: "x-cask-purpose",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
+  /** In `102 Processing`: "true" if the node waits for the request's bytes, and not for its disk. */
+  awaitsBytes: "x-cask-awaits-bytes",
+  /** In a response: "true" while writes to the node's storage hang. */
+  hanging: "x-cask-hanging",
   /** In a request of a client: the expected hash of the body, 40 hexadecimal digits. */
   contentSha1: "x-content-sha1",
 } as const;

@@ -18,7 +18,10 @@ export function parseHasRequest(json: Json): Key[] {
 }
 
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
-  return listIn(json, "holdings", expected).map(parseStatus);
+  return listIn(json, "holdings", expected).map((value) => {
+    const status = parseStatus(value);
+    return fieldsOf(value)["inTransit"] === true ? { ...status, inTransit: true } : status;
+  });
 }
 
 function parseStatus(value: unknown): ReplicaStatus {

@@ -175,6 +175,8 @@ const ANNOUNCEMENT = v.object({
   isLeaving: isTrue,
   /** The receiver shall settle the changes before it confirms them. */
   wantsSettled: v.optional(v.boolean()),
+  /** The receiver shall give back its lease from the sender. Nodes before 0.7 ignore this. */
+  wantsLeaseBack: v.optional(v.boolean()),
 });
 
 export type Announcement = Pick<Parsed<typeof ANNOUNCEMENT>, "from"> & Partial<Parsed<typeof ANNOUNCEMENT>>;
@@ -185,6 +187,8 @@ const CONFIRMATION = v.object({
   seen: v.optional(vector),
   /** The number of nodes on which the receiver has settled the changes. */
   settledCopies: v.optional(integer),
+  /** The receiver uses no lease that it asked for before this announcement arrived. */
+  hasReturnedLease: v.optional(v.boolean()),
 });
 
 /** The answer to an announcement: all of it is on the receiver's disk. */

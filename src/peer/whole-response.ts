@@ -8,7 +8,8 @@ export interface WholeAnswer {
 
 export interface WholeAnswerOptions {
   readonly signal: AbortSignal;
-  readonly onProgress: () => void;
+  /** Gets the headers of each response, including interim ones. */
+  readonly onProgress: (headers?: WholeAnswer["headers"]) => void;
   readonly maxBytes: number;
   readonly tooLong: () => Error;
 }
@@ -49,7 +50,7 @@ class Gathering implements Dispatcher.DispatchHandler {
   }
 
   onResponseStart(_: Dispatcher.DispatchController, statusCode: number, headers: WholeAnswer["headers"]): void {
-    this.options.onProgress();
+    this.options.onProgress(headers);
     this.statusCode = statusCode; // the last one counts: codes below 200 are preliminary
     this.headers = headers;
   }

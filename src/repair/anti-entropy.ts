@@ -11,6 +11,7 @@ import type { Inventory } from "../storage/inventory.ts";
 import type { Compacted } from "../storage/segments/compaction.ts";
 import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
+import { LinkSharing } from "./link-sharing.ts";
 import { Reconcile } from "./reconcile.ts";
 import { Refusals } from "./refusals.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
@@ -51,6 +52,9 @@ export interface RepairCounters {
 
 /** How often an idle worker checks for work when nobody wakes it. */
 const IDLE_LOOK_MS = 5_000;
+
+/** A transfer that repair has left alone may fail, so the blob is checked again after this time. */
+const IN_TRANSIT_RETRY_MS = 2_000;
 
 /** The background workers that keep the replicas of this node complete and correct. */
 export class AntiEntropy {
@@ -129,7 +133,8 @@ export class AntiEntropy {
     });
     const onSurplus = (key: Key) => trim.add(key);
     const refusals = new Refusals(clock);
-    const repair = new Repair({ ...shared, rate: this.repairRate, foreground, onSurplus, refusals });
+    const links = new LinkSharing({ ...shared, hasClients: () => foreground.active > 0 || own.inTransit.hasUploads });
+    const repair = new Repair({ ...shared, rate: this.repairRate, foreground, onSurplus, refusals, links });
     const reconcile = new Reconcile({
       ...shared,
       own,
@@ -226,6 +231,10 @@ export class AntiEntropy {
     }
     if (this.run.done === 0) this.run = { startMs, done: 0 };
     for (const outcome of await this.parts.repair.repair(keys, signal)) {
+      if (outcome.result === "in transit") {
+        this.options.queue.retry(outcome.key, outcome.copies, clock.nowMs() + IN_TRANSIT_RETRY_MS);
+        continue;
+      }
       counters.rebalanced(outcome);
       this.sentBytes += outcome.sentBytes;
       if (outcome.result === "failed") this.again(outcome);

@@ -3,15 +3,23 @@ import { forEachOf } from "../core/async/concurrently.ts";
 import type { RateLimit } from "../core/async/rate-limit.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
+import { KIB } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import { type BlobBody, type BlobSource, type Peer, sourceOfBytes } from "../peer/peer.ts";
 import { isSmall, readVerified, verifiedChunks } from "../replica/verify.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
+import type { LinkSharing } from "./link-sharing.ts";
 import type { Refusals } from "./refusals.ts";
-import { ownersOf, planFor, type RepairPlan, type RepairTarget } from "./repair-plan.ts";
+import { lacks, ownersOf, planFor, type RepairPlan, type RepairTarget } from "./repair-plan.ts";
 
 const REPAIR_CONCURRENCY = 4;
+
+/** Smaller blobs take so little of a link that they are sent without precautions. */
+const BULKY_MIN_BYTES = 64 * KIB;
+
+/** Before a bulky blob is sent, older answers are renewed: another node may have sent it meanwhile. */
+const STATUS_MAX_AGE_MS = 250;
 
 export interface RepairOptions extends Services {
   readonly view: () => ClusterView;
@@ -19,6 +27,7 @@ export interface RepairOptions extends Services {
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
   readonly onSurplus: (key: Key) => void;
   readonly refusals?: Refusals;
+  readonly links?: LinkSharing;
 }
 
 export interface RepairOutcome {
@@ -27,9 +36,10 @@ export interface RepairOutcome {
    * - `whole`: every owner already had a replica, or has no room for one.
    * - `repaired`: replicas were made, and now every owner has one.
    * - `failed`: some owner still lacks a replica, or some node did not respond.
+   * - `in transit`: an upload or another repair is sending the blob, so it must be checked again later.
    * - `gone`: no node has the blob.
    */
-  readonly result: "whole" | "repaired" | "failed" | "gone";
+  readonly result: "whole" | "repaired" | "failed" | "in transit" | "gone";
   readonly copies: number;
   readonly sentBytes: number;
   readonly error: string | null;
@@ -45,13 +55,23 @@ export class Repair {
 
   /** Repairs up to HAS_KEYS_MAX_COUNT blobs. Rejects only if the signal is aborted. */
   async repair(keys: readonly Key[], signal: AbortSignal): Promise<RepairOutcome[]> {
-    const { view: current, log } = this.options;
+    const { view: current, foreground, links, clock, log } = this.options;
     const view = current();
-    const statuses = await askForReplicas(keys, (key) => this.askedFor(key, view), { log, signal });
+    const ask = (some: readonly Key[], nodesOf: (key: Key) => ViewNode[]) =>
+      askForReplicas(some, nodesOf, { log, signal });
+    const statuses = await ask(keys, (key) => this.askedFor(key, view));
+    const answeredMs = clock.nowMs();
     const outcomes: RepairOutcome[] = [];
     await forEachOf([...keys.entries()], REPAIR_CONCURRENCY, async ([i, key]) => {
-      await this.options.foreground.yieldTo(signal);
-      outcomes[i] = await this.one(key, view, statuses.get(key) as ReplicaStatuses, signal);
+      await foreground.yieldTo(signal);
+      const known = statuses.get(key) as ReplicaStatuses;
+      const needsLink = mayNeedBulkyTransfer(known);
+      const repairKey = async () => {
+        const isOld = needsLink && clock.nowMs() > answeredMs + STATUS_MAX_AGE_MS;
+        const renewed = isOld ? await ask([key], () => view.nodes.filter(({ uuid }) => known.has(uuid))) : statuses;
+        return this.one(key, view, renewed.get(key) as ReplicaStatuses, signal);
+      };
+      outcomes[i] = await (links && needsLink && !isLastReplica(known) ? links.run(repairKey, signal) : repairKey());
     });
     signal.throwIfAborted();
     return outcomes;
@@ -88,6 +108,9 @@ export class Repair {
       return { key, result: plan.unsure ? "failed" : "gone", copies: 0, sentBytes: 0, error: "no node has it" };
     }
     if (plan.surplus) this.options.onSurplus(key);
+    if (plan.targets.length > 0 && [...statuses.values()].some(({ inTransit }) => inTransit)) {
+      return { key, result: "in transit", copies: plan.holders.length, sentBytes: 0, error: null };
+    }
     try {
       return await this.carryOut(key, view, plan, signal);
     } catch (error) {
@@ -177,6 +200,17 @@ export class Repair {
     }
     throw errors[0] ?? new Error("no node has it any more");
   }
+}
+
+function mayNeedBulkyTransfer(statuses: ReplicaStatuses): boolean {
+  const all = [...statuses.values()];
+  return (
+    all.some(lacks) && all.some((status) => status.state === "present" && (status.sizeBytes ?? 0) >= BULKY_MIN_BYTES)
+  );
+}
+
+function isLastReplica(statuses: ReplicaStatuses): boolean {
+  return [...statuses.values()].filter(({ state }) => state === "present").length === 1;
 }
 
 async function* streamed(key: Key, own: Peer, signal: AbortSignal): AsyncGenerator<Uint8Array> {

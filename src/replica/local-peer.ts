@@ -35,6 +35,7 @@ import type { Inventory } from "../storage/inventory.ts";
 import { describeReplica } from "./describe.ts";
 import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
+import { InTransit } from "./in-transit.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
@@ -71,6 +72,7 @@ export class LocalPeer implements Peer {
   /** Serializes marking, storing, deleting and quarantining of one key. */
   private readonly mutex = new KeyedMutex();
   readonly marks = new TrimMarks();
+  readonly inTransit = new InTransit();
   private readonly reader: ReplicaReader;
   private readonly footers = new FooterCheck();
   /** When each replica last matched its key. With `max` all entries would be allocated at once. */
@@ -161,7 +163,10 @@ export class LocalPeer implements Peer {
       while (next < keys.length) {
         signal?.throwIfAborted();
         const at = next++;
-        statuses[at] = await this.statusOf(keys[at] as Key);
+        const key = keys[at] as Key;
+        const inTransit = this.inTransit.has(key); // first, because the transfer may end during the lookup
+        const status = await this.statusOf(key);
+        statuses[at] = inTransit ? { ...status, inTransit } : status;
       }
     };
     // A disk answers immediately; a remote store needs a round trip or two for each key.
@@ -320,9 +325,14 @@ export class LocalPeer implements Peer {
     writes.begun();
     if (isStage(source)) return writes.durable(this.commitStage(key, source, purpose), source.sizeBytes);
     const late = () => this.late(LOCAL_READ_TIMEOUT_MS);
-    const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
-    const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
-    return writes.durable(commit, source.sizeBytes);
+    const endTransit = this.inTransit.begin(key, purpose);
+    try {
+      const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
+      const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
+      return await writes.durable(commit, source.sizeBytes);
+    } finally {
+      endTransit();
+    }
   }
 
   private async open(key: Key): Promise<StoredBlob | null> {

@@ -20,6 +20,8 @@ export interface StagedUpload {
   readonly hasFooter: boolean;
   /** Must be aborted when nobody reads the bytes any more. */
   readonly stage: Stage;
+  /** Set if replicas are still being read from the stage. `ReceivedBody.release` takes effect when it resolves. */
+  inUseUntil?: Promise<unknown>;
 }
 
 /** A stream, which may contain pooled buffers that must be released, or the whole of a small body, which is not pooled. */
@@ -87,7 +89,7 @@ async function receiveWhole(
       staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, backend);
       return staged;
     },
-    release: () => void staged?.stage.abort(),
+    release: () => afterUse(staged, () => staged?.stage.abort()),
   };
 }
 
@@ -106,6 +108,7 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
   };
   const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
   const { tail, ...body } = await fill(stage, chunks, { hasher, blocks }, options).catch(fail);
+  let staged: StagedUpload | undefined;
   const seal = async (footer?: Uint8Array) => {
     if (footer) {
       blocks?.add(footer);
@@ -115,9 +118,15 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
     if (blocks && !isSmall(stage.sizeBytes)) {
       stage.setFingerprints?.(encodeFingerprints(key, stage.sizeBytes, blocks.end()));
     }
-    return { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
+    staged = { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
+    return staged;
   };
-  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => void release() };
+  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => afterUse(staged, release) };
+}
+
+function afterUse(staged: StagedUpload | undefined, release: () => unknown): void {
+  if (staged?.inUseUntil) void staged.inUseUntil.then(release);
+  else release();
 }
 
 async function stageBytes(key: Key, bytes: Uint8Array, backend: BesidesBody["backend"]): Promise<StagedUpload> {

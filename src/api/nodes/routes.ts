@@ -122,8 +122,9 @@ export function guard(context: PeerContext, req: IncomingMessage, res: ServerRes
   if (meant !== undefined && meant !== context.cluster.uuid) {
     throw new CaskError("WRONG_NODE", `this is node ${context.cluster.uuid}, not ${meant}`);
   }
+  if (context.writes.isHanging) res.setHeader(HEADER.hanging, "true");
   // Go nodes don't send this header, and accept few interim responses
-  if (meant !== undefined) sendProcessing(res, context);
+  if (meant !== undefined) sendProcessing(req, res, context);
 }
 
 /**
@@ -131,16 +132,23 @@ export function guard(context: PeerContext, req: IncomingMessage, res: ServerRes
  * timeout, which can thus be short although a slow link or a busy disk takes long. A proxy between nodes must forward
  * them. Go nodes get none, because older versions of their HTTP client fail after five.
  */
-function sendProcessing(res: ServerResponse, { clock, writes }: PeerContext): void {
+function sendProcessing(req: IncomingMessage, res: ServerResponse, { clock, writes }: PeerContext): void {
   let count = 0;
   const next = () =>
     clock.timer(PEER_PROCESSING_MS, () => {
       if (res.headersSent || res.destroyed || ++count > PEER_PROCESSING_MAX_COUNT) return;
-      if (!writes.isHanging) res.writeProcessing();
+      if (!writes.isHanging) writeProcessing(req, res);
       cancel = next();
     });
   let cancel = next();
   res.once("close", () => cancel());
+}
+
+/** Tells the sender whether the network is what holds a request up. Node.js can't add a header to this status. */
+function writeProcessing(req: IncomingMessage, res: ServerResponse): void {
+  const awaitsBytes = !req.complete && req.readableLength === 0;
+  if (awaitsBytes) res.socket?.write(`HTTP/1.1 102 Processing\r\n${HEADER.awaitsBytes}: true\r\n\r\n`);
+  else res.writeProcessing();
 }
 
 /** `POST /local/` as Go nodes send it: multipart, answered with the key as text. */
@@ -159,12 +167,13 @@ export async function putLocal(
   key: Key,
 ): Promise<void> {
   context.localPeer.checkDeleted(key); // before the body is read
+  const endTransit = context.localPeer.inTransit.begin(key, acceptedPurpose(context, req));
   await withStaged(context, req, key, async ({ stage }, purpose) => {
     const { store, outcome } = await context.localPeer.put(key, stage, undefined, purpose);
     res.setHeader(HEADER.store, store);
     res.setHeader(HEADER.outcome, outcome);
     sendJson(res, outcome === "stored" ? 201 : 200, { key, outcome });
-  });
+  }).finally(endTransit);
 }
 
 async function withStaged(

@@ -3,6 +3,7 @@ import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS, withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { keyOfBytes } from "../../core/key.ts";
+import { lastSignOfLife } from "../../peer/lenient-clock.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.ts";
 import type { Condition, Verdict } from "../store/decisions.ts";
@@ -129,7 +130,8 @@ export class Decider {
       hasEnded = true;
     });
     while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {
-      if (clock.nowMs() > Math.max(begunMs, link.answeredMs) + PATIENCE_MS) throw unknown("does not respond");
+      const heardMs = Math.max(begunMs, link.answeredMs, lastSignOfLife([{ peer }]));
+      if (clock.nowMs() > heardMs + PATIENCE_MS) throw unknown("does not respond");
       link.fetch.run().catch(() => undefined);
     }
     return asking.catch((error: unknown) => {

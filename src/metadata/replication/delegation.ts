@@ -1,10 +1,14 @@
 import { crc32 } from "node:zlib";
+import { failureDomainOf } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { DOUBT_MS, type Link } from "./link.ts";
 
 /** Retry interval after all voters have refused while some are still completing their metadata. */
 const RETRY_MS = 200;
+
+/** A learner that has turned to a voter elsewhere tries one in its own failure domain again at this interval. */
+const NEAR_RETRY_MS = 10_000;
 
 export interface DelegationOptions extends ExchangeOptions {
   readonly exchange: Exchange;
@@ -19,6 +23,7 @@ export class Delegation {
   private readonly options: DelegationOptions;
   /** The voter that last served a request successfully. */
   private preferred: Link | undefined;
+  private triedNearMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: DelegationOptions) {
     this.options = options;
@@ -84,15 +89,27 @@ export class Delegation {
       await untilAny(clock, waitMs, asked, () => isDone || hasEnded);
       if (isDone) return true;
     }
-    return untilAny(clock, Math.max(0, endMs - clock.nowMs()), asked, () => isDone);
+    return untilAny(this.options.exchange.lenientClock, Math.max(0, endMs - clock.nowMs()), asked, () => isDone);
   }
 
-  /** Healthy voters come first. Each learner starts at a different one, to spread the load. */
+  /**
+   * Healthy voters come first, and among them those nearby: a slow machine must not slow down the learners of others.
+   * Each learner starts at a different one, to spread the load.
+   */
   private ordered(): Link[] {
-    const { all } = this.options.exchange;
-    const first = crc32(this.options.view().self) % all.length;
-    const rank = (link: Link) =>
-      link.isDoubtful || link.failure !== undefined || !link.isComplete ? 2 : Number(link !== this.preferred);
+    const { exchange, clock } = this.options;
+    const { all } = exchange;
+    const view = this.options.view();
+    const first = crc32(view.self) % all.length;
+    const triesNear = clock.nowMs() >= this.triedNearMs + NEAR_RETRY_MS;
+    if (triesNear) this.triedNearMs = clock.nowMs();
+    const rank = (link: Link) => {
+      const node = view.node(link.uuid);
+      if (!node || link.isDoubtful || link.failure !== undefined || !link.isComplete) return 4;
+      const isNear = failureDomainOf(node) === failureDomainOf(view.ownNode);
+      if (link === this.preferred) return isNear || !triesNear ? 0 : 2;
+      return isNear ? 1 : 3;
+    };
     return [...all.slice(first), ...all.slice(0, first)].sort((a, b) => rank(a) - rank(b));
   }
 }

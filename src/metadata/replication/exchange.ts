@@ -1,8 +1,10 @@
+import type { Clock } from "../../core/async/clock.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { lacks } from "../../peer/capabilities.ts";
+import { lastSignOfLife, lenient } from "../../peer/lenient-clock.ts";
 import type { MemberRequests } from "../../peer/peer.ts";
 import {
   type Announcement,
@@ -22,6 +24,7 @@ import { marksIn } from "../store/version-vectors.ts";
 import { IncomingChanges, type IncomingOptions } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
 import type { Members, MembersOptions } from "./members.ts";
+import { PeerSpeeds, type PeerSpeedsOptions } from "./peer-speeds.ts";
 import type { Settled } from "./settled.ts";
 import { isLearnerIn } from "./voters.ts";
 
@@ -34,7 +37,7 @@ const LEAVE_WAIT_MS = 300;
 /** How long a node delays an answer to find out whether its data folder was restored from an old copy. */
 export const OLD_COPY_WAIT_MS = 500;
 
-export interface ExchangeOptions extends IncomingOptions, MembersOptions {
+export interface ExchangeOptions extends IncomingOptions, MembersOptions, PeerSpeedsOptions {
   readonly metastore: MetadataStore;
   readonly members: Members;
   readonly settled: Settled;
@@ -43,6 +46,9 @@ export interface ExchangeOptions extends IncomingOptions, MembersOptions {
 /** Both sides of the two replication messages: a node fetches the rows that it lacks, or announces its own. */
 export class Exchange {
   readonly incoming: IncomingChanges;
+  readonly speeds: PeerSpeeds;
+  /** For waits whose end fails a request. They go on while a fetch is unanswered, but its peer shows signs of life. */
+  readonly lenientClock: Clock;
   /** A logical clock that each `fetchUntil` advances. A call counts only answers requested in its turn or later. */
   turn = 0;
   /** True once this node has given its leases back. */
@@ -61,6 +67,12 @@ export class Exchange {
     this.options = options;
     this.startedMs = options.clock.nowMs();
     this.incoming = new IncomingChanges(options);
+    this.speeds = new PeerSpeeds(options);
+    this.lenientClock = lenient(options.clock, () => {
+      // If this node is slow to store changes, the link is not to blame.
+      const fetching = this.incoming.mayBeNewer() ? [] : this.everyone.filter((link) => link.isFetching);
+      return lastSignOfLife(fetching.map(({ uuid }) => options.view().node(uuid)));
+    });
   }
 
   link(uuid: string): Link {
@@ -96,10 +108,16 @@ export class Exchange {
   }
 
   /** Fetches from all nodes until `isDone`, or all have answered or failed, or the time is up. Returns `isDone`. */
-  async fetchUntil(isDone: (turn: number) => boolean, patienceMs: number, links = this.all): Promise<boolean> {
+  async fetchUntil(
+    isDone: (turn: number) => boolean,
+    patienceMs: number,
+    links = this.all,
+    clock = this.options.clock,
+  ): Promise<boolean> {
     const turn = ++this.turn;
     const fetches = links.map((link) => link.fetch.run());
-    return untilAny(this.options.clock, patienceMs, fetches, () => isDone(turn));
+    this.speeds.compare("fetch", links, fetches);
+    return untilAny(clock, patienceMs, fetches, () => isDone(turn));
   }
 
   /** Fetches a peer's changes at its request. Rejects with DONT_KNOW on timeout. */
@@ -145,13 +163,20 @@ export class Exchange {
       let isComplete = false;
       const onEnd = (given: ChangesEnd) => {
         end = given;
+        link.isFetching = false;
+        link.tookMs.fetch = clock.nowMs() - asked.askedMs;
         this.noteAnswer(uuid, end.header, end.seen);
         isComplete = !end.lacksNames && !members.learns(uuid) && !isLearnerIn(end.header?.seats, uuid);
         link.isComplete = isComplete;
         metastore.clock.compare(uuid, end.wallMs, asked.askedMs);
       };
       const bookmark = metastore.backlog.bookmarkFor(uuid);
-      await peer.fetchChanges({ ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
+      link.isFetching = true;
+      try {
+        await peer.fetchChanges({ ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
+      } finally {
+        link.isFetching = false;
+      }
       const { header, hasLease = false } = end;
       const knowsSame = header === undefined || members.knowsSameAs(header);
       const hasMetadata = !end.lacksNames;
@@ -170,13 +195,19 @@ export class Exchange {
   }
 
   private async announce(uuid: string, peer: MemberRequests, wish?: { wantsSettled: true }): Promise<Confirmation> {
-    const { metastore, settled, view } = this.options;
+    const { metastore, settled, view, clock } = this.options;
     const link = this.link(uuid);
+    const sentMs = clock.nowMs();
+    const { recordChanges } = metastore;
+    const recall = this.speeds.withholdsLease(link) && sentMs < link.givenUntilMs && { wantsLeaseBack: true };
     const { seen = metastore.table.versionVector(), ...carried } = this.rowsFor(link);
     const announcement = { from: view().self, header: this.header(), seen, settled: settled.below(seen) };
     try {
-      const confirmation = await peer.announceChanges({ ...announcement, ...carried, ...wish });
+      const confirmation = await peer.announceChanges({ ...announcement, ...carried, ...wish, ...recall });
       this.noteAnswer(uuid, confirmation.header, { ...seen, ...confirmation.seen }).isLate = false;
+      link.tookMs.announcement = clock.nowMs() - sentMs;
+      link.confirmedRecordChanges = recordChanges;
+      if (confirmation.hasReturnedLease) link.noteLeaseReturned(sentMs);
       return confirmation;
     } catch (error) {
       link.isLate = true;
@@ -272,7 +303,7 @@ export class Exchange {
     const lacksNames = isInDoubt || !members.isComplete;
     const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
     // A peer with incomplete metadata can't use a lease, yet writes would wait for it.
-    const hasLease = areVoters && link.isComplete && link.giveLease();
+    const hasLease = areVoters && link.isComplete && !this.speeds.withholdsLease(link) && link.giveLease();
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
     for (const { end, ...part } of metastore.changes(seen, bookmark)) {
@@ -303,6 +334,7 @@ export class Exchange {
       return {};
     }
     this.note(from, header);
+    if (announcement.wantsLeaseBack) link.returnLease();
     const { recordChanges } = metastore;
     if (seen && isProven) await this.storeCarried(announcement, seen);
     if (!seen || !metastore.table.has(seen)) await this.fetchFrom(from);
@@ -312,7 +344,8 @@ export class Exchange {
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
     const done = announcement.wantsSettled && !members.delegates && { settledCopies: await this.forLearners.settle() };
-    return { header: this.header(), seen: Object.fromEntries(more), ...done }; // with the ballot as it is after storing
+    const returned = announcement.wantsLeaseBack && { hasReturnedLease: true };
+    return { header: this.header(), seen: Object.fromEntries(more), ...done, ...returned }; // with the ballot as it is after storing
   }
 
   private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {

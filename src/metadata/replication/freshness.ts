@@ -126,7 +126,7 @@ export class Freshness {
     };
     const begunMs = clock.nowMs();
     const nodesCount = members.nodes.length;
-    if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(scope))) return [];
+    if (await exchange.fetchUntil(isDone, patienceMs, this.linksFor(scope), exchange.lenientClock)) return [];
     // If this process was suspended, the timeout fired before it could read the answers that had arrived.
     const wasSuspended = clock.nowMs() > begunMs + patienceMs + PATIENCE_MS / 2;
     if (wasSuspended || members.nodes.length > nodesCount)

@@ -68,7 +68,14 @@ export class Link {
   answers: Answers = {};
   /** The incarnation in the peer's last message. */
   incarnation: string | undefined;
+  /** How long the peer took to answer the last request of each kind. */
+  readonly tookMs = { fetch: 0, announcement: 0 };
+  /** True from the moment a fetch is sent until the end of its answer has arrived. */
+  isFetching = false;
+  /** This node's `MetadataStore.recordChanges` at the last announcement that the peer has confirmed. */
+  confirmedRecordChanges = -1;
   private readonly clock: Clock;
+  private returnedMs = Number.NEGATIVE_INFINITY;
   private givenMs = Number.NEGATIVE_INFINITY;
   /** The start of an assumed lease: the peer may hold one from an earlier incarnation, or not know this node yet. */
   private assumedMs: number;
@@ -110,6 +117,16 @@ export class Link {
     this.assumedMs = Number.NEGATIVE_INFINITY;
   }
 
+  /** Gives up the lease from the peer, and any that is still on its way. */
+  returnLease(): void {
+    this.returnedMs = this.clock.nowMs();
+  }
+
+  /** The peer has returned its lease in answer to a request sent at `sentMs`. One that it got since then stays valid. */
+  noteLeaseReturned(sentMs: number): void {
+    if (this.givenMs < sentMs) this.givenMs = Number.NEGATIVE_INFINITY;
+  }
+
   /** Called when the peer fetches with incomplete metadata: it can only hold a lease from before `startedMs`. */
   noteNewcomer(startedMs: number): void {
     this.assumedMs = Math.min(this.assumedMs, startedMs);
@@ -124,6 +141,7 @@ export class Link {
   get isLeased(): boolean {
     const { answer, clock } = this;
     if (!answer?.hasLease || !answer.isComplete || !answer.knowsSame) return false;
+    if (answer.askedMs <= this.returnedMs) return false;
     return clock.nowMs() < answer.askedMs + LEASE_MS && clock.wallMs() < answer.askedWallMs + LEASE_MS;
   }
 }

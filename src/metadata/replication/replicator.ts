@@ -18,6 +18,7 @@ import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
 import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
+import type { PeerSpeedsOptions } from "./peer-speeds.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
 import { askPeers, type Question } from "./remote-reads.ts";
 import { Rounds, type RoundsOptions } from "./rounds.ts";
@@ -30,6 +31,7 @@ const STALE_SHOWN_MS = 60_000;
 export interface ReplicatorOptions
   extends MembersOptions,
     IncomingOptions,
+    PeerSpeedsOptions,
     Pick<DeciderOptions, "conditionOf">,
     Pick<RoundsOptions, "spareSeriesCount"> {
   readonly metastore: MetadataStore;
@@ -369,7 +371,9 @@ export class Replicator {
   readonly isLate = (node: ViewNode): boolean =>
     (!this.isLearner && !this.members.learns(node.uuid) && this.exchange.link(node.uuid).isLate) || this.isSilent(node);
 
-  readonly isSilent = ({ uuid }: ViewNode): boolean => !this.members.learns(uuid) && this.exchange.link(uuid).isSilent;
+  /** Whether a node has stopped answering, and a busy link does not explain it. */
+  readonly isSilent = ({ uuid, peer }: ViewNode): boolean =>
+    !this.members.learns(uuid) && this.exchange.link(uuid).isSilent && !peer.isLinkBusy;
 
   /** Returns the changes that all nodes are known to have. */
   stable(): Vector {
@@ -411,6 +415,7 @@ export class Replicator {
   status() {
     const { members, freshness, reads, catchUp } = this;
     const { metastore, view, clock } = this.options;
+    const slow = view().nodes.filter(({ uuid, live }) => live && this.exchange.speeds.isSlow(uuid));
     return {
       complete: members.isComplete,
       ...(catchUp !== null && { catching_up: catchUp }),
@@ -422,6 +427,7 @@ export class Replicator {
       cut_off: freshness.isCutOff,
       stale_reads: reads.stale.count,
       serves_stale: clock.nowMs() < reads.stale.lastMs + STALE_SHOWN_MS,
+      ...(slow.length > 0 && { slow_nodes: slow.map(({ baseUrl }) => baseUrl) }),
       older_nodes: members.older.map((uuid) => view().node(uuid)?.baseUrl ?? uuid),
     };
   }

@@ -1,6 +1,7 @@
 import { untilAny } from "../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../core/errors.ts";
+import { lastSignOfLife, lenient } from "../../peer/lenient-clock.ts";
 import type { Header } from "../../peer/replication-protocol.ts";
 import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import type { Link } from "./link.ts";
@@ -57,7 +58,8 @@ export class Settling {
     const begunMs = clock.nowMs();
     const answering = () => exchange.all.filter((link) => link.hasAnsweredLately && link.answeredMs >= begunMs);
     const patienceMs = begunMs < this.failedMs + WAIT_MAX_MS ? PATIENCE_MS / 10 : PATIENCE_MS;
-    const isReached = await exchange.fetchUntil(() => this.areEnough(answering(), copies), patienceMs);
+    const isEnough = () => this.areEnough(answering(), copies);
+    const isReached = await exchange.fetchUntil(isEnough, patienceMs, exchange.all, exchange.lenientClock);
     this.failedMs = isReached ? Number.NEGATIVE_INFINITY : clock.nowMs();
     if (isReached) return;
     const silent = exchange.all.filter((link) => !answering().includes(link));
@@ -102,12 +104,13 @@ export class Settling {
     const { seat } = members;
     const hasResigned = () => seat !== members.seat || members.delegates;
     if (exchange.all.length === 0 && this.areEnough([], copies)) return 1;
+    exchange.speeds.noteWrite();
     const leases = exchange.all.map((link) => ({ link, endMs: link.givenUntilMs }));
     const versionVector = metastore.table.versionVector();
-    const { confirmed, until, waitForStragglers } = this.announce(exchange.all);
+    const { confirmed, until, waitForStragglers, lenientClock } = this.announce(exchange.all);
     const isEnough = () => hasResigned() || this.areEnough([...confirmed.keys()], copies, confirmed);
-    if (copies === "quorum" || copies === "majority") await waitForStragglers();
-    if (!(await until(isEnough, copies === "read" ? PATIENCE_MS : WAIT_MAX_MS))) {
+    if (copies === "quorum" || copies === "majority") await waitForStragglers(this.mayLeaveBehind());
+    if (!(await (copies === "read" ? until(isEnough, PATIENCE_MS, lenientClock()) : until(isEnough, WAIT_MAX_MS)))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
       throw tooFew(`${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (${this.setting})`, others);
     }
@@ -123,8 +126,15 @@ export class Settling {
     return confirmed.size + 1;
   }
 
+  /** A slow peer's read barrier fetches the objects that it lacks. But it reads settings and access keys without one. */
+  private mayLeaveBehind(): (link: Link) => boolean {
+    const { exchange, metastore } = this.options;
+    const { recordChanges } = metastore;
+    return (link) => exchange.speeds.isSlow(link.uuid) && link.confirmedRecordChanges >= recordChanges;
+  }
+
   private announce(links: readonly Link[]) {
-    const { view, clock } = this.options;
+    const { exchange, view, clock } = this.options;
     this.count++;
     const isThere = (link: Link) =>
       view().node(link.uuid)?.live || link.hasAnsweredLately || clock.nowMs() < link.givenUntilMs;
@@ -136,14 +146,17 @@ export class Settling {
         .then(({ header }) => confirmed.set(link, header))
         .finally(() => open.delete(link)),
     );
-    const until = (isDone: () => boolean, ms: number) => untilAny(clock, ms, events, isDone);
-    const waitForStragglers = async () => {
-      const isDone = () => [...open].every((link) => link.isLate || link.isSilent);
+    exchange.speeds.compare("announcement", [...open], events);
+    const until = (isDone: () => boolean, ms: number, timeouts = clock) => untilAny(timeouts, ms, events, isDone);
+    const lenientClock = () => lenient(clock, () => lastSignOfLife([...open].map(({ uuid }) => view().node(uuid))));
+    const waitForStragglers = async (mayLeaveBehind?: (link: Link) => boolean) => {
+      const stragglers = () => [...open].filter((link) => !mayLeaveBehind?.(link));
+      const isDone = () => stragglers().every((link) => link.isLate || link.isSilent);
       const endMs = clock.nowMs() + OTHERS_WAIT_MS;
       while (!(await until(isDone, LATE_CHECK_EVERY_MS)) && clock.nowMs() < endMs);
-      for (const link of open) link.isLate = true;
+      for (const link of stragglers()) link.isLate = true;
     };
-    return { confirmed, until, waitForStragglers };
+    return { confirmed, until, waitForStragglers, lenientClock };
   }
 
   private get setting(): string {
