@@ -23,6 +23,14 @@ export function memorySettingFor(bytes: number, config: MemorySettings): string 
   return String(bytes + backupBytesOf(config));
 }
 
+/**
+ * How much of the container's free memory each serving node may use beyond its share. One part is left for the other
+ * nodes. Nothing is lent if the free memory may be outside of the budget, or set aside for the backup.
+ */
+export function borrowableFractionOf(config: MemorySettings, servingCount: number): number {
+  return config.CASK_MEMORY !== undefined || config.CASK_BACKUP ? 0 : 1 / (servingCount + 1);
+}
+
 function backupBytesOf(config: MemorySettings): number {
   return config.CASK_BACKUP ? BACKUP_BYTES : 0;
 }

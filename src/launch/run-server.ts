@@ -1,11 +1,12 @@
 import { type Environment, setDiskThreads } from "../config/config.ts";
-import { budgetOf, logBudget, memorySettingFor } from "../config/memory-setting.ts";
+import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../config/memory-setting.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import { affordableServingCount, type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
+import { TRANSFERS } from "../core/memory/transfers.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
@@ -26,6 +27,7 @@ const ASSIGNMENT = "SUPERVISED_BY_CASK";
 interface DriveAssignment {
   readonly drive: DriveAttributes;
   readonly address: Pick<MachineAddress, "port" | "isOwn">;
+  readonly borrowableFraction: number;
 }
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
@@ -75,7 +77,8 @@ export async function runServer(args: readonly string[], env: Environment, log: 
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
 export function runDrive(args: readonly string[], env: Environment): Promise<void> {
-  const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  const { drive, address, borrowableFraction } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  TRANSFERS.borrowableFraction = borrowableFraction;
   return runNode({
     read: () => serverSettings(args, env),
     isSupervised: true,
@@ -97,12 +100,13 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   const nodeCount = machine.folders.length;
   const servingCount = affordableServingCount(machineBytes, { nodeCount, servingCount: SERVING_MAX_COUNT });
   const budgets = nodeBudgets(machineBytes, { nodeCount, servingCount });
+  const borrowableFraction = borrowableFractionOf(machine.config, servingCount);
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
       async command() {
         const { args, env, drive } = await machine.prepare(index);
-        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
+        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 }, borrowableFraction };
         const sizes = sizesFor(budgets[index] as number);
         const nodeArgs = [
           ...smallHeapFlags(index < servingCount, sizes),

@@ -50,7 +50,7 @@ async function main({
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of warnings) log.warn({}, warning);
-  if (!isSupervised) logBudget(config, log);
+  if (!address) logBudget(config, log); // with several drives, the supervisor logs the budget of the whole machine
   const stopper = new AbortController();
   const stopAndExit = async (code: number) => {
     if (stopper.signal.aborted) return;

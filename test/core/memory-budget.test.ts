@@ -1,5 +1,5 @@
 import { loadConfig } from "../../src/config/config.ts";
-import { budgetOf, logBudget, memorySettingFor } from "../../src/config/memory-setting.ts";
+import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../../src/config/memory-setting.ts";
 import { MIB } from "../../src/core/limits.ts";
 import { affordableServingCount, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
@@ -11,6 +11,11 @@ test("the log names the budget and its source", () => {
   const log = spyLog();
   logBudget(loadConfig({ CASK_MEMORY: "300MiB" }).config, log);
   expect(log.info).toHaveBeenCalledWith({ budgetBytes: 300 * MIB }, expect.stringMatching(/is 300.*from CASK_MEMORY$/));
+});
+
+test("nodes borrow no memory beyond CASK_MEMORY", () => {
+  expect(borrowableFractionOf(loadConfig({}).config, 3)).toBe(0.25);
+  expect(borrowableFractionOf(loadConfig({ CASK_MEMORY: "1GiB" }).config, 3)).toBe(0);
 });
 
 test("no size shrinks when the budget grows, and the cache reaches 64 MiB at 1 GiB", () => {

@@ -56,6 +56,15 @@ test.each([
   expect(fillWith(SLOW_UPLOAD)).toHaveLength(0);
 });
 
+test.each([
+  ["its part of the container's free memory", 80 * MIB, 10],
+  ["nothing if the free memory is unknown", Number.POSITIVE_INFINITY, 2],
+])("a node that has used its share borrows %s", (_what, freeInContainer, count) => {
+  const { transfers, fillWith } = setUp({ freeInContainer });
+  transfers.borrowableFraction = 0.5;
+  expect(fillWith(SLOW_UPLOAD)).toHaveLength(count);
+});
+
 test("memory is measured only beyond the allowance, and once for a whole burst", () => {
   const { transfers, fillWith, containerRoomBytes } = setUp();
   transfers.tryBegin(COPY);

@@ -75,6 +75,8 @@ interface Waiting extends PromiseWithResolvers<EndTransfer> {
 export class Transfers {
   readonly waitingCounts = { upload: 0, download: 0 };
   refusedCount = 0;
+  /** The part of the container's free memory that transfers may use when this node has used up its share of the budget. */
+  borrowableFraction = 0;
   private readonly options: TransfersOptions;
   private readonly running = new InFlight<Running>();
   private readonly waiting: Waiting[] = [];
@@ -145,10 +147,10 @@ export class Transfers {
     const freeInAllowance = transferBytes - heldBytes;
     const withinAllowance = Math.min(freeInAllowance, freeInContainer);
     // `containerRoomBytes` keeps room for half of the program's code. To go beyond the allowance, all of it must fit.
-    const beyondAllowance = Math.min(
-      Math.max(freeInBudget, freeInAllowance + heldBySlowBytes),
-      freeInContainer - PROGRAM_BYTES / 2,
-    );
+    const spareInContainer = freeInContainer - PROGRAM_BYTES / 2;
+    const borrowable = Number.isFinite(spareInContainer) ? this.borrowableFraction * spareInContainer : 0;
+    const permitted = Math.max(freeInBudget, borrowable, freeInAllowance + heldBySlowBytes);
+    const beyondAllowance = Math.min(permitted, spareInContainer);
     return Math.max(withinAllowance, beyondAllowance) - unmeasuredBytes;
   }
 
