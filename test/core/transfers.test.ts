@@ -6,6 +6,7 @@ import {
   SLOW_AFTER_MS,
   type Transfer,
   Transfers,
+  TURN_MAX_MS,
 } from "../../src/core/memory/transfers.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
@@ -49,20 +50,26 @@ test.each([
 test.each([
   ["budget", { freeInBudget: 30 * MIB, freeInContainer: 500 * MIB }],
   ["container", { freeInBudget: 90 * MIB, freeInContainer: 50 * MIB }],
-])("a burst begins at once, as far as its peaks fit into the %s", async (_what, memory) => {
-  const { clock, fillWith } = setUp(memory);
-  expect(fillWith(SLOW_UPLOAD)).toHaveLength(10);
-  await clock.advance(MEASURED_AFTER_MS - 1);
-  expect(fillWith(SLOW_UPLOAD)).toHaveLength(0);
+])("a burst takes turns for a second, and then begins as far as it fits into the %s", async (_what, memory) => {
+  const { clock, fillWith, enqueue, outcomes } = setUp(memory);
+  expect(fillWith(COPY)).toHaveLength(2);
+  enqueue(20);
+  await clock.advance(TURN_MAX_MS - 1);
+  expect(outcomes).toHaveLength(0);
+  await clock.advance(TURN_MAX_MS);
+  expect(outcomes).toHaveLength(8);
 });
 
 test.each([
-  ["its part of the container's free memory", 80 * MIB, 10],
-  ["nothing if the free memory is unknown", Number.POSITIVE_INFINITY, 2],
-])("a node that has used its share borrows %s", (_what, freeInContainer, count) => {
-  const { transfers, fillWith } = setUp({ freeInContainer });
+  ["its part of the container's free memory", 80 * MIB, 8],
+  ["nothing if the free memory is unknown", Number.POSITIVE_INFINITY, 0],
+])("a node that has used its share borrows %s", async (_what, freeInContainer, count) => {
+  const { clock, transfers, fillWith, enqueue, outcomes } = setUp({ freeInContainer });
   transfers.borrowableFraction = 0.5;
-  expect(fillWith(SLOW_UPLOAD)).toHaveLength(count);
+  fillWith(COPY);
+  enqueue(20);
+  await clock.advance(2 * TURN_MAX_MS);
+  expect(outcomes).toHaveLength(count);
 });
 
 test("memory is measured only beyond the allowance, and once for a whole burst", () => {
@@ -74,11 +81,12 @@ test("memory is measured only beyond the allowance, and once for a whole burst",
 });
 
 test.each([80 * KIB, 100 * MIB, undefined])(
-  "with free memory, none of 25 slow uploads a second with %s bytes waits",
+  "with free memory, 25 slow uploads a second with %s bytes soon begin without waiting",
   async (sizeBytes) => {
     const { clock, transfers } = setUp({ freeInBudget: 60 * MIB, freeInContainer: 80 * MIB });
     for (let i = 0; i < 100; i++) {
-      expect(transfers.tryBegin({ ...SLOW_UPLOAD, sizeBytes })).not.toBeNull();
+      const end = transfers.tryBegin({ ...SLOW_UPLOAD, sizeBytes });
+      if (i * 40 >= 4 * MEASURED_AFTER_MS) expect(end).not.toBeNull();
       await clock.advance(40);
     }
   },

@@ -26,6 +26,9 @@ export const MEASURED_AFTER_MS = 500;
 /** A transfer that lasts this long keeps no others waiting unless the whole container is short of memory. */
 export const SLOW_AFTER_MS = 5_000;
 
+/** A transfer waits no longer than this for its turn while memory is free. */
+export const TURN_MAX_MS = 1_000;
+
 /** A waiting download holds only its request, so more of them may wait. */
 export const WAITING_DOWNLOADS_MIN_COUNT = 1_024;
 
@@ -36,7 +39,8 @@ export function isLargeTransfer(sizeBytes: number | undefined): boolean {
 export interface Transfer {
   /** A copy counts as an upload. */
   readonly direction: "upload" | "download";
-  readonly sizeBytes: number | undefined;
+  /** Without it, the transfer is charged for buffers of the full size. */
+  readonly sizeBytes?: number | undefined;
   /**
    * While the client sets the pace, returns the bytes that are buffered for it. Returns null while the node opens, copies
    * or replicates the content.
@@ -63,7 +67,7 @@ interface Running {
 
 interface Waiting extends PromiseWithResolvers<EndTransfer> {
   readonly transfer: Transfer;
-  readonly untilMs: number;
+  readonly sinceMs: number;
 }
 
 /**
@@ -102,8 +106,8 @@ export class Transfers {
     const forUploads = this.options.sizes().waitingUploadCount;
     const maxCount = direction === "download" ? Math.max(forUploads, WAITING_DOWNLOADS_MIN_COUNT) : forUploads;
     if (this.waitingCounts[direction] >= maxCount) return Promise.reject(this.refuse());
-    const untilMs = this.options.clock.nowMs() + WAIT_MAX_MS;
-    const waiting = { ...Promise.withResolvers<EndTransfer>(), untilMs, transfer };
+    const sinceMs = this.options.clock.nowMs();
+    const waiting = { ...Promise.withResolvers<EndTransfer>(), sinceMs, transfer };
     this.waiting.push(waiting);
     this.waitingCounts[direction]++;
     if (!this.isWatching) this.watch();
@@ -151,7 +155,19 @@ export class Transfers {
     const borrowable = Number.isFinite(spareInContainer) ? this.borrowableFraction * spareInContainer : 0;
     const permitted = Math.max(freeInBudget, borrowable, freeInAllowance + heldBySlowBytes);
     const beyondAllowance = Math.min(permitted, spareInContainer);
-    return Math.max(withinAllowance, beyondAllowance) - unmeasuredBytes;
+    const freeBytes = Math.max(withinAllowance, beyondAllowance);
+    return Math.min(freeBytes, this.windowBytes(unmeasuredBytes)) - unmeasuredBytes;
+  }
+
+  /**
+   * Limits the peaks of the unmeasured transfers. Fast ones take turns within the allowance, because more at a time would
+   * exhaust the buffer pools, which costs CPU time. As in TCP's slow start, each one that proves to last widens the window.
+   */
+  private windowBytes(unmeasuredBytes: number): number {
+    const [oldest] = this.waiting;
+    if (oldest && oldest.sinceMs + TURN_MAX_MS <= this.measuredMs) return Number.POSITIVE_INFINITY;
+    const measuredPeakBytes = this.peakBytes - unmeasuredBytes;
+    return this.options.sizes().transferBytes + measuredPeakBytes;
   }
 
   /** Decides which transfers a measurement includes now. Adds up what those hold, and the peaks of the others. */
@@ -173,9 +189,9 @@ export class Transfers {
 
   private serveQueue(): void {
     while (this.waiting[0]) {
-      const { transfer, untilMs, resolve, reject } = this.waiting[0];
+      const { transfer, sinceMs, resolve, reject } = this.waiting[0];
       if (this.hasRoomFor(transfer)) resolve(this.begin(transfer));
-      else if (untilMs <= this.options.clock.nowMs()) reject(this.refuse());
+      else if (sinceMs + WAIT_MAX_MS <= this.options.clock.nowMs()) reject(this.refuse());
       else return;
       this.waiting.shift();
       this.waitingCounts[transfer.direction]--;

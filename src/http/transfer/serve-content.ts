@@ -72,21 +72,22 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
     const range = rangeOrExplain(req, res, size);
     if (range) {
       const length = range.end - range.start + 1;
-      if (needsMemory(length) && !(await beginTransfer(res, length))) return;
+      if (needsMemory(length) && !(await beginTransfer(res))) return;
       // Unlike a range, the whole content can be verified by its hash while it is sent.
       const opened = await (length === size ? content.open(signal) : content.openRange(size, range, signal));
       const headers = { ...withLength(options, length), "content-range": `bytes ${range.start}-${range.end}/${size}` };
       return send(res, { opened, status: 206, headers, stallMs });
     }
   }
-  if (needsMemory(content.sizeBytes) && !(await beginTransfer(res, content.sizeBytes))) return;
+  if (needsMemory(content.sizeBytes) && !(await beginTransfer(res))) return;
   return sendWhole(res, await content.open(signal), options);
 }
 
 /** Waits for the memory of a large download, which lasts until the response closes. Returns false if the client has left. */
-async function beginTransfer(res: ServerResponse, sizeBytes: number | undefined): Promise<boolean> {
+async function beginTransfer(res: ServerResponse): Promise<boolean> {
   const bufferedBytes = () => (res.headersSent ? res.writableLength : null);
-  const transfer: Transfer = { direction: "download", sizeBytes, bufferedBytes };
+  // The size is left out, because even a short range is read and verified in whole blocks.
+  const transfer: Transfer = { direction: "download", bufferedBytes };
   const end = TRANSFERS.tryBegin(transfer) ?? (await TRANSFERS.wait(transfer));
   if (res.closed) end();
   else res.once("close", end);
