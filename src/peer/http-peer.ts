@@ -83,6 +83,7 @@ import {
   type VersionRecord,
 } from "./replication-protocol.ts";
 import type { WholeAnswer } from "./whole-response.ts";
+import { Wire } from "./wire.ts";
 
 /** Time until a node that did not support batches is asked again. */
 export const BATCH_OFFER_RETRY_MS = 60_000;
@@ -111,6 +112,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     bytesOf: () => 0, // limited by their number
     fewCount: 0, // single requests are not sent through here
   });
+  private readonly wire = new Wire(this.clock, () => this.signOfLifeMs);
   private getsAlone = 0;
   /** When batches of each kind may be tried (again). */
   private readonly offeredFromMs: Record<string, number>;
@@ -122,6 +124,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     });
     const fromMs = batches ? 0 : Number.POSITIVE_INFINITY;
     this.offeredFromMs = { [PATH.batch]: fromMs, [PATH.fetch]: fromMs };
+  }
+
+  get isLinkBusy(): boolean {
+    return this.wire.isBusy;
   }
 
   put(key: Key, source: BlobSource, signal?: AbortSignal, purpose: ReplicaPurpose = "upload"): Promise<PutReceipt> {
@@ -156,8 +162,11 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
         "content-type": "application/octet",
         [HEADER.purpose]: purpose,
       };
-      const body = source.inMemory?.() ?? progressing(releasedWhenSent(source.read()), sizeBytes, stall);
-      const answer = await this.ask({ method: "PUT", path: PATH.localBlob(key), headers, body }, stall);
+      const bytes = source.inMemory?.();
+      const { onHeaders, counting, end } = await this.wire.takeTurn(sizeBytes, stall);
+      const body = bytes ?? progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
+      const asked = { method: "PUT", path: PATH.localBlob(key), headers, body, onHeaders } as const;
+      const answer = await this.ask(asked, stall).finally(end);
       if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorIn(answer);
       const outcome = header(answer, HEADER.outcome);
       return {

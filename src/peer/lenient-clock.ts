@@ -5,15 +5,15 @@ import type { Peer } from "./peer.ts";
 /**
  * Returns a clock for timeouts on peers. Its timers restart at each sign of life, because on a busy link one connection
  * can stand still for seconds while others move. A connection can also be broken alone, so a timer is at most
- * WAIT_MAX_MS late.
+ * `maxLateMs` late.
  */
-export function lenient(clock: Clock, signOfLifeMs: () => number): Clock {
+export function lenient(clock: Clock, signOfLifeMs: () => number, maxLateMs = WAIT_MAX_MS): Clock {
   return {
     wallMs: () => clock.wallMs(),
     nowMs: () => clock.nowMs(),
     sleep: (ms, signal) => clock.sleep(ms, signal),
     timer(ms, then) {
-      const latestMs = clock.nowMs() + ms + WAIT_MAX_MS;
+      const latestMs = clock.nowMs() + ms + maxLateMs;
       const onTimer = () => {
         const restMs = Math.min(signOfLifeMs() + ms, latestMs) - clock.nowMs();
         if (restMs >= 1) cancel = clock.timer(restMs, onTimer);

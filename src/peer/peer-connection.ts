@@ -31,9 +31,6 @@ export const PEER_QUEUE_TIMEOUT_MS = 60_000;
 /** Requests waiting for a connection. Further ones are rejected with OVERLOADED. */
 export const PEER_QUEUE_MAX_COUNT = 10_000;
 
-/** A link counts as busy for this time after the peer has reported that it waits for bytes. */
-const LINK_BUSY_MS = 3_000;
-
 /** Concurrent requests to one peer, of each kind: messages, transfers of small blobs, and large uploads. */
 export const PEER_REQUESTS_MAX_COUNT = 64;
 
@@ -55,6 +52,8 @@ export interface PeerRequest {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: AsyncIterable<Uint8Array> | Uint8Array | string;
+  /** For `ask`: gets the headers of each response, including interim ones. */
+  readonly onHeaders?: (headers: WholeAnswer["headers"]) => void;
 }
 
 /** A request whose response is still being read. It counts towards a limit until `leave`. */
@@ -90,7 +89,6 @@ export abstract class PeerConnection {
   private readonly downloads: Semaphore;
   /** When the last bytes arrived from the node (`Clock.nowMs`). */
   lastHeardMs = Number.NEGATIVE_INFINITY;
-  private awaitedBytesMs = Number.NEGATIVE_INFINITY;
   private isHanging = false;
   private failedCount = 0;
   private lastFailure = "";
@@ -120,10 +118,6 @@ export abstract class PeerConnection {
 
   get signOfLifeMs(): number {
     return this.isHanging ? Number.NEGATIVE_INFINITY : this.lastHeardMs;
-  }
-
-  get isLinkBusy(): boolean {
-    return this.clock.nowMs() < this.awaitedBytesMs + LINK_BUSY_MS;
   }
 
   /** Why no request gets a response from that node; null if some do. */
@@ -210,7 +204,10 @@ export abstract class PeerConnection {
   protected async ask(asked: PeerRequest, stall: IdleTimeout, maxBytes = SMALL_BODY_MAX_BYTES): Promise<WholeAnswer> {
     const answer = await wholeAnswer(this.pool, this.optionsOf(asked), {
       signal: stall.signal,
-      onProgress: (headers) => this.heard(stall, headers),
+      onProgress: (headers) => {
+        this.heard(stall, headers);
+        if (headers) asked.onHeaders?.(headers);
+      },
       maxBytes,
       tooLong: () => this.tooLong(),
     });
@@ -280,7 +277,6 @@ export abstract class PeerConnection {
   private heard(stall: IdleTimeout, headers?: WholeAnswer["headers"]): void {
     this.lastHeardMs = this.clock.nowMs();
     if (headers) this.isHanging = headers[HEADER.hanging] === "true";
-    if (headers?.[HEADER.awaitsBytes] === "true") this.awaitedBytesMs = this.lastHeardMs;
     this.failedCount = 0;
     stall.progress();
   }

@@ -1,0 +1,63 @@
+import type { Clock } from "../core/async/clock.ts";
+import { abortable } from "../core/async/deadlines.ts";
+
+/** This many replicas may always be on the wire. */
+export const WINDOW_MIN_COUNT = 4;
+
+/** The window grows by one for each replica that has left the wire within this time. */
+const RATE_OVER_MS = 500;
+
+/** More departures would not widen the window, because requests to a peer are limited anyway. */
+const DEPARTURES_MAX_COUNT = 64;
+
+/**
+ * Limits the replicas on the wire to one peer to about what its link carries in half a second. TCP can't share a narrow
+ * link among dozens of connections: so many packets get lost that some connections starve, and gossip with them.
+ */
+export class SendWindow {
+  private readonly clock: Clock;
+  private readonly waiting = new Set<() => void>();
+  private readonly departuresMs: number[] = [];
+  private sendingCount = 0;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  /** Takes a place if one is free. It must be given back with `leave`. */
+  tryEnter(): boolean {
+    if (this.waiting.size > 0 || !this.hasRoom()) return false;
+    this.sendingCount++;
+    return true;
+  }
+
+  /** Waits for a place after `tryEnter` has failed, in the order of arrival. */
+  async wait(signal: AbortSignal): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.waiting.add(resolve);
+    try {
+      await abortable(promise, signal);
+    } catch (error) {
+      const wasAdmitted = !this.waiting.delete(resolve);
+      if (wasAdmitted) this.leave();
+      throw error;
+    }
+  }
+
+  leave(): void {
+    this.sendingCount--;
+    if (this.departuresMs.push(this.clock.nowMs()) > DEPARTURES_MAX_COUNT) this.departuresMs.shift();
+    for (const admit of this.waiting) {
+      if (!this.hasRoom()) return;
+      this.waiting.delete(admit);
+      this.sendingCount++;
+      admit();
+    }
+  }
+
+  private hasRoom(): boolean {
+    const sinceMs = this.clock.nowMs() - RATE_OVER_MS;
+    while ((this.departuresMs[0] ?? sinceMs) < sinceMs) this.departuresMs.shift();
+    return this.sendingCount < WINDOW_MIN_COUNT + this.departuresMs.length;
+  }
+}

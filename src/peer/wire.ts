@@ -1,0 +1,100 @@
+import { type Clock, IdleTimeout } from "../core/async/clock.ts";
+import { CaskError } from "../core/errors.ts";
+import {
+  BATCHED_BLOB_MAX_BYTES,
+  MIB,
+  PEER_ASK_TIMEOUT_MS,
+  PEER_STALL_TIMEOUT_MS,
+  WHOLE_BLOB_MAX_BYTES,
+} from "../core/limits.ts";
+import { lenient } from "./lenient-clock.ts";
+import { HEADER } from "./protocol.ts";
+import { SendWindow } from "./send-window.ts";
+import type { WholeAnswer } from "./whole-response.ts";
+
+/** A link counts as busy for this time after it has held up a replica. */
+const BUSY_REMEMBERED_MS = 3_000;
+
+/** A replica that has waited this long for its turn was held up by the link. */
+const LONG_WAIT_MS = 1_000;
+
+/** A replica gives up its place after this much, so that a few huge ones can't keep all others waiting. */
+const TURN_MAX_BYTES = 8 * MIB;
+
+/** One replica's place on the wire. */
+export interface Turn {
+  /** Must see the headers of each response, including interim ones. */
+  readonly onHeaders: (headers: WholeAnswer["headers"]) => void;
+  /** Passes on the chunks of the replica, and counts them. */
+  readonly counting: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+  /** May be called repeatedly. */
+  readonly end: () => void;
+}
+
+/** The way to one peer, as far as replicas are concerned. They take turns on it, and small ones never wait for large ones. */
+export class Wire {
+  private readonly clock: Clock;
+  private readonly signOfLifeMs: () => number;
+  private readonly timeouts: Clock;
+  private readonly small: SendWindow;
+  private readonly large: SendWindow;
+  private heldUpMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, signOfLifeMs: () => number) {
+    this.clock = clock;
+    this.signOfLifeMs = signOfLifeMs;
+    // The wait for a turn is bounded by the timeouts of the few requests ahead.
+    this.timeouts = lenient(clock, signOfLifeMs, Number.POSITIVE_INFINITY);
+    this.small = new SendWindow(clock);
+    this.large = new SendWindow(clock);
+  }
+
+  get isBusy(): boolean {
+    return this.clock.nowMs() < this.heldUpMs + BUSY_REMEMBERED_MS;
+  }
+
+  /** Pauses `stall` while it waits. Rejects with PEER_SLOW if the peer falls silent meanwhile. */
+  async takeTurn(sizeBytes: number, stall: IdleTimeout): Promise<Turn> {
+    if (sizeBytes <= BATCHED_BLOB_MAX_BYTES) return this.turnIn(undefined);
+    const window = sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.large : this.small;
+    if (!window.tryEnter()) await this.waitFor(window, stall);
+    return this.turnIn(window);
+  }
+
+  private async waitFor(window: SendWindow, stall: IdleTimeout): Promise<void> {
+    const begunMs = this.clock.nowMs();
+    const silent = () => new CaskError("PEER_SLOW", `nothing has arrived for ${PEER_STALL_TIMEOUT_MS} ms`);
+    const timeout = new IdleTimeout(this.timeouts, PEER_STALL_TIMEOUT_MS, silent, stall.signal);
+    stall.pause();
+    await window.wait(timeout.signal).finally(() => timeout.stop());
+    const nowMs = this.clock.nowMs();
+    const silentMs = nowMs - Math.max(begunMs, this.signOfLifeMs());
+    stall.progress();
+    // A place also becomes free when a request times out.
+    if (silentMs > PEER_ASK_TIMEOUT_MS) stall.progress(Math.max(0, PEER_STALL_TIMEOUT_MS - silentMs));
+    else if (nowMs > begunMs + LONG_WAIT_MS) this.heldUpMs = nowMs;
+  }
+
+  private turnIn(window: SendWindow | undefined): Turn {
+    let hasEnded = false;
+    const end = () => {
+      if (!hasEnded) window?.leave();
+      hasEnded = true;
+    };
+    return {
+      end,
+      onHeaders: (headers) => {
+        if (headers[HEADER.awaitsBytes] === "true") this.heldUpMs = this.clock.nowMs();
+        else end(); // only the peer's disk is left, which gains from having many replicas at once
+      },
+      async *counting(chunks) {
+        let sentBytes = 0;
+        for await (const chunk of chunks) {
+          sentBytes += chunk.length;
+          yield chunk;
+          if (sentBytes > TURN_MAX_BYTES) end();
+        }
+      },
+    };
+  }
+}
