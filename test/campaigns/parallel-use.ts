@@ -1,14 +1,16 @@
 /**
  * `npm run campaign parallel-use -- [--seconds S] [--operations N] [--first SEED | --seed SEED] [--topology NAMES]
- * [--round N] [--without NAMES] [--built CHECKOUT] [--keep-going]`: lets twenty clients work on a few shared objects of
- * real servers, and compares every byte. Each seed is one round of `--round` operations on new drives. Without a limit,
- * the campaign runs for a minute, or with `--seed` for that round. Names are separated by commas.
+ * [--round N] [--without NAMES] [--slow clients,links,cpu] [--built CHECKOUT] [--keep-going]`: lets twenty clients work
+ * on a few shared objects of real servers, and compares every byte. Each seed is one round of `--round` operations on new
+ * drives. Without a limit, the campaign runs for a minute, or with `--seed` for that round. Names are separated by commas.
  */
+
 import { parseArgs } from "node:util";
 import { exitOnInterrupt } from "../support/machines/fleet.ts";
 import { whyNoMachines } from "../support/machines/machine.ts";
 import { OPERATION_NAMES } from "../support/parallel-use/mix.ts";
 import { Round } from "../support/parallel-use/round.ts";
+import { SCARCITIES } from "../support/parallel-use/scarcity.ts";
 import { TOPOLOGIES, type Topology } from "../support/parallel-use/servers.ts";
 import { Tally } from "../support/parallel-use/tally.ts";
 
@@ -20,6 +22,7 @@ const { values } = parseArgs({
     seed: { type: "string" },
     topology: { type: "string" },
     round: { type: "string" },
+    slow: { type: "string" },
     without: { type: "string" },
     built: { type: "string", default: "." },
     "keep-going": { type: "boolean" },
@@ -31,6 +34,7 @@ const maxOperations = numberIn("operations") ?? Number.POSITIVE_INFINITY;
 const maxSeconds = numberIn("seconds") ?? (values.operations || values.seed ? Number.POSITIVE_INFINITY : 60);
 const roundOperations = numberIn("round") ?? 5_000;
 const topologies = namesIn("topology", TOPOLOGIES) ?? TOPOLOGIES;
+const slow = namesIn("slow", SCARCITIES) ?? [];
 const without = namesIn("without", OPERATION_NAMES) ?? [];
 
 const reason = whyNoMachines();
@@ -45,7 +49,10 @@ function numberIn(option: "seconds" | "operations" | "first" | "seed" | "round")
   throw new Error(`--${option}: expected a positive integer`);
 }
 
-function namesIn<Name extends string>(option: "topology" | "without", known: readonly Name[]): Name[] | undefined {
+function namesIn<Name extends string>(
+  option: "topology" | "without" | "slow",
+  known: readonly Name[],
+): Name[] | undefined {
   const names = values[option]?.split(",") as Name[] | undefined;
   if (names?.some((name) => !known.includes(name))) throw new Error(`--${option}: expected ${known.join(", ")}`);
   return names;
@@ -59,13 +66,14 @@ async function runAll(): Promise<void> {
     const topology = topologies[(seed - 1) % topologies.length] as Topology;
     const begunSeconds = process.uptime();
     const limits = { operations: Math.min(roundOperations, maxOperations - total), seconds: maxSeconds - begunSeconds };
-    const round = new Round({ seed, topology, without, built: values.built, ...limits }, tally);
+    const round = new Round({ seed, topology, without, slow, built: values.built, ...limits }, tally);
     const { operations, trafficSeconds, failure } = await round.run();
     total += operations;
     const times = `${trafficSeconds.toFixed(1)} s of traffic, ${(process.uptime() - begunSeconds).toFixed(1)} s in all`;
     console.log(`seed ${seed} (${topology}): ${failure ? "FAILED" : "ok"}, ${operations} operations, ${times}`);
     if (!failure) continue;
-    console.log(`${failure}\nto repeat it: --seed ${seed} --topology ${topology}`);
+    const conditions = values.slow ? ` --slow ${values.slow}` : "";
+    console.log(`${failure}\nto repeat it: --seed ${seed} --topology ${topology}${conditions}`);
     failed.push(seed);
     if (!values["keep-going"]) break;
   }

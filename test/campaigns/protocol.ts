@@ -50,8 +50,9 @@ if (values.seed === undefined) {
   let refused = 0;
   let resumed = 0;
   let restarted = 0;
+  let recalled = 0;
   for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount, locks, backlogs } = await run(seed, Kind);
+    const { problem, sentCount, answeredCount, locks, backlogs, recalledLeaseCount } = await run(seed, Kind);
     report(`seed ${seed}`, problem);
     sent = sent + sentCount;
     answered = answered + answeredCount;
@@ -59,9 +60,11 @@ if (values.seed === undefined) {
     refused = refused + locks.refusedCount;
     resumed = resumed + backlogs.resumedCount;
     restarted = restarted + backlogs.restartedCount;
+    recalled = recalled + recalledLeaseCount;
   }
   console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
   console.log(`${resumed} downloads of a backlog were resumed, and ${restarted} nodes started with a half-applied one`);
+  console.log(`${recalled} leases were recalled from slow nodes`);
   if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);
   if (values.history && refused === 0) report("all seeds", "no lock has refused a deletion, so they prove nothing");
 } else {

@@ -43,11 +43,13 @@ export function drivePath(drive: number | string): string {
 /** A real `cask server` with its own loopback address and drives. Requires `npm run build`. */
 export class Machine {
   readonly folder: string;
-  /** Changes to `host`, `built` and `env` apply at the next start. */
+  /** Changes to `host`, `built`, `env` and `prefix` apply at the next start. */
   host: string;
   /** A built checkout. */
   built = ".";
   env: Variables = {};
+  /** A command that replaces itself with the server, such as `ip netns exec`. */
+  prefix: readonly string[] = [];
   driveCount = 0;
   private server: { readonly pid: number; readonly ended: Promise<unknown> } | undefined;
 
@@ -111,7 +113,8 @@ export class Machine {
     };
     const log = (chunk: string | Buffer) => appendFileSync(`${this.folder}.log`, chunk);
     log(`--- ${new Date().toISOString()} ${this.host}: cask server ${words.join(" ")}\n`);
-    const child = spawn(process.execPath, [this.cli(), "server", ...words], {
+    const [program, ...args] = [...this.prefix, process.execPath, this.cli(), "server", ...words];
+    const child = spawn(program as string, args, {
       cwd: this.folder,
       env: { ...INHERITED, ...own, ...env, ...this.env },
       detached: true, // a process group, so that `kill` reaches all nodes at once

@@ -7,6 +7,7 @@ import type { Choices } from "./choices.ts";
 import type { Content, ContentPool } from "./content.ts";
 import type { SharedObject } from "./shared-object.ts";
 import { chooseSize } from "./sizes.ts";
+import { SlowAgent } from "./slow-agent.ts";
 
 const ignore = () => undefined;
 
@@ -43,9 +44,12 @@ export class Client {
   readonly machine: Machine;
   readonly choices: Choices;
   readonly s3: S3Client;
-  private readonly agent = new Agent({ keepAlive: true });
+  readonly isSlow: boolean;
+  private readonly agent: Agent;
 
-  constructor(workspace: Workspace, machine: Machine, choices: Choices) {
+  constructor(workspace: Workspace, machine: Machine, choices: Choices, isSlow = false) {
+    this.isSlow = isSlow;
+    this.agent = new (isSlow ? SlowAgent : Agent)({ keepAlive: true });
     this.workspace = workspace;
     this.machine = machine;
     this.choices = choices;

@@ -15,6 +15,7 @@ import { useLargeObject } from "./large-objects.ts";
 import { MIX, type Operation } from "./mix.ts";
 import { listVersionIds, needsRestore, readVersion } from "./read-back.ts";
 import { Recorder } from "./recorder.ts";
+import { limitMachines, type Scarcity } from "./scarcity.ts";
 import { addMachines, startMachines, stopMachines, type Topology } from "./servers.ts";
 import { SharedObject, sharedObjects, UNVERSIONED, VERSIONED } from "./shared-object.ts";
 import { largeSizesOf } from "./sizes.ts";
@@ -22,6 +23,7 @@ import type { Outcome, Tally } from "./tally.ts";
 import { put } from "./uploads.ts";
 
 const CLIENT_COUNT = 20;
+const SLOW_CLIENT_COUNT = 10;
 const POLL_MS = 250;
 const ALONE_ATTEMPTS_MAX = 20;
 
@@ -38,6 +40,8 @@ export interface RoundOptions {
   readonly built?: string;
   /** Names of operations to leave out. */
   readonly without?: readonly string[];
+  /** Adds slow clients, limits the links of the machines, or gives each half a core. */
+  readonly slow?: readonly Scarcity[];
 }
 
 export interface RoundResult {
@@ -57,12 +61,15 @@ export class Round {
   private readonly workspace: Workspace;
   private readonly largeObject: SharedObject;
   private readonly clients: readonly Client[];
+  /** They join the traffic, but would take too long for large objects and for reading everything back. */
+  private readonly slowClients: readonly Client[];
+  private readonly removeLimits: () => void;
   private operationCount = 0;
   private trafficSeconds = 0;
   private trafficEndMs = 0;
 
   constructor(options: RoundOptions, tally: Tally) {
-    const { seed, topology, built } = options;
+    const { seed, topology, built, slow = [] } = options;
     const hasMasterKey = seed % 2 === 0;
     const choices = new Choices(seed);
     const objects = sharedObjects(hasMasterKey);
@@ -71,6 +78,7 @@ export class Round {
     this.recorder = new Recorder(tally);
     this.fleet = new Fleet(built);
     addMachines(this.fleet, topology, hasMasterKey);
+    this.removeLimits = limitMachines(this.fleet, slow);
     this.workspace = {
       pool: new ContentPool(seed),
       objects,
@@ -80,10 +88,13 @@ export class Round {
       archivesInProgress: 0,
     };
     this.largeObject = new SharedObject(VERSIONED, "large", choices.pick(objects).encryption);
-    this.clients = Array.from({ length: CLIENT_COUNT }, (_, i) => {
-      const machine = this.fleet.machines[i % this.fleet.machines.length] as Machine;
-      return new Client(this.workspace, machine, new Choices(choices.below(2 ** 32)));
-    });
+    const clientsOf = (length: number, isSlow: boolean) =>
+      Array.from({ length }, (_, i) => {
+        const machine = this.fleet.machines[i % this.fleet.machines.length] as Machine;
+        return new Client(this.workspace, machine, new Choices(choices.below(2 ** 32)), isSlow);
+      });
+    this.clients = clientsOf(CLIENT_COUNT, false);
+    this.slowClients = clientsOf(slow.includes("clients") ? SLOW_CLIENT_COUNT : 0, true);
   }
 
   async run(): Promise<RoundResult> {
@@ -99,7 +110,11 @@ export class Round {
     await recorder.step("read back", () => expectNoServerErrors(fleet, () => this.readBack()));
     await recorder.step("metrics after the restart", () => expectCleanMetrics(fleet));
     await recorder.step("logs", async () => expectCleanLogs(fleet));
-    return { operations: this.operationCount, trafficSeconds: this.trafficSeconds, failure: await this.finish() };
+    return {
+      operations: this.operationCount,
+      trafficSeconds: this.trafficSeconds,
+      failure: await this.finish().finally(this.removeLimits),
+    };
   }
 
   private get firstClient(): Client {
@@ -129,7 +144,7 @@ export class Round {
     const included = MIX.filter(({ name }) => this.includes(name));
     const weighted = included.flatMap((operation) => Array<Operation>(operation.weight).fill(operation));
     await Promise.all([
-      ...this.clients.map((client) => this.runClient(client, weighted)),
+      ...[...this.clients, ...this.slowClients].map((client) => this.runClient(client, weighted)),
       this.runLongOperations(),
       this.recorder.step("logs", () => this.watchLogs()),
     ]);
@@ -155,7 +170,7 @@ export class Round {
     while (this.hasTraffic) {
       const { name, run, appliesTo = () => true } = client.choices.pick(operations);
       const object = client.choices.pick(this.workspace.objects.filter(appliesTo));
-      const subject = `${object.name} through ${client.machine.host}`;
+      const subject = `${object.name} through ${client.machine.host}${client.isSlow ? ", slowly" : ""}`;
       const outcome = await this.recorder.operation(name, subject, () => run(client, object));
       if (outcome === "skipped") await sleep(0);
       else this.operationCount++;
@@ -213,7 +228,7 @@ export class Round {
   }
 
   private closeConnections(): void {
-    for (const client of this.clients) client.closeConnections();
+    for (const client of [...this.clients, ...this.slowClients]) client.closeConnections();
   }
 
   private async finish(): Promise<string | null> {

@@ -100,6 +100,20 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["metadata/replication/link.ts", "this.isLate || this.unansweredMs > NO_LEASE_AFTER_MS || LEASE_MS", "LEASE_MS"],
   ],
   [
+    "recalled-lease-kept",
+    "a slow node confirms that it has returned its lease, but goes on using it",
+    ["metadata/replication/exchange.ts", "if (announcement.wantsLeaseBack) link.returnLease();", ""],
+  ],
+  [
+    "recalled-lease-in-flight",
+    "a slow node returns its lease, but not one that is still on its way",
+    [
+      "metadata/replication/link.ts",
+      "this.returnedMs = this.clock.nowMs();",
+      "this.returnedMs = this.answer?.askedMs ?? 0;",
+    ],
+  ],
+  [
     "behind-examined",
     "a change with a condition is ordered by the clock",
     ["metadata/store/decisions.ts", "const order = ballot ?", "const order = !ballot ?"],

@@ -80,7 +80,7 @@ export class NamesNode {
     let earlier: Promise<unknown> = Promise.resolve();
     const call = (asked: Parameters<typeof callTable>[1]) => {
       const turn = earlier.then(async () => {
-        await process.sleep(world.between(0.1, 2));
+        await process.sleep(host.diskMs + world.between(0.1, 2));
         if (host.isFull) throw new CaskError("NO_SPACE", "the list of names: a simulated error");
         const result = judgeWrite(world, this, asked.name, () => table.transaction(() => callTable(table, asked)));
         world.afterWrite(host, asked.name);
@@ -123,8 +123,10 @@ export class NamesNode {
         const answer = async ({ replicator }: NamesNode) => [...(await replicator.exchange.answerFetch(request))];
         return use(world.stream(this, to, await world.call(this, to, "fetch", answer)));
       },
-      announceChanges: (told) =>
-        world.call(this, to, "announce", (at) => at.replicator.exchange.answerAnnouncement(told)),
+      announceChanges: (told) => {
+        if (told.wantsLeaseBack) world.recalledLeaseCount++;
+        return world.call(this, to, "announce", (at) => at.replicator.exchange.answerAnnouncement(told));
+      },
       changeFile: (change) => world.call(this, to, "decide", (at) => at.replicator.decider.decide(change)),
       queryMetadata: (query) => world.call(this, to, "ask", (at) => at.objects.lookup.answer(query)),
     };

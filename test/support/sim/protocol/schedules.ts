@@ -39,6 +39,7 @@ export interface Outcome {
   readonly answeredCount: number;
   readonly locks: Locks;
   readonly backlogs: World["backlogs"];
+  readonly recalledLeaseCount: number;
 }
 
 /** What a run proves about locks. Without both, its judge may have passed on nothing. */
@@ -66,6 +67,7 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
     removeEveryMs,
     spareSeriesCount,
     hasBacklogs: hasBacklogs(seed),
+    hasSlowNodes: hasSlowNodes(seed),
   });
   const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
   return outcomeOf(world, schedule);
@@ -81,6 +83,7 @@ export async function runWithMajority(seed: number, Kind = Schedule): Promise<Ou
     staleReads: "auto",
     removeEveryMs: 1_500,
     hasBacklogs: hasBacklogs(seed),
+    hasSlowNodes: hasSlowNodes(seed),
   });
   return outcomeOf(world, new Kind(world, [...FAULTS, "join", "remove"]));
 }
@@ -90,11 +93,23 @@ function hasBacklogs(seed: number): boolean {
   return seed % 5 < 2;
 }
 
+/** Two of seven seeds, for the same reason. */
+function hasSlowNodes(seed: number): boolean {
+  return seed % 7 < 2;
+}
+
 export async function outcomeOf(world: World, schedule: Schedule): Promise<Outcome> {
   const sent = await schedule.disturb();
   const problem = (await schedule.recover()) ?? world.judge() ?? divergenceIn(world);
   const counts = { sentCount: sent.length, answeredCount: sent.filter(isAnswered).length };
-  return { problem, log: world.log, ...counts, locks: schedule.locks, backlogs: world.backlogs };
+  return {
+    problem,
+    log: world.log,
+    ...counts,
+    locks: schedule.locks,
+    backlogs: world.backlogs,
+    recalledLeaseCount: world.recalledLeaseCount,
+  };
 }
 
 export function isAnswered({ answer }: Sent): boolean {
@@ -163,8 +178,23 @@ export class Schedule {
     for (let at = 0; at < RUN_MS; at += world.between(0, this.chance(0.3) ? 50 : 2 * faultGapMs)) {
       world.later(at, () => this.strike(this.pick(world.hosts)));
     }
+    if (world.options.hasSlowNodes) this.slowDownNext();
     await world.pass(RUN_MS);
     return [...this.sent];
+  }
+
+  private slowDownNext(): void {
+    if (this.isHealed) return;
+    const { world } = this;
+    const host = this.pick(world.hosts);
+    const part = this.pick(["delayMs", "diskMs"] as const);
+    const lastsMs = world.between(2_000, 6_000);
+    host[part] = world.between(25, 150);
+    world.say(`node ${host.uuid} has a ${part} of ${host[part].toFixed(0)} for ${lastsMs.toFixed(0)} ms`);
+    world.later(lastsMs, () => {
+      host[part] = 0;
+      this.slowDownNext();
+    });
   }
 
   protected act(): void {

@@ -2,12 +2,14 @@ import { type Script, Stage } from "./stage.ts";
 import { WITH_BACKLOGS } from "./staged-backlogs.ts";
 import { WITH_LEARNERS } from "./staged-learners.ts";
 import { WITH_RETIRED_SERIES } from "./staged-series.ts";
+import { WITH_SLOW_NODES } from "./staged-slow-nodes.ts";
 
 /** Schedules that go wrong without one rule of the protocol, and that random ones rarely hit. */
 export const STAGED = {
   ...WITH_RETIRED_SERIES,
   ...WITH_BACKLOGS,
   ...WITH_LEARNERS,
+  ...WITH_SLOW_NODES,
 
   "a write is ordered behind what a faster clock has written": [
     5,

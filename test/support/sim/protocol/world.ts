@@ -24,6 +24,9 @@ export interface Host {
   rate: number;
   wallErrorMs: number;
   isFull: boolean;
+  /** Added to each message from or to it, and to each write of its disk. */
+  delayMs: number;
+  diskMs: number;
   hasJoined: boolean;
   /** Grows when `known`, `dead` or `hasJoined` may have changed. */
   gossipCount: number;
@@ -57,6 +60,8 @@ export interface WorldOptions {
   readonly spareSeriesCount?: number | undefined;
   /** Shrinks the parts of answers and the steps of backlogs, so that a node which has missed a few changes has one. */
   readonly hasBacklogs?: boolean;
+  /** Lets the link or the disk of one node after another be slow for some seconds. */
+  readonly hasSlowNodes?: boolean;
 }
 
 export interface Request {
@@ -87,6 +92,8 @@ export class World {
   /** The shares of messages that are lost, and late. */
   trouble = { loss: 0, lateness: 0 };
   requestsCount = 0;
+  /** The announcements that asked a slow peer for its lease. */
+  recalledLeaseCount = 0;
   /** The rows that arrived in answers, the answers that were resumed, and the starts with a half-applied backlog. */
   readonly backlogs = { rowCount: 0, resumedCount: 0, restartedCount: 0 };
   /** The first rule that a node has broken. */
@@ -152,6 +159,8 @@ export class World {
       rate: 1,
       wallErrorMs: 0,
       isFull: false,
+      delayMs: 0,
+      diskMs: 0,
       hasJoined: false,
       gossipCount: 0,
     };
@@ -224,7 +233,8 @@ export class World {
       const fate = this.fateOf(caller.host.uuid, to, method, isAnswer);
       if (fate === "lost" || this.random.next() < this.trouble.loss) return;
       const slowest = this.random.next() < this.trouble.lateness ? 10 ** this.between(1.5, 3.6) : 2;
-      receiver.process.timer(Math.max(0, (fate ?? 0) - this.time.nowMs) + this.between(0.5, slowest), arrive);
+      const delayMs = Math.max(caller.host.delayMs, target?.host.delayMs ?? 0);
+      receiver.process.timer(Math.max(delayMs, (fate ?? 0) - this.time.nowMs) + this.between(0.5, slowest), arrive);
     };
     return new Promise((resolve, reject) => {
       const slow = () => reject(new CaskError("PEER_SLOW", `${to} made no progress`));
