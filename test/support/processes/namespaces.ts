@@ -68,10 +68,8 @@ export class Namespaces {
     run("tc", ["-n", this.names[i] as string, "qdisc", "replace", "dev", "eth0", ...bucket]);
   }
 
-  /** All that the hosts have sent, to each other and to this process. */
-  sentBytes(): number {
-    const sentBy = (i: number) => Number(readFileSync(`/sys/class/net/${this.port(i)}/statistics/rx_bytes`, "utf8"));
-    return this.names.reduce((sum, _, i) => sum + sentBy(i), 0);
+  receivedBytes(i: number): number {
+    return Number(readFileSync(`/sys/class/net/${this.port(i)}/statistics/tx_bytes`, "utf8"));
   }
 
   /** Returns the prefix that runs a command on that host. */
