@@ -246,11 +246,19 @@ class Copying {
 
   /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
   private takeNext(isHedge: boolean): ViewNode | undefined {
+    if (!isHedge && this.failures.length > 0) this.preferUnusedZone();
     if (this.hasEnoughZones) return this.queue.shift();
     const used = new Set([...this.zones, ...(isHedge ? [] : [...this.running.values()].map(zoneOf))]);
     const other = used.size === 1 ? this.queue.findIndex((node) => !used.has(zoneOf(node))) : 0;
     if (other >= 0) return this.queue.splice(other, 1)[0];
     return this.copies.size < this.wanted ? this.queue.shift() : undefined;
+  }
+
+  /** The replica that a drive has refused goes to another drive of that machine, not to a machine that has one. */
+  private preferUnusedZone(): void {
+    const used = new Set([...this.holders, ...this.running.values()].map(zoneOf));
+    const at = this.queue.findIndex((node) => !used.has(zoneOf(node)));
+    if (at > 0) this.queue.unshift(...this.queue.splice(at, 1));
   }
 
   private startNext(isHedge = false): void {

@@ -286,6 +286,12 @@ describe("an upload that needs two zones", () => {
     expect(copies).toHaveLength(3);
   });
 
+  test("replaces a full drive by another one of its zone", async () => {
+    const { peers, run } = await inZones("abcabc");
+    (peers[2] as FakePeer).onPut = "no-space";
+    expect((await run()).copies.map(({ node }) => node)).toEqual(["n0", "n1", "n5"]);
+  });
+
   test("waits for a slow node of the other zone", async () => {
     const { peers, clock, run } = await inZones("abaa");
     const slow = peers[1] as FakePeer;

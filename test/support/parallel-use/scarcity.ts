@@ -20,6 +20,8 @@ export function limitMachines(fleet: Fleet, slow: readonly Scarcity[]): () => vo
   const groups: string[] = [];
   for (const [i, machine] of fleet.machines.entries()) {
     spaces?.limit(i, LINK_MBIT_PER_SECOND);
+    // Except on loopback, cask takes the keys of SSE-C only with HTTPS.
+    if (spaces) machine.env = { ...machine.env, CASK_TLS_PROXY: "true" };
     if (!slow.includes("cpu")) continue;
     const group = makeCpuGroup(`cask-${process.pid}-${machine.host}`);
     groups.push(group);
