@@ -62,6 +62,17 @@ export class Client {
       logger: SILENT,
       cacheMiddleware: true,
     });
+    if (machine.env["CASK_TLS_PROXY"]) this.actAsTlsProxy();
+  }
+
+  private actAsTlsProxy(): void {
+    this.s3.middlewareStack.add(
+      (next) => (args) => {
+        (args.request as { headers: Record<string, string> }).headers["x-forwarded-proto"] = "https";
+        return next(args);
+      },
+      { step: "build" },
+    );
   }
 
   newContent(isEncrypted = false): Content {

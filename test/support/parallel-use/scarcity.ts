@@ -27,10 +27,13 @@ export function limitMachines(fleet: Fleet, slow: readonly Scarcity[]): () => vo
     groups.push(group);
     machine.prefix = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', join(group, "cgroup.procs"), ...machine.prefix];
   }
-  return () => {
+  const remove = () => {
+    process.off("exit", remove);
     spaces?.remove();
     for (const group of groups) rmdirSync(group);
   };
+  process.on("exit", remove);
+  return remove;
 }
 
 function makeCpuGroup(name: string): string {
