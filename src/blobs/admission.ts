@@ -1,11 +1,14 @@
-import type { ClusterView } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
 import { isShortOf } from "../core/space-policy.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { WriteState } from "../replica/write-state.ts";
 
 export interface AdmissionOptions {
   readonly view: () => ClusterView;
   readonly writes: Pick<WriteState, "admit" | "isLow" | "makeRoom" | "reason">;
+  /** Objects must have replicas in two zones, if the cluster has two (CASK_NAMES_QUORUM=majority). */
+  readonly needsTwoZones?: boolean;
 }
 
 interface AnnouncedUpload {
@@ -15,10 +18,10 @@ interface AnnouncedUpload {
 
 /** Refuses an upload before its body is read if the cluster could not store it. */
 export async function admitUpload({ sizeBytes, quorum }: AnnouncedUpload, options: AdmissionOptions): Promise<void> {
-  const { view, writes } = options;
+  const { writes } = options;
   if (writes.makeRoom) await writes.makeRoom(sizeBytes ?? 0);
   refuseIfNoneIsWriteable(options);
-  refuseIfTooManyAreFull(view(), quorum);
+  refuseIfTooManyAreFull(options, quorum);
   await writes.admit(sizeBytes);
 }
 
@@ -34,11 +37,36 @@ function refuseIfNoneIsWriteable({ view, writes }: AdmissionOptions): void {
 }
 
 /**
- * Throws NO_SPACE if full nodes make the quorum unreachable. Otherwise each failed upload would leave useless
+ * Throws if full nodes make the quorum or a second zone unreachable. Otherwise each failed upload would leave useless
  * replicas on the nodes that still have room, until these are full too.
  */
-function refuseIfTooManyAreFull({ nodes, writeQuorum }: ClusterView, quorum: number | undefined): void {
-  const fullCount = nodes.filter(({ writeable, shortage }) => !writeable && isShortOf("upload", shortage)).length;
-  if (fullCount === 0 || nodes.length - fullCount >= (quorum ?? writeQuorum)) return;
-  throw new CaskError("NO_SPACE", `the disks of ${fullCount} of ${nodes.length} nodes are full: ${SPACE_ADVICE}`);
+function refuseIfTooManyAreFull({ view, needsTwoZones }: AdmissionOptions, quorum: number | undefined): void {
+  const { nodes, writeQuorum, replication } = view();
+  const fullCount = nodes.filter(isFull).length;
+  if (fullCount === 0) return;
+
+  const { zoneCount } = spreadReplicas(nodes, (node) => !node.draining);
+  const neededZoneCount = needsTwoZones && quorum === undefined ? Math.min(2, replication, zoneCount) : 1;
+  const suffice = (isEligible: (node: ViewNode) => boolean) => {
+    const spread = spreadReplicas(nodes, isEligible);
+    return spread.chosen.length >= (quorum ?? writeQuorum) && spread.zoneCount >= neededZoneCount;
+  };
+  const problem = `the disks of ${fullCount} of ${nodes.length} nodes are full`;
+  if (!suffice((node) => !node.draining && !isFull(node)))
+    throw new CaskError("NO_SPACE", `${problem}: ${SPACE_ADVICE}`);
+  if (!suffice(mayStore)) {
+    throw new CaskError(
+      "TOO_FEW_COPIES",
+      `${problem}, and too many others are down or read-only; /status/ shows which`,
+    );
+  }
+}
+
+function isFull({ writeable, shortage }: ViewNode): boolean {
+  return !writeable && isShortOf("upload", shortage);
+}
+
+/** Gossip reports a node as dead if only its gossip port is blocked, so its requests must have failed too. */
+function mayStore({ live, writeable, peer }: ViewNode): boolean {
+  return live ? writeable : !peer.unreachableBecause;
 }

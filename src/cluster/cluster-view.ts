@@ -3,6 +3,7 @@ import type { Key } from "../core/key.ts";
 import { isShortOf, type ReplicaPurpose, type Shortage } from "../core/space-policy.ts";
 import type { Peer } from "../peer/peer.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { Placement } from "../placement/placement.ts";
 
 /**
@@ -36,10 +37,7 @@ export function failureDomainOf({ zone, machine, uuid }: Pick<ViewNode, "zone" |
   return zone || machine || uuid;
 }
 
-/** A node without a zone is its own. */
-export function zoneOf({ zone, uuid }: ViewNode): string {
-  return zone || `node ${uuid}`;
-}
+export { zoneOf } from "../placement/failure-domains.ts";
 
 /** Whether a node says that it takes replicas for this purpose. It checks its space again when one arrives. */
 export function accepts(node: ViewNode, purpose: ReplicaPurpose): boolean {
@@ -89,12 +87,12 @@ export function clusterView({ placement, repairPlacement, ...facts }: ClusterVie
     order,
     /** Nodes that accept uploads, in preference order, with suspects last. */
     writeOrder(key: Key): ViewNode[] {
-      const writeable = order(key).filter((node) => node.writeable);
+      const writeable = spreadReplicas(order(key), (node) => node.writeable).chosen;
       return [...writeable.filter((node) => !node.suspect), ...writeable.filter((node) => node.suspect)];
     },
     isOwner(key: Key): boolean {
-      const owners = order(key).filter((node) => node.writeable);
-      return owners.slice(0, facts.replication).some((node) => node.uuid === facts.self);
+      const owners = spreadReplicas(order(key), (node) => node.writeable, facts.replication).chosen;
+      return owners.some((node) => node.uuid === facts.self);
     },
     /** Like `order`, but with the awaited nodes in their places. */
     repairOrder: (key: Key) => nodesOf(repairPlacement.order(key)),

@@ -34,7 +34,8 @@ export function buildBlobs(options: BlobsOptions) {
   });
   // Counting one replica less gives a new upload priority over other blobs with the same number of replicas.
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
-  const put = new Put({ view, backend, writes, cache, maxUploadBytes, onUnderReplicated, clock });
+  const needsTwoZones = config.CASK_NAMES_QUORUM === "majority";
+  const put = new Put({ view, needsTwoZones, backend, writes, cache, maxUploadBytes, onUnderReplicated, clock });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   return { cache, get, put, vouchServer };
 }

@@ -1,7 +1,8 @@
 import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
 import { type KeyRange, rangesOf } from "../core/key-range.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { Segment } from "../placement/placement.ts";
-import { ownersOf } from "./repair-plan.ts";
+import { nodesAheadOf, ownersOf } from "./repair-plan.ts";
 
 /** How the replicas of some keys are compared. */
 interface Comparison {
@@ -76,7 +77,11 @@ export class Division {
     const comparison = comparisonOf(nodes, this.view);
     const { peers, owners, isOwner, isPreferred, isUneven, maybeSurplus } = comparison;
     // Uploads go to these. Further owners only stand in for those that are short of space.
-    const receivers = [...owners].filter((node) => node.writeable || node.awaited).slice(0, this.view.replication);
+    const receivers = spreadReplicas(
+      nodes,
+      (node) => owners.has(node) && (node.writeable || node.awaited),
+      this.view.replication,
+    ).chosen;
     const holders = [this.view.ownNode, ...peers.filter((node) => receivers.includes(node))];
     this.spread = Math.min(this.spread, new Set(holders.map(failureDomainOf)).size);
     const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
@@ -89,12 +94,12 @@ export class Division {
 function comparisonOf(order: readonly ViewNode[], view: ClusterView): Comparison {
   const owners = ownersOf(order, view.replication);
   const isOwner = owners.some((node) => node.uuid === view.self);
-  const place = order.findIndex((node) => node.uuid === view.self);
-  const before = order.slice(0, Math.max(0, place)).filter((node) => node.live && !node.draining);
+  const before = nodesAheadOf(view.ownNode, order);
   const maybeSurplus = before.length >= view.keptReplicas;
   const compared = isOwner ? owners : [...new Set([...owners, ...before.slice(0, view.maxReplication + 2)])];
   const peers = compared.filter((node) => node.uuid !== view.self && node.live && !node.peer.isGo);
   const isUneven = owners.some((node) => node.live && !accepts(node, "rebalance"));
-  const isPreferred = owners.slice(0, view.replication).some((node) => node.uuid === view.self);
+  const preferred = spreadReplicas(order, (node) => !node.draining, view.replication).chosen;
+  const isPreferred = preferred.some((node) => node.uuid === view.self);
   return { peers, owners: new Set(owners), isOwner, isPreferred, isUneven, maybeSurplus };
 }

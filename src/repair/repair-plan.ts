@@ -2,6 +2,7 @@ import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cl
 import type { Key } from "../core/key.ts";
 import { isShortOf, type ReplicaPurpose } from "../core/space-policy.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { Refusals } from "./refusals.ts";
 
 export interface RepairSituation {
@@ -58,7 +59,7 @@ export function planFor(
 }
 
 /**
- * Decides which nodes should get a replica. Walks the nodes in the order of the key until
+ * Decides which nodes should get a replica. Walks the nodes as `spreadReplicas` does until
  * `replication` replicas are counted: a holder counts, whether read-only or not; a node without a
  * replica gets one if it has room; draining nodes are skipped. A node that is expected to return counts
  * too, unless replicas of the key are known to be lost and only one is left.
@@ -69,24 +70,32 @@ export function planRepair(situation: RepairSituation): RepairPlan {
   const counting = holders.filter((node) => !node.draining);
   let walk = walkOwners(situation, counting, true);
   if (counting.length <= 1 && walk.targets.length > 0) walk = walkOwners(situation, counting, false);
-  if (holders.length === 1) walk = withRescue(situation, walk);
-  const ownPlace = order.findIndex((node) => node.uuid === self);
-  const before = counting.filter((node) => order.indexOf(node) < ownPlace);
+  walk = withRescue(situation, holders, walk);
+  const ranked = spreadReplicas(order, (node) => counting.includes(node)).considered;
+  const before = nodesBefore(self, ranked).filter((node) => counting.includes(node));
   const surplus = holders.some((node) => node.uuid === self) && before.length >= keptReplicas;
   return { targets: walk.targets, postponed: postponedOf(situation, walk), holders, surplus, unsure: walk.unsure };
 }
 
 /** The nodes that decide who gets a replica. Both sides of a comparison calculate the same list. */
 export function ownersOf(order: readonly ViewNode[], replication: number): ViewNode[] {
-  const owners: ViewNode[] = [];
-  let able = 0;
-  for (const node of order) {
-    if (able >= replication) break;
-    if (node.draining) continue;
-    owners.push(node);
-    if (accepts(node, "rebalance") || node.awaited) able++;
-  }
-  return owners;
+  const isAble = (node: ViewNode) => !node.draining && (accepts(node, "rebalance") || node.awaited);
+  return spreadReplicas(order, isAble, replication).considered.filter((node) => !node.draining);
+}
+
+/**
+ * The live nodes whose replicas may make that of `own` surplus. A drive that stands in for a full one counts only once
+ * `own` is short of space. Until then, a node before 0.7 would send a trimmed replica back.
+ */
+export function nodesAheadOf(own: ViewNode, order: readonly ViewNode[]): ViewNode[] {
+  const mayHold = (node: ViewNode) => node.zone === own.zone || accepts(node, "rebalance");
+  const ranked = accepts(own, "rebalance") ? order : spreadReplicas(order, mayHold).considered;
+  return nodesBefore(own.uuid, ranked).filter((node) => node.live && !node.draining);
+}
+
+function nodesBefore(uuid: string, order: readonly ViewNode[]): ViewNode[] {
+  const place = order.findIndex((node) => node.uuid === uuid);
+  return order.slice(0, Math.max(0, place));
 }
 
 interface Walk {
@@ -95,44 +104,58 @@ interface Walk {
   readonly counted: ViewNode[];
   /** The nodes that lack a replica, and were passed over because they are short of space. */
   readonly short: ViewNode[];
-  unsure: boolean;
+  readonly unsure: boolean;
 }
 
 function walkOwners(situation: RepairSituation, holders: readonly ViewNode[], awaitedCount: boolean): Walk {
-  const { order, replication, statuses } = situation;
-  const walk: Walk = { targets: [], counted: [], short: [], unsure: false };
-  for (const node of order) {
-    if (walk.counted.length >= replication) break;
-    if (node.draining) continue;
-    if (node.awaited) {
-      if (awaitedCount) walk.counted.push(node);
-    } else if (holds(situation, node)) {
-      walk.counted.push(node);
-    } else if (lacks(statuses.get(node.uuid))) {
-      const purpose = purposeAt(node, [...holders, ...walk.counted], situation);
-      if (purpose) {
-        walk.targets.push({ node, purpose });
-        walk.counted.push(node);
-      } else if (isShortOf("rebalance", node.shortage)) {
-        walk.short.push(node);
-      }
-    } else {
-      walk.unsure = true;
+  const { replication, statuses } = situation;
+  const targets: RepairTarget[] = [];
+  const short: ViewNode[] = [];
+  let unsure = false;
+  const counts = (node: ViewNode, counted: readonly ViewNode[]): boolean => {
+    if (node.draining) return false;
+    if (node.awaited) return awaitedCount;
+    if (holds(situation, node)) return true;
+    if (!lacks(statuses.get(node.uuid))) {
+      unsure = true;
       // it is asked again before an extra replica is made
-      if (!statuses.has(node.uuid) && node.writeable) walk.counted.push(node);
+      return !statuses.has(node.uuid) && node.writeable;
     }
-  }
-  return walk;
+    const purpose = purposeAt(node, { holders, counted }, situation);
+    if (purpose) targets.push({ node, purpose });
+    else if (isShortOf("rebalance", node.shortage)) short.push(node);
+    return purpose !== null;
+  };
+  const counted = spreadReplicas(candidatesOf(situation), counts, replication).chosen;
+  return { targets, counted, short, unsure };
+}
+
+/** For each owner whose disk returns errors, repair asks one spare node. Others must not be waited for in its place. */
+function candidatesOf({ order, statuses, replication }: RepairSituation): readonly ViewNode[] {
+  const failingCount = [...statuses.values()].filter((status) => status.state === "unknown" && !lacks(status)).length;
+  if (failingCount === 0) return order;
+  const asked = ownersOf(order, replication + failingCount);
+  return order.filter((node) => asked.includes(node) || statuses.has(node.uuid));
 }
 
 /**
  * Returns the most modest purpose under which a node takes the replica, or null. While all owners have room, the nodes
  * behind them are not asked, so a blob that only moves would look like one that lacks replicas.
  */
-function purposeAt(node: ViewNode, others: readonly ViewNode[], situation: RepairSituation): ReplicaPurpose | null {
+function purposeAt(
+  node: ViewNode,
+  { holders, counted }: { readonly holders: readonly ViewNode[]; readonly counted: readonly ViewNode[] },
+  situation: RepairSituation,
+): ReplicaPurpose | null {
   if (accepts(node, "rebalance")) return "rebalance";
-  const isRepair = !situation.isMemberAbsent && addsFailureDomain(node, others, situation);
-  return isRepair && hasRoom(node, "repair", situation) ? "repair" : null;
+  if (situation.isMemberAbsent || !hasRoom(node, "repair", situation)) return null;
+  const others = [...new Set([...holders, ...counted])];
+  if (addsFailureDomain(node, others, situation)) return "repair";
+
+  // A drain ends only with all replicas, even if the remaining machines are so few that two must share one.
+  const isForDrain = situation.order.some((each) => each.draining && holds(situation, each));
+  const mustShareMachine = counted.some((each) => failureDomainOf(each) === failureDomainOf(node));
+  return isForDrain && mustShareMachine && others.length < situation.replication ? "repair" : null;
 }
 
 function hasRoom(node: ViewNode, purpose: ReplicaPurpose, { hasRefused }: RepairSituation): boolean {
@@ -148,20 +171,26 @@ function addsFailureDomain(node: ViewNode, others: readonly ViewNode[], situatio
 }
 
 /**
- * A blob with one replica gets a second one, even if that takes the space of uploads. This is the last resort: while the
- * walk finds other places, it may end before a node that has another replica.
+ * A blob that is left on one machine gets a replica on another one, even if that takes the space of uploads. Failing
+ * that, a single replica gets a second one on any drive. This is the last resort: while the walk finds other places, it
+ * may end before a node that has another replica.
  */
-function withRescue(situation: RepairSituation, walk: Walk): Walk {
-  if (situation.replication === 1 || walk.counted.length > 1) return walk;
-  if (walk.targets.length > 0) return walk;
-  // A full node that does not respond may have a second replica. Gossip soon tells whether it is down.
-  if (situation.order.some((node) => node.live && !node.draining && !situation.statuses.has(node.uuid))) return walk;
-  const able = walk.short.filter((node) => hasRoom(node, "rescue", situation));
-  const node = able.find((each) => addsFailureDomain(each, walk.counted, situation)) ?? able[0];
+function withRescue(situation: RepairSituation, holders: readonly ViewNode[], walk: Walk): Walk {
+  const places = new Set([...holders, ...walk.counted]);
+  const domains = new Set([...places].map(failureDomainOf));
+  if (situation.replication === 1 || holders.length === 0 || domains.size > 1) return walk;
+  const isElsewhere = (node: ViewNode) => !domains.has(failureDomainOf(node));
+  const helpful = situation.order.filter(
+    (node) => node.live && !node.draining && (isElsewhere(node) || places.size === 1),
+  );
+  // A full node that does not respond may have a replica. Gossip soon tells whether it is down.
+  if (helpful.some((node) => !situation.statuses.has(node.uuid))) return walk;
+  const able = walk.short.filter((node) => helpful.includes(node) && hasRoom(node, "rescue", situation));
+  const node = able.find(isElsewhere) ?? able[0];
   if (!node) return walk;
   return {
     ...walk,
-    targets: [{ node, purpose: "rescue" }],
+    targets: [...walk.targets, { node, purpose: "rescue" }],
     counted: [...walk.counted, node],
     short: walk.short.filter((each) => each !== node),
   };

@@ -1,14 +1,15 @@
-import { type ClusterView, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { TRIM_IDLE_MS, TRIM_RETRY_MS, VOUCH_BYTES_MAX, VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Stat } from "../storage/backend.ts";
 import { askForReplicas, askForVouches } from "./ask-nodes.ts";
-import { lacks } from "./repair-plan.ts";
+import { lacks, nodesAheadOf } from "./repair-plan.ts";
 
 export const TRIM_QUEUE_MAX_COUNT = 50_000;
 
@@ -22,8 +23,8 @@ export interface TrimOptions extends Services {
   readonly random: Random;
 }
 
-/** `holders`: the nodes ahead of this one that must vouch for their replicas. */
-interface Surplus {
+/** `holders`: the nodes that must vouch for their replicas. */
+export interface Surplus {
   readonly key: Key;
   readonly holders: readonly ViewNode[];
 }
@@ -36,12 +37,17 @@ interface Marked extends Surplus {
  * Chooses the replicas that make this node's replica needless, in as many zones as possible. Returns null if they are too
  * few, or if the blob needs this node's zone.
  */
-function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode[] | null {
-  if (holders.length < view.keptReplicas) return null;
-  const byZone = Map.groupBy(holders, zoneOf);
-  if (byZone.size < view.replication && !byZone.has(zoneOf(view.ownNode))) return null;
-  const firstOfEachZone = [...byZone.values()].flatMap((nodes) => nodes.slice(0, 1));
-  return [...new Set([...firstOfEachZone, ...holders])].slice(0, view.keptReplicas);
+export function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode[] | null {
+  const keepers = spreadReplicas(holders, () => true, view.keptReplicas);
+  const withOwn = spreadReplicas([...keepers.chosen, view.ownNode], () => true);
+  const losesZone = keepers.zoneCount < Math.min(view.replication, withOwn.zoneCount);
+  return keepers.chosen.length < view.keptReplicas || losesZone ? null : keepers.chosen;
+}
+
+/** The holders that repair prefers to this node. */
+function betterPlaced(key: Key, holders: readonly ViewNode[], view: ClusterView): ViewNode[] {
+  const { chosen } = spreadReplicas(view.order(key), (node) => node === view.ownNode || holders.includes(node));
+  return chosen.slice(0, Math.max(0, chosen.indexOf(view.ownNode)));
 }
 
 /**
@@ -114,9 +120,7 @@ export class Trim {
 
   /** Live nodes ahead of this one in the order of the key, without draining ones. */
   private before(key: Key, view: ClusterView): ViewNode[] {
-    const order = view.order(key);
-    const place = order.findIndex((node) => node.uuid === view.self);
-    const before = order.slice(0, Math.max(0, place)).filter((node) => !node.draining && !node.peer.isGo);
+    const before = nodesAheadOf(view.ownNode, view.order(key)).filter((node) => !node.peer.isGo);
     return before.slice(0, 2 * view.maxReplication + 2);
   }
 
@@ -128,7 +132,7 @@ export class Trim {
     return keys.flatMap((key) => {
       const statusOf = ({ uuid }: ViewNode) => answers.get(key)?.get(uuid);
       const holders = nodesOf(key).filter((node) => statusOf(node)?.state === "present");
-      const keepers = keepersAmong(holders, view);
+      const keepers = keepersAmong(betterPlaced(key, holders, view), view);
       if (keepers) return [{ key, holders: keepers }];
       // A node that lacks the blob may never have room for it. If it gets it, reconciliation reports the key again.
       if (nodesOf(key).some((node) => !holders.includes(node) && !lacks(statusOf(node)))) this.later(key);
@@ -137,7 +141,8 @@ export class Trim {
     });
   }
 
-  private async trim(surplus: readonly Surplus[], view: ClusterView, signal: AbortSignal): Promise<void> {
+  /** Deletes those of the replicas for which all their holders vouch. Must not be called while trimming is blocked. */
+  async trim(surplus: readonly Surplus[], view: ClusterView, signal: AbortSignal): Promise<void> {
     const { random, localPeer, log } = this.options;
     const nonce = random.hex(16);
     const marked: Marked[] = [];

@@ -18,7 +18,8 @@ export class BanSweep {
     this.options = options;
   }
 
-  async step(signal: AbortSignal): Promise<void> {
+  /** Returns false if a banned replica may still be here. */
+  async step(signal: AbortSignal): Promise<boolean> {
     const { metastore, tryRemove } = this.options;
     const { table, clock } = metastore;
     const isPassDue = Math.abs(clock.wallMs() - this.lastPass.endedMs) >= PAUSE_PER_BAN_MS * this.lastPass.banCount;
@@ -33,8 +34,9 @@ export class BanSweep {
       if (blobHash !== null && !(await tryRemove(blobHash))) areGone = false;
       if (pacer.mustPause()) await pacer.pause();
     }
-    if (!areGone) return;
+    if (!areGone) return false;
     this.position = position;
     if (coversAll) this.lastPass = { endedMs: clock.wallMs(), banCount: pacer.itemCount, purgeMs };
+    return true;
   }
 }

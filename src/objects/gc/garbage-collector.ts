@@ -63,7 +63,7 @@ export class GarbageCollector {
     const { metastore, replicator, keepMs, purgeAfterMs = PURGE_AFTER_MS } = this.options;
     if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };
     const purgeMs = metastore.table.lastPurgeMs();
-    await this.banSweep.step(signal);
+    const areBansDone = await this.banSweep.step(signal);
     // Pull from a majority first: a bucket's TTL or size limit may have been lifted.
     const mayEnd = this.isFirst() && (await replicator.pull("majority")).length === 0;
     this.reportClock();
@@ -74,7 +74,7 @@ export class GarbageCollector {
     this.lastMs = nowMs;
     const ended = mayEnd ? await this.endObjects(nowMs) : 0;
     const removed = await this.removeBytes(nowMs, signal);
-    if (purgeMs > 0 && removed < BATCH_COUNT) {
+    if (purgeMs > 0 && areBansDone && removed < BATCH_COUNT) {
       this.collectedPurgeMs = purgeMs;
       this.onCollected();
     }
@@ -100,6 +100,8 @@ export class GarbageCollector {
     const nowMs = (await this.catchUp()) ? metastore.clock.certainMs() : null;
     if (nowMs === null) return false;
     if (!metastore.table.hasEnded(nowMs - ageMs)) return true;
+    // Nodes before 0.6, which also lack this capability, would keep their replicas and report ours as missing.
+    if (replicator.nodesLacking("recordUpdates").length > 0) return true;
     // Peers may know of a running backup, and may have completed an upload just before they saw its end.
     if ((await replicator.pull("all")).length > 0 && (await replicator.pull("majority")).length > 0) return false;
     for (;;) {

@@ -34,7 +34,8 @@ export function ownSpace({ writes, antiEntropy }: StatusContext): NodeSpace {
     extraReplicas: Math.min(reconcile.extraReplicas ?? 0, inventory.keys ?? 0),
     storedBytes: scrub.storedBytes,
     reclaimableBytes: writes.reclaimableBytes ?? 0,
-    roomBytes: volume && Math.max(0, Math.floor(roomFor("rebalance", volume))),
+    // The replicas of a retired machine arrive as repairs, which may use all space that costs no history.
+    roomBytes: volume && Math.max(0, Math.floor(roomFor("history", volume))),
   };
 }
 
