@@ -37,7 +37,10 @@ export function failureDomainOf({ zone, machine, uuid }: Pick<ViewNode, "zone" |
   return zone || machine || uuid;
 }
 
-export { zoneOf } from "../placement/failure-domains.ts";
+/** A node without a zone is its own. */
+export function zoneOf({ zone, uuid }: ViewNode): string {
+  return zone || `node ${uuid}`;
+}
 
 /** Whether a node says that it takes replicas for this purpose. It checks its space again when one arrives. */
 export function accepts(node: ViewNode, purpose: ReplicaPurpose): boolean {

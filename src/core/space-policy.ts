@@ -12,18 +12,21 @@ import { MIB } from "./limits.ts";
  * - `history`: deleted and overwritten objects, with CASK_HISTORY_GIVES_WAY.
  * - `repair`: a replica that a blob lacks although no node is missing.
  * - `upload`: a replica of a client's upload.
- * - `rescue`: a second replica of a blob that has only one.
+ * - `rescue`: another replica of a blob that is left on one machine.
  * - `stage`: a large upload on its way through this node.
  * - `reclaim`: what deletions and compaction write in order to free space.
  */
-export type SpaceUse = Shortage | "garbage" | "history" | "stage" | "reclaim";
+export type SpaceUse = ReplicaUse | "garbage" | "history" | "stage" | "reclaim";
 
 /** Why a replica is written, from the least to the most important reason. */
 export const REPLICA_PURPOSES = ["rebalance", "repair", "upload", "rescue"] as const;
 export type ReplicaPurpose = (typeof REPLICA_PURPOSES)[number];
 
-/** The most important kind of replica for which a volume has no room. It has none for the earlier ones either. */
-export const SHORTAGES = ["extra-replica", ...REPLICA_PURPOSES] as const;
+const REPLICA_USES = ["extra-replica", ...REPLICA_PURPOSES] as const;
+type ReplicaUse = (typeof REPLICA_USES)[number];
+
+/** The most important thing for which a volume has no room. It has none for the earlier ones either. */
+export const SHORTAGES = [...REPLICA_USES, "metadata"] as const;
 export type Shortage = (typeof SHORTAGES)[number];
 
 export interface VolumeSize {
@@ -85,6 +88,14 @@ export function ballastBytesOf(volume: VolumeSize): number {
   return Math.floor(Math.min(reserveFor("rescue", volume), reserveFor("stage", volume) / 2));
 }
 
+/**
+ * What the metadata of new objects leaves free beside the ballast. It is more than the ballast releases at a time, so
+ * that such rows can't take the space that was released for a deletion.
+ */
+export function metadataMarginOf(totalBytes: number): number {
+  return Math.min(2 * MIB, Math.floor(totalBytes / 32));
+}
+
 /** Even the ballast is used up, or the volume never had one. */
 export function isExhausted(volume: VolumeSpace): boolean {
   return roomFor("reclaim", volume) < MIB;
@@ -136,7 +147,7 @@ export function admitsReplica(purpose: ReplicaPurpose, sizeBytes: number, volume
 
 /** A shortage ends a little later than it begins, because each change makes all nodes compare their replicas. */
 export function shortageOf(volume: VolumeSpace, before: Shortage | undefined): Shortage | undefined {
-  return SHORTAGES.findLast((use) => {
+  return REPLICA_USES.findLast((use) => {
     const hysteresisBytes = Math.abs(reserveFor(use, volume) - volume.keepFreeBytes) / 10;
     return roomFor(use, volume) < (isShortOf(use, before) ? hysteresisBytes : 0);
   });

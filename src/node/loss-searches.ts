@@ -1,6 +1,6 @@
 import { CACHE_BUCKET } from "../access/access.ts";
 import { Worker } from "../core/async/worker.ts";
-import { hasCode } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { isDeleteMarker } from "../metadata/object-version.ts";
 import type { Objects } from "../objects/objects.ts";
 import { LossRecords } from "../objects/standalone/loss-records.ts";
@@ -23,7 +23,11 @@ export function buildLossSearches(parts: NodeParts) {
   const lostFiles = new LostFiles({
     // Build caches are skipped: their entries need only one replica, and the next build replaces a lost one.
     pages: () => pagesOf(objects, [CACHE_BUCKET, ...config.CASK_CACHE_SPACES]),
-    isCurrent: ({ bucket, name, id }) => objects.current(bucket, name)?.id === id || objects.history.isOld(id),
+    isCurrent: ({ bucket, name, id }) => {
+      if (metastore.room.isStuck)
+        throw new CaskError("DONT_KNOW", "this node has no room to learn of deletions: use another one");
+      return objects.current(bucket, name)?.id === id || objects.history.isOld(id);
+    },
     foreground,
     ...shared,
   });

@@ -3,16 +3,17 @@ import { KnownMembers } from "../cluster/known-members.ts";
 import { withTimeout } from "../core/async/deadlines.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../core/async/worker.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Erasure } from "../objects/gc/erasure.ts";
-import { FullDisk } from "../objects/gc/full-disk.ts";
+import { FullDisk, isQuorumFull } from "../objects/gc/full-disk.ts";
 import { Orphans } from "../objects/gc/orphans.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
+import { Handover } from "../repair/handover.ts";
 import { parseScrubCheckpoint, type ScrubCheckpoint } from "../repair/scrub.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
 import type { OpenedBackend } from "../storage/open.ts";
@@ -47,6 +48,7 @@ export async function buildParts(
   const workers = [
     ...buildWorkers(built),
     ...antiEntropy.workers,
+    buildHandover(built, antiEntropy),
     ...built.objectLayer.workers,
     ...(index?.workers ?? []),
   ];
@@ -105,9 +107,9 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const authorities = await readAuthorities(config.CASK_SSL_CA);
   const { backend, writes } = replicas;
   const { releaseBallast } = opened;
-  const fullDisk = releaseBallast && new FullDisk({ metastore, writes, releaseBallast, log });
-  if (fullDisk) metastore.freeSpace = () => fullDisk.freeSpace();
-  await fullDisk?.check();
+  const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
+  metastore.freeSpace = (ballast) => fullDisk.freeSpace(ballast);
+  await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, clock, log });
@@ -121,6 +123,11 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);
   const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
   const view = () => members.cluster.view();
+  metastore.room.isQuorumFull = () => isQuorumFull(view(), () => replicator.voting());
+  metastore.room.onFull = () => {
+    log.warn({}, `the disk has no room for the metadata of new objects; ${SPACE_ADVICE}`);
+    void writes.look(0);
+  };
   const erasure = new Erasure({
     ...opened,
     metastore,
@@ -171,6 +178,28 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
   });
 }
 
+function buildHandover(
+  { config, replicas, members, metrics, clock, random, log }: Built,
+  { workers }: AntiEntropy,
+): Worker {
+  const handover = new Handover({
+    ...replicas,
+    inventory: replicas.backend,
+    view: () => members.cluster.view(),
+    rate: new RateLimit(config.CASK_REPAIR_RATE, clock),
+    graceMs: config.CASK_TRIM_GRACE,
+    dryRun: config.CASK_TRIM_DRY_RUN,
+    onDeleted: () => metrics.rebalanceDeletes.inc(),
+    clock,
+    random,
+    log,
+  });
+  // An operator who pauses trimming expects every replica to stay.
+  const trim = workers.find(({ name }) => name === "trim");
+  const step = async (signal: AbortSignal) => (trim?.status().state === "paused" ? "idle" : handover.step(signal));
+  return new Worker({ name: "handover", intervalMs: SPACE_LOOK_EVERY_MS, step, clock, random, log });
+}
+
 function buildWorkers({
   machine,
   config,
@@ -190,7 +219,7 @@ function buildWorkers({
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
     if (replicas.backend.ready) checkBudget(replicas.backend.count);
     await replicas.writes.check();
-    await fullDisk?.check();
+    await fullDisk.check();
     return "idle";
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));

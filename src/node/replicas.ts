@@ -20,7 +20,7 @@ export async function buildReplicas(
     isAlone,
     metrics,
     metastore,
-  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted" | "backlog"> },
+  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted" | "backlog" | "room"> },
 ) {
   const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -44,8 +44,9 @@ export async function buildReplicas(
   }
   const { CASK_KEEP_FREE: keepFreeBytes, CASK_WRITEABLE: writeable } = config;
   const isDraining = () => identity.drainingSinceMs !== null;
-  const reservedBytes = () => metastore.backlog.reservedBytes;
-  const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, reservedBytes, clock, log });
+  const { backlog, room: metadata } = metastore;
+  const reservedBytes = () => Math.max(backlog.reservedBytes, metadata.wantedBytes);
+  const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, reservedBytes, metadata, clock, log });
   await writes.look(); // the first announcement needs the free space
   const queue = new RepairQueue();
   const localPeer = new LocalPeer({

@@ -74,6 +74,7 @@ export class Uploads {
     const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
     const needs = expected !== undefined ? "decider" : unconditionalNeeds;
 
+    metastore.room.assertTakesObjects();
     // Peers are asked for their changes while the bytes are stored.
     const begun = await replicator.begin({ needs, hasBytes: true });
     // Wait for peers: default encryption may have just been enabled through another node.

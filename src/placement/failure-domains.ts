@@ -1,7 +1,6 @@
 /** The rule by which uploads, repair, trimming and admission spread the replicas of a blob over machines. */
 
 export interface LocatedNode {
-  readonly uuid: string;
   /** Empty if the node has none. `cask server` gives each machine its own. */
   readonly zone: string;
 }
@@ -11,13 +10,8 @@ export interface Spread<Node> {
   readonly chosen: Node[];
   /** The chosen nodes and those that were passed over for them, in the order in which they were considered. */
   readonly considered: Node[];
-  /** The number of zones among the chosen nodes. */
+  /** The number of zones among the chosen nodes. A node without a zone is its own. */
   readonly zoneCount: number;
-}
-
-/** A node without a zone is its own. */
-export function zoneOf({ zone, uuid }: LocatedNode): string {
-  return zone || `node ${uuid}`;
 }
 
 /**
@@ -54,5 +48,6 @@ export function spreadReplicas<Node extends LocatedNode>(
     }
     candidates = nextRound;
   }
-  return { chosen, considered, zoneCount: new Set(chosen.map(zoneOf)).size };
+  const zones = new Set(chosen.map((node) => node.zone || node));
+  return { chosen, considered, zoneCount: zones.size };
 }

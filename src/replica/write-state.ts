@@ -45,6 +45,8 @@ export interface WriteStateOptions extends Services {
   readonly isDraining?: () => boolean;
   /** Free space that the metadata is about to take. */
   readonly reservedBytes?: () => number;
+  /** See `MetadataRoom`. */
+  readonly metadata?: { readonly isFull: boolean; readonly isStuck: boolean };
 }
 
 /** Only a small write (`probe`) proves that writes fail: uploads may wait or hit a bad sector. */
@@ -100,9 +102,18 @@ export class WriteState {
     return this.space.soonFreeBytes ?? 0;
   }
 
-  /** The figures for the space policy, as of the last check. Null if the backend can't tell. */
+  /** The figures for the space policy, as of the last check and without what the metadata is about to take. Null if the backend can't tell. */
   get volume(): VolumeSpace | null {
-    return this.volumeWith(this.space.freeBytes);
+    return this.volumeWith((this.space.freeBytes ?? 0) - this.reservedBytes);
+  }
+
+  private get reservedBytes(): number {
+    return this.options.reservedBytes?.() ?? 0;
+  }
+
+  /** The disk is so full that this node can't store the metadata changes that it needs to serve objects. */
+  get isMetadataStuck(): boolean {
+    return this.options.metadata?.isStuck ?? false;
   }
 
   private volumeWith(freeBytes: number | null): VolumeSpace | null {
@@ -139,7 +150,8 @@ export class WriteState {
   }
 
   private get lackOfSpace(): string {
-    return `only ${this.space.freeBytes} bytes are free, less than CASK_KEEP_FREE (${this.options.keepFreeBytes})`;
+    const reserved = this.reservedBytes > 0 ? ` and metadata needs ${this.reservedBytes}, which leaves` : "";
+    return `only ${this.space.freeBytes} bytes are free,${reserved} less than CASK_KEEP_FREE (${this.options.keepFreeBytes})`;
   }
 
   /** Throws NO_SPACE or READ_ONLY if this node, called `uuid`, is read-only for such replicas. */
@@ -196,7 +208,7 @@ export class WriteState {
       this.chargedBytes += sizeBytes;
       return;
     }
-    if (this.options.reservedBytes?.()) {
+    if (this.reservedBytes > 0) {
       throw new CaskError("NO_SPACE", "this node needs its free space for the metadata that it is fetching");
     }
     if (purpose === "upload") throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
@@ -215,6 +227,7 @@ export class WriteState {
   private measureShortage(): Shortage | undefined {
     const volume = this.volumeWith(this.freeOrStagedBytes);
     if (!volume) return undefined;
+    if (this.isLow && this.options.metadata?.isFull) return "metadata";
     const shortage = shortageOf(volume, this.measuredShortage);
     if (this.isLow && !isShortOf("upload", shortage)) return "upload";
     const wasTooLarge = this.options.clock.nowMs() < this.tooLargeMs + TOO_LARGE_REMEMBERED_MS;
@@ -223,11 +236,11 @@ export class WriteState {
 
   /** Staged uploads count as free space, or concurrent ones would get each other refused although some fit. */
   private get freeOrStagedBytes(): number {
-    return (this.space.freeBytes ?? Number.POSITIVE_INFINITY) + (this.space.stagedBytes ?? 0);
+    return (this.space.freeBytes ?? Number.POSITIVE_INFINITY) + (this.space.stagedBytes ?? 0) - this.reservedBytes;
   }
 
   private get unchargedBytes(): number {
-    return this.freeOrStagedBytes - (this.chargedBytes - this.seenBytes) - (this.options.reservedBytes?.() ?? 0);
+    return this.freeOrStagedBytes - (this.chargedBytes - this.seenBytes);
   }
 
   /** Must be called when a blob is about to be written. */
@@ -276,11 +289,7 @@ export class WriteState {
     this.updateShortage();
     if (this.isLow === wasLow) return;
     const advice = `${SPACE_ADVICE}, or lower CASK_KEEP_FREE`;
-    if (this.isLow)
-      log.warn(
-        { freeBytes: free, keepFreeBytes },
-        `read-only: ${free} bytes are free, less than CASK_KEEP_FREE (${keepFreeBytes}); ${advice}`,
-      );
+    if (this.isLow) log.warn({ freeBytes: free, keepFreeBytes }, `read-only: ${this.lackOfSpace}; ${advice}`);
     else log.info({ freeBytes: free }, "enough space is free again: this node accepts new blobs");
   }
 
@@ -328,7 +337,7 @@ export class WriteState {
       this.lackedRoomMs = this.options.clock.nowMs();
       throw new CaskError(
         "NO_SPACE",
-        `only ${volume.freeBytes} bytes are free on this node, and it needs ${reserveFor("stage", volume)} for itself: try another node, or ${SPACE_ADVICE}`,
+        `only ${Math.max(0, volume.freeBytes)} bytes are free on this node, and it needs ${reserveFor("stage", volume)} for itself: try another node, or ${SPACE_ADVICE}`,
       );
     }
   }

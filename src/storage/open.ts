@@ -43,8 +43,8 @@ export interface OpenedBackend {
     DiskBackend,
     "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known"
   > | null;
-  /** Frees some space on a full disk. Returns false if no ballast is left. */
-  readonly releaseBallast?: () => Promise<boolean>;
+  /** Frees some space on a full disk. Returns false if no more than `keptBytes` of ballast are left. */
+  readonly releaseBallast?: (keptBytes: number) => Promise<boolean>;
 }
 
 export async function openBackend(config: BackendSettings, options: OpenBackendOptions): Promise<OpenedBackend> {
@@ -59,7 +59,12 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
         keepFreeBytes: config.CASK_KEEP_FREE,
         compactionRate: new RateLimit(config.CASK_REPAIR_RATE, options.clock),
       });
-      return { backend, s3Figures: () => null, segments: backend, releaseBallast: () => backend.releaseBallast() };
+      return {
+        backend,
+        s3Figures: () => null,
+        segments: backend,
+        releaseBallast: (keptBytes) => backend.releaseBallast(keptBytes),
+      };
     }
     case "s3": {
       const { S3Backend } = await import("./s3/s3.ts"); // on demand, because the S3 library is large

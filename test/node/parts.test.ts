@@ -4,6 +4,7 @@ import { rootCertificates } from "node:tls";
 import { loadConfig } from "../../src/config/config.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { Metrics } from "../../src/core/metrics.ts";
+import { MetadataRoom } from "../../src/metadata/store/room.ts";
 import { renewCertificates } from "../../src/node/certificates.ts";
 import type { NodeDependencies } from "../../src/node/dependencies.ts";
 import { addGauges } from "../../src/node/gauges.ts";
@@ -137,7 +138,11 @@ describe("the parts of a node", () => {
       segments: { hasLost: true, noteLoss: jest.fn().mockRejectedValue(systemError("EIO")) },
     };
     const replicas = await whileBlocked(opened.segments.noteLoss, () =>
-      buildReplicas(dependencies, stub(opened), stub({})),
+      buildReplicas(
+        dependencies,
+        stub(opened),
+        stub({ metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom() } }),
+      ),
     );
     expect(replicas).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });
     expect(dependencies.log.error).toHaveBeenCalledTimes(1);

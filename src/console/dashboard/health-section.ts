@@ -107,8 +107,11 @@ function allNotices(snapshot: DashboardSnapshot): ShownNotice[] {
   const ofCluster = [...aboutOutage(snapshot), ...clusterNotices(status), ...aboutCapacity(snapshot)];
   const common = [...ofCluster.map((notice) => ({ ...notice, from: [] })), ...silent];
   const own = nodes.flatMap((from) => (from.overview?.notices ?? []).map((notice) => ({ ...notice, from: [from] })));
+  const full = [status.node, ...status.members].flatMap(({ uuid, no_room_for }) =>
+    no_room_for === "metadata" ? uuid : [],
+  );
   const failing = nodes
-    .filter(({ overview }) => overview?.report?.state.isFailing)
+    .filter(({ uuid, overview }) => overview?.report?.state.isFailing && !full.includes(uuid))
     .map((node) => ({ level: "bad" as const, text: DRIVE_FAILS, from: [node] }));
   const all = [...common, ...grouped([...failing, ...own])];
   return all.length === 0 ? [{ ...allIsWell(status, recoveryOfAll(snapshot)), from: [] }] : bySeverity(all);

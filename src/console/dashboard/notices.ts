@@ -111,6 +111,12 @@ function aboutNode({ node, members, repair }: Status): Notice[] {
     warn(
       "This node has not joined its neighbors yet (CASK_NEIGHBORS). It answers 503 for blobs that it does not have.",
     );
+  if (node.metadata_stuck) {
+    const text =
+      "This node can't write metadata, because its disk is full. " +
+      'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
+    notices.push({ level: "bad", text });
+  }
   if (repair.drain.state === "draining") warn(`This node is draining: ${repair.drain.text}.`);
   if (repair.drain.state === "done") notices.push({ level: "good", text: `Drained: ${repair.drain.text}.` });
   if (node.read_only_because && repair.drain.state === "no")

@@ -5,11 +5,13 @@ import { keepLatest } from "./changes.ts";
 import { markIncomplete } from "./local-state.ts";
 import { merge } from "./merge.ts";
 import { raise, valueIn } from "./registers.ts";
+import { requireRoom } from "./row-space.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { dropBareMarks, joinVector, marksIn, retire, seenOf } from "./version-vectors.ts";
 
-/** Applies a short answer that is not a full copy. Returns how many versions changed. */
-export function apply(db: SqliteFile, versions: readonly VersionRecord[], end: ChangesEnd): number {
+/** Applies a short answer that is not a full copy, if the disk has `roomBytes` to spare. Returns how many versions changed. */
+export function apply(db: SqliteFile, versions: readonly VersionRecord[], end: ChangesEnd, roomBytes = 0): number {
+  if (roomBytes > 0) requireRoom(db, roomBytes);
   const changed = mergeAll(db, versions);
   adoptVectors(db, end);
   // Current versions are chosen last, because a later row of the same answer may have ended a candidate.

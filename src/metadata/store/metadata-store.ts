@@ -26,12 +26,13 @@ import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
+import { MetadataRoom } from "./room.ts";
 import { catchingUp } from "./sqlite-file.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
 import { callAlone, LateWriter, type TableCall, type TableWriter, WriterThread } from "./writer/thread.ts";
-import { isMaintenance, WRITES, type WriteName } from "./writes.ts";
+import { type BallastShare, demandedBytesOf, isMaintenance, WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -75,7 +76,7 @@ export class MetadataStore {
   /** Called when a peer reveals that this node's data folder is an older copy. */
   onOldCopy: () => void = () => undefined;
   /** Called when a write has found the disk full. If it resolves with true, the write is repeated. */
-  freeSpace: () => Promise<boolean> = async () => false;
+  freeSpace: (ballast: BallastShare) => Promise<boolean> = async () => false;
   /** Counts the changes that may have touched records, to invalidate caches. */
   recordChanges = 0;
   /** Counts the calls that may have made a change which peers lack. */
@@ -88,6 +89,7 @@ export class MetadataStore {
   readonly clock: ClusterClock;
   readonly records: Records;
   readonly backlog: Backlog;
+  readonly room = new MetadataRoom();
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;
@@ -240,6 +242,7 @@ export class MetadataStore {
       const wasComplete = MERGING.has(name) && this.isComplete;
       const call = { name, args, owner, ...time };
       const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
+      this.room.noteStored(name);
       if (renewsToken) this.onChange();
       if (isShared) this.ownCount++;
       if (name === "markIncomplete" || MERGING.has(name)) this.isKnownComplete = false;
@@ -266,8 +269,15 @@ export class MetadataStore {
 
   /** SQLite has rolled back a call that found the disk full, so it is safe to repeat. */
   private async repeatWithRoom(call: TableCall, error: unknown): Promise<unknown> {
-    if (!hasCode(error, "NO_SPACE") || isMaintenance(call.name) || !(await this.freeSpace())) throw error;
-    return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
+    if (!hasCode(error, "NO_SPACE") || isMaintenance(call.name)) throw error;
+    const demandedBytes = demandedBytesOf(call.name, call.args);
+    const ballast = demandedBytes > 0 ? "none" : WRITES[call.name].ballast;
+    if (await this.freeSpace(ballast)) {
+      return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
+    }
+    this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes));
+    if (ballast === "all" || call.name === "stepBacklog") this.room.noteRefused(call.name);
+    throw error;
   }
 
   /**
@@ -327,7 +337,17 @@ export class MetadataStore {
     askedFor = this.table,
     sender = "",
   ): Promise<void> {
-    const rest = this.whileCurrent(askedFor, parts);
+    try {
+      await this.applyParts(this.whileCurrent(askedFor, parts), sender);
+      this.room.noteStored(sender);
+    } catch (error) {
+      // The rows of an announcement have no sender. If they fail, they are fetched.
+      if (sender !== "" && hasCode(error, "NO_SPACE")) this.room.noteRefused(sender);
+      throw error;
+    }
+  }
+
+  private async applyParts(rest: AsyncGenerator<ChangesPart>, sender: string): Promise<void> {
     const arrived: ChangesPart[] = [];
     for await (const part of rest) {
       arrived.push(part);
@@ -359,7 +379,7 @@ export class MetadataStore {
     if (versions.length === 0 && this.knows(end)) return;
     if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
       this.changeCount++;
-    await this.write("apply", versions, end);
+    await this.write("apply", versions, end, this.room.neededBytesFor(versions));
     if (versions.some(isSetting)) this.recordChanges++;
     this.notifyWatchers();
   }

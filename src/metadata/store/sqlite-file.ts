@@ -208,23 +208,34 @@ export class SqliteFile {
     }
   }
 
-  /** The space that temporary files may take on the database's disk, which need not be that of the data folder. */
-  roomBytes(): number {
-    if (!this.opened) return Number.POSITIVE_INFINITY;
+  /** Measures the database's disk, which need not be that of the data folder. The ballast does not count as free. */
+  diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
+    if (!this.opened) return { freeBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
     const { bavail, blocks, bsize } = statfsSync(dirname(this.path));
-    return bavail * bsize - stageReserveOf(blocks * bsize);
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
   }
 
-  /** The space that new rows can take: the unused pages of the file, and all that is free on its disk. */
+  /** The size of the database file, without the pages that are only in its log so far. */
+  fileBytes(): number {
+    return statSync(this.path, { throwIfNoEntry: false })?.size ?? 0;
+  }
+
+  /** The space that temporary files may take. */
+  roomBytes(): number {
+    const { freeBytes, totalBytes } = this.diskSpace();
+    return freeBytes - stageReserveOf(totalBytes);
+  }
+
+  /** The space that new rows can take: the unused pages of the file, and what is free on its disk after a checkpoint. */
   freeBytes(): number {
-    if (!this.opened) return Number.POSITIVE_INFINITY;
-    const { bavail, bsize } = statfsSync(dirname(this.path));
     const pragma = (name: string) => Number(this.get(`PRAGMA ${name}`)?.[name]);
-    return bavail * bsize + pragma("freelist_count") * pragma("page_size");
+    const usedBytes = (pragma("page_count") - pragma("freelist_count")) * pragma("page_size");
+    return this.diskSpace().freeBytes + this.fileBytes() - usedBytes;
   }
 
   limitLog(size: LogSize): void {
-    const { pageCount, keptBytes } = LOG_LIMITS[size];
+    const { pageCount } = LOG_LIMITS[size];
+    const keptBytes = Math.min(LOG_LIMITS[size].keptBytes, Math.floor(this.diskSpace().totalBytes / 16));
     this.db.exec(`PRAGMA wal_autocheckpoint = ${pageCount}; PRAGMA journal_size_limit = ${keptBytes}`);
   }
 

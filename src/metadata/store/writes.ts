@@ -10,6 +10,7 @@ import * as gc from "./gc.ts";
 import * as localState from "./local-state.ts";
 import { updateRecord } from "./record-updates.ts";
 import { restoreDamaged } from "./row-repair.ts";
+import { requireRoom } from "./row-space.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { retire } from "./version-vectors.ts";
@@ -19,7 +20,14 @@ import { place, replaceParts } from "./versions/placing.ts";
 import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
 
+/**
+ * How much of the ballast a write may spend on a full disk. The rows of peers get only half, because they may never stop
+ * arriving, and the removal of their data needs space too.
+ */
+export type BallastShare = "none" | "half" | "all";
+
 interface Needs {
+  readonly ballast: BallastShare;
   /** Whether the write is synced. If not, a power cut may undo it until a later write is synced. */
   readonly isSynced: boolean;
   /** Whether the write has a time limit, because a client waits for it. The others may concern many objects. */
@@ -40,6 +48,7 @@ interface Needs {
 }
 
 const PLAIN: Needs = {
+  ballast: "all",
   isSynced: true,
   isLimited: true,
   waitsForBacklog: true,
@@ -50,6 +59,8 @@ const PLAIN: Needs = {
 };
 const LONG = { isLimited: false };
 const LOCAL = { isShared: false };
+const ADDS_DATA = { ballast: "none" } as const;
+const OF_PEER = { ballast: "half" } as const;
 const ANY_TIME = { waitsForBacklog: false };
 
 function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: Run, ...needs: Partial<Needs>[]) {
@@ -58,17 +69,17 @@ function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: R
 
 /** Each must run within `SqliteFile.transaction`, unless it `isMaintenance`. */
 export const WRITES = {
-  begin: write(changes.begin),
-  note: write(changes.begin, LOCAL, { isSynced: false, isOfUploads: true }),
-  finish: write(changes.finish),
-  publish: write(changes.publish, { isOfUploads: true }),
-  restore: write(changes.restore),
+  begin: write(changes.begin, ADDS_DATA),
+  note: write(changes.begin, ADDS_DATA, LOCAL, { isSynced: false, isOfUploads: true }),
+  finish: write(changes.finish, ADDS_DATA),
+  publish: write(changes.publish, ADDS_DATA, { isOfUploads: true }),
+  restore: write(changes.restore, ADDS_DATA),
   discardFound: write(changes.discardFound),
-  place: write(place),
-  replaceParts: write(replaceParts),
-  rewrite: write(rewrite),
-  adoptContent: write(adoptContent),
-  use: write(changes.use),
+  place: write(place, ADDS_DATA),
+  replaceParts: write(replaceParts, ADDS_DATA),
+  rewrite: write(rewrite, ADDS_DATA),
+  adoptContent: write(adoptContent, ADDS_DATA),
+  use: write(changes.use, ADDS_DATA),
   setAttributes: write(changes.setAttributes),
 
   putDeleteMarker: write(changes.putDeleteMarker),
@@ -96,27 +107,28 @@ export const WRITES = {
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
+  requireRoom: write(requireRoom, ADDS_DATA, LOCAL, ANY_TIME, { renewsToken: false }),
   resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
   finishErasure: write(finishErasure, LONG),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 
-  beginBacklog: write(staged.beginBacklog, LONG, LOCAL, ANY_TIME),
-  stageBacklog: write(staged.stageBacklog, LONG, LOCAL, ANY_TIME),
-  discardBacklog: write(staged.discardBacklog, LONG, LOCAL, ANY_TIME),
-  endBacklog: write(endBacklog, LONG, LOCAL, ANY_TIME),
-  stepBacklog: write(stepBacklog, LONG, LOCAL, ANY_TIME),
-  apply: write(apply, LONG, LOCAL),
+  beginBacklog: write(staged.beginBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
+  stageBacklog: write(staged.stageBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
+  discardBacklog: write(staged.discardBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
+  endBacklog: write(endBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
+  stepBacklog: write(stepBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
+  apply: write(apply, OF_PEER, LONG, LOCAL),
   restoreDamaged: write(restoreDamaged, LONG, { changesRecords: "always" }),
-  leaveTrace: write(leaveTrace),
+  leaveTrace: write(leaveTrace, OF_PEER),
   retire: write(retire),
 
   markComplete: write(localState.markComplete, LOCAL),
   markIncomplete: write(localState.markIncomplete, LOCAL, ANY_TIME),
   remember: write(localState.remember, LOCAL, ANY_TIME),
   renewToken: write(localState.renewToken, LOCAL, ANY_TIME, { renewsToken: false }),
-  noteSettled: write(localState.noteSettled, LOCAL, ANY_TIME, {
+  noteSettled: write(localState.noteSettled, OF_PEER, LOCAL, ANY_TIME, {
     isSynced: false,
     renewsToken: false,
     isOfUploads: true,
@@ -128,4 +140,10 @@ export type WriteName = keyof typeof WRITES;
 /** Whether a write works on the files of the database. SQLite allows no transaction around such a write. */
 export function isMaintenance(name: WriteName): boolean {
   return name === "vacuum" || name === "resizeLog";
+}
+
+/** The free space that a call demands before it writes. Such a call spends no ballast. */
+export function demandedBytesOf(name: WriteName, args: readonly unknown[]): number {
+  const roomBytes = name === "apply" || name === "stageBacklog" ? args.at(-1) : 0;
+  return typeof roomBytes === "number" ? roomBytes : 0;
 }

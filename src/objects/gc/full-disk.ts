@@ -1,5 +1,7 @@
+import type { ClusterView } from "../../cluster/cluster-view.ts";
 import { messageOf } from "../../core/errors.ts";
-import { isExhausted } from "../../core/space-policy.ts";
+import { ballastBytesOf, isExhausted } from "../../core/space-policy.ts";
+import type { BallastShare } from "../../metadata/store/writes.ts";
 import type { WriteState } from "../../replica/write-state.ts";
 import type { Uses } from "../services.ts";
 
@@ -7,7 +9,7 @@ type LogSize = "normal" | "small";
 
 export interface FullDiskOptions extends Uses<"metastore" | "log"> {
   readonly writes: Pick<WriteState, "volume" | "isLow">;
-  readonly releaseBallast: () => Promise<boolean>;
+  readonly releaseBallast: ((keptBytes: number) => Promise<boolean>) | undefined;
 }
 
 /** Keeps the metadata database writeable on a full disk, without letting its write-ahead log take all of the ballast. */
@@ -20,18 +22,39 @@ export class FullDisk {
   }
 
   /** Frees space for a write that has found the disk full. Returns whether the write is worth repeating. */
-  async freeSpace(): Promise<boolean> {
+  async freeSpace(ballast: BallastShare): Promise<boolean> {
     // The ballast comes first, because the database grows when it takes over the pages of its log.
-    const hasReleased = await this.options.releaseBallast();
+    const hasReleased = await this.release(ballast);
     const hasShrunk = this.logSize === "normal" && (await this.resizeLog("small"));
     return hasReleased || hasShrunk;
   }
 
   /** Must be called every few seconds. Never rejects. */
   async check(): Promise<void> {
-    const { volume, isLow } = this.options.writes;
-    if (volume && isExhausted(volume)) await this.resizeLog("small");
+    const { metastore, writes } = this.options;
+    const { volume, isLow } = writes;
+    const isFull = metastore.room.isFull || metastore.room.isStuck;
+    // A write that has failed leaves its pages in the log.
+    if (isFull || (volume && isExhausted(volume))) await this.resizeLog("small");
     else if (!isLow && this.logSize === "small") await this.resizeLog("normal");
+    if (isFull) await this.lookForRoom();
+  }
+
+  private async release(ballast: BallastShare): Promise<boolean> {
+    const { releaseBallast, writes } = this.options;
+    if (!releaseBallast || ballast === "none") return false;
+    return releaseBallast(ballast === "half" && writes.volume ? Math.floor(ballastBytesOf(writes.volume) / 2) : 0);
+  }
+
+  private async lookForRoom(): Promise<void> {
+    const { metastore, log } = this.options;
+    try {
+      await metastore.write("requireRoom", metastore.room.wantedBytes);
+      metastore.room.noteRoom();
+      log.info({}, "the disk has room for metadata again");
+    } catch (error) {
+      log.debug({ err: error }, `the disk still has no room for metadata: ${messageOf(error)}`);
+    }
   }
 
   private async resizeLog(size: LogSize): Promise<boolean> {
@@ -45,4 +68,12 @@ export class FullDisk {
       return false;
     }
   }
+}
+
+/** Whether metadata changes need the confirmation of a voter that has no room for new rows. */
+export function isQuorumFull(view: ClusterView, voting: () => { voters: readonly string[]; quorum: number }): boolean {
+  if (!view.nodes.some(({ shortage }) => shortage === "metadata")) return false;
+  const { voters, quorum } = voting();
+  const live = view.nodes.filter((node) => node.live && voters.includes(node.uuid));
+  return live.length >= quorum && live.filter(({ shortage }) => shortage !== "metadata").length < quorum;
 }

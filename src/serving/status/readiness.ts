@@ -7,6 +7,7 @@ type Port = "main" | "s3";
 export function notReadyBecause(context: StatusContext, port: Port): string | null {
   const { cluster, writes, join, put, declaredBuckets, replicator } = context;
   if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
+  if (writes.isMetadataStuck) return "can't write metadata, because its disk is full";
   if (replicator.catchUp) return replicator.catchUp;
   if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
   if (writes.inConflict) return "another node with this UUID is alive";

@@ -13,7 +13,7 @@ export function ownReport(context: StatusContext) {
   if (voting.leastQuorum < voting.quorum) replicator.rounds.noteUse();
   const state = {
     acceptsBlobs: writes.isWriteable,
-    isFailing: writes.isFailing,
+    isFailing: writes.isFailing || writes.isMetadataStuck,
     isRebuilding: incomplete,
     hasMetadata: replicator.isComplete,
     isLearner: replicator.isLearner,
@@ -44,6 +44,7 @@ function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusCont
   const down = cluster.members().flatMap(({ state, nodeInfo }) => (state === "alive" ? [] : nodeInfo));
   const awaited = down.filter(({ uuid, draining }) => !draining || voters.includes(uuid));
   if (awaited.length > 0) return `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}`;
+  if (writes.isMetadataStuck) return "can't write metadata, because its disk is full";
   if (writes.isFailing) return "can't write to its drive";
   if (replicator.catchUp) return replicator.catchUp;
   if (!replicator.isComplete) return "is fetching metadata";

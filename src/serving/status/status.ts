@@ -22,6 +22,7 @@ export function statusJson(context: StatusContext) {
       read_only_because: writes.reason,
       free_bytes: writes.freeBytes,
       no_room_for: writes.shortage ?? null,
+      ...(writes.isMetadataStuck && { metadata_stuck: true }),
       points: own.points,
       total_bytes: writes.totalBytes,
       zone: own.zone || null,

@@ -45,12 +45,13 @@ export class Ballast {
     });
   }
 
-  /** Frees one step, which concurrent callers share. Returns false if there is nothing left to free. */
-  release(): Promise<boolean> {
+  /** Frees one step, which concurrent callers share. Returns false if no more than `keptBytes` are left. */
+  release(keptBytes = 0): Promise<boolean> {
+    if (keptBytes > 0 && this.sizeBytes <= keptBytes) return this.releasing ?? Promise.resolve(false);
     this.releasing ??= this.changes
       .run("", async () => {
         const beforeBytes = this.sizeBytes;
-        if (beforeBytes > 0) await this.shrinkTo(Math.max(0, beforeBytes - BALLAST_STEP_BYTES));
+        if (beforeBytes > keptBytes) await this.shrinkTo(Math.max(keptBytes, beforeBytes - BALLAST_STEP_BYTES));
         return this.sizeBytes < beforeBytes;
       })
       .finally(() => {

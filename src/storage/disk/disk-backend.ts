@@ -205,8 +205,8 @@ export class DiskBackend implements Backend {
     return { ...space, reclaimableBytes: this.segments.set.deletedBytes, soonFreeBytes };
   }
 
-  releaseBallast(): Promise<boolean> {
-    return this.track(() => this.disk.ballast.release());
+  releaseBallast(keptBytes = 0): Promise<boolean> {
+    return this.track(() => this.disk.ballast.release(keptBytes));
   }
 
   probe(): Promise<void> {

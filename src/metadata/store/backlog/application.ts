@@ -18,6 +18,7 @@ import { keepLatest } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
 import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
 import { countObjects } from "../lists.ts";
+import { FEW_ROWS_BYTES, WITH_LOG_FACTOR } from "../row-space.ts";
 import { rowOf } from "../rows.ts";
 import { HALF_APPLIED_FORMAT } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -56,8 +57,9 @@ function groupOf({ bucket, name }: ObjectLocation): Group {
 }
 
 /**
- * Records that all of a backlog has arrived. If it concerns at most `atOnceCount` rows, it is applied right away.
- * Otherwise `stepBacklog` must follow, and until that has finished, nothing else may read or change rows.
+ * Records that all of a backlog has arrived. If it concerns at most `atOnceCount` rows and the log has room for them,
+ * it is applied right away. Otherwise `stepBacklog` must follow, and until that has finished, nothing else may read or
+ * change rows.
  */
 export function endBacklog(db: SqliteFile, end: ChangesEnd, atOnceCount: number): void {
   const download = downloadOf(db);
@@ -65,7 +67,8 @@ export function endBacklog(db: SqliteFile, end: ChangesEnd, atOnceCount: number)
   saveState(db, { ...download, neededBytes, end });
   const countRows = "SELECT count(*) FROM (SELECT 1 FROM versions LIMIT ?)";
   const [comparedCount] = end.isComplete ? (db.getColumns(countRows, atOnceCount + 1) as [number]) : [0];
-  if (download.rowCount + comparedCount <= atOnceCount) {
+  const fitsWithLog = neededBytes <= FEW_ROWS_BYTES || WITH_LOG_FACTOR * neededBytes <= db.roomBytes();
+  if (download.rowCount + comparedCount <= atOnceCount && fitsWithLog) {
     while (!stepBacklog(db, atOnceCount));
   } else if (db.freeBytes() < neededBytes) {
     // A node that got stuck halfway could not even collect its garbage.

@@ -7,6 +7,7 @@ import {
   type ChangesPart,
   type VersionRecord,
 } from "../../../peer/replication-protocol.ts";
+import type { MetadataRoom } from "../room.ts";
 import { catchingUp } from "../sqlite-file.ts";
 import type { MetadataTable } from "../table.ts";
 import type { WriteName } from "../writes.ts";
@@ -39,6 +40,7 @@ export function beginsBacklog({ isResumed, end }: ChangesPart, partNumber: numbe
 interface Store {
   readonly table: Pick<MetadataTable, "backlogState" | "hidesRows">;
   readonly isComplete: boolean;
+  readonly room: Pick<MetadataRoom, "neededBytesFor">;
   write<K extends WriteName>(name: K, ...args: Parameters<MetadataTable[K]>): Promise<unknown>;
 }
 
@@ -80,9 +82,10 @@ export class Backlog {
     return isHeldUp ? { rowCount, appliedShare: null } : null;
   }
 
-  /** The space that the rest of a half-applied backlog needs. Replicas must leave it free. */
+  /** The space that the rest of a backlog needs. Replicas must leave it free. */
   get reservedBytes(): number {
-    const appliedShare = this.progress()?.appliedShare ?? 1;
+    if (!this.isInProgress) return 0;
+    const appliedShare = this.progress()?.appliedShare ?? 0;
     return Math.ceil((1 - appliedShare) * (this.state?.neededBytes ?? 0));
   }
 
@@ -148,7 +151,8 @@ export class Backlog {
         chars += versions.reduce((sum, { details }) => sum + details.length, 0);
         if (!end && batch.length < this.sizes.stepCount && chars < BATCH_MAX_CHARS) continue;
         await writing;
-        writing = this.reloadAfter(this.store.write("stageBacklog", batch));
+        const roomBytes = this.store.room.neededBytesFor(batch, this.state?.neededBytes);
+        writing = this.reloadAfter(this.store.write("stageBacklog", batch, roomBytes));
         writing.catch(() => undefined); // it is awaited later
         if (end) return end;
         batch = [];

@@ -2,9 +2,11 @@
  * Keeps a backlog in the table `staged` until it is applied. Compressed, it takes about a tenth of the space of its
  * rows. Older releases empty that table when they start, so the progress is kept there too, and goes with the rows.
  */
+
 import { constants, deflateSync, inflateSync } from "node:zlib";
 import { CaskError } from "../../../core/errors.ts";
 import type { Bookmark, ChangesEnd, VersionRecord } from "../../../peer/replication-protocol.ts";
+import { requireRoom, storedBytesOf } from "../row-space.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
 
@@ -12,6 +14,9 @@ import { expanded, versionVector } from "../version-vectors.ts";
 const STATE = 0;
 const BATCHES = -1;
 const POSTPONED = -2;
+
+/** A row that ends gets other index entries, of which one has its key. */
+const ENDED_ROW_GROWTH_BYTES = 160;
 
 export interface Download {
   /** The UUID of the peer. */
@@ -62,8 +67,9 @@ export function downloadOf(db: SqliteFile): Download {
   return state;
 }
 
-/** Stores the next rows of the answer. */
-export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[]): void {
+/** Stores the next rows of the answer, if the disk has `roomBytes` to spare. */
+export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[], roomBytes = 0): void {
+  if (roomBytes > 0) requireRoom(db, roomBytes);
   const { sender, bookmark, batchCount, rowCount, neededBytes } = downloadOf(db);
   const seen = expanded(db, versionVector(db));
   const reached = { ...bookmark?.reached };
@@ -71,7 +77,7 @@ export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[])
   for (const version of versions) {
     const { series, number } = version;
     reached[series] = number;
-    if (number > (seen[series] ?? 0)) newBytes += storedBytesOf(version);
+    if (number > (seen[series] ?? 0)) newBytes += growthOf(db, version);
   }
   save(db, BATCHES, batchCount, versions);
   saveState(db, {
@@ -83,12 +89,9 @@ export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[])
   });
 }
 
-/** Estimates the space of a row with its index entries. The factors are measured. */
-function storedBytesOf({ bucket, name, details }: VersionRecord): number {
-  const keyBytes = bucket.length + Buffer.byteLength(name);
-  const textBytes = keyBytes + Buffer.byteLength(details);
-  const overflowPageBytes = textBytes > 950 ? 4_096 : 0;
-  return Math.ceil(1.15 * textBytes) + 4 * keyBytes + overflowPageBytes + 320;
+function growthOf(db: SqliteFile, version: VersionRecord): number {
+  const endsKnownRow = version.state === "gone" && db.get("SELECT 1 FROM versions WHERE id = ?", version.id);
+  return endsKnownRow ? ENDED_ROW_GROWTH_BYTES + Buffer.byteLength(version.name) : storedBytesOf(version);
 }
 
 /** Returns false if it is too late for that. */

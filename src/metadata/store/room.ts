@@ -1,0 +1,72 @@
+import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
+import type { VersionRecord } from "../../peer/replication-protocol.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { isObjectSize } from "./codec.ts";
+import { PARTS } from "./predicates.ts";
+import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";
+
+/** Decides which rows of peers may use the last space of the disk, and remembers what has found no room. */
+export class MetadataRoom {
+  /** Whether so many voters are full or down that the others form no quorum. */
+  isQuorumFull: () => boolean = () => false;
+  /** Called when the database turns out to be full. */
+  onFull: () => void = () => undefined;
+  /** A write has found no room, and the disk has not gained enough since. */
+  isFull = false;
+  /** The free space that the largest of these writes needs, as far as it is known. */
+  wantedBytes = 0;
+  /** The UUIDs of the peers whose last answer did not fit, and the names of the own writes that didn't. */
+  private readonly failing = new Set<string>();
+
+  /** This node lacks changes that it can't store, or can't even record a deletion. */
+  get isStuck(): boolean {
+    return this.failing.size > 0;
+  }
+
+  /**
+   * Returns the free space that must exist before these rows are written, or 0 if they may use the ballast. A few new
+   * objects may do so if a deletion arrives with them, because an answer is stored whole. Any rows may if no deletion
+   * could reach its quorum without the full nodes. Uploads are refused then, so no further ones follow.
+   */
+  neededBytesFor(versions: readonly VersionRecord[], stagedBytes = 0): number {
+    if (this.isFull && this.isQuorumFull()) return 0;
+    const addedBytes = versions.filter(addsData).reduce((sum, version) => sum + storedBytesOf(version), 0);
+    const areFew = stagedBytes + addedBytes <= FEW_ROWS_BYTES;
+    const hasDeletion = versions.some(({ state }) => state === "gone");
+    return areFew && (addedBytes === 0 || hasDeletion) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
+  }
+
+  /** Throws NO_SPACE if the row of a new object could not be stored. */
+  assertTakesObjects(): void {
+    if (!this.isFull && !this.isQuorumFull()) return;
+    const subject = this.isFull ? "the disk of this node has" : "too many disks have";
+    throw new CaskError("NO_SPACE", `${subject} no room for metadata: ${SPACE_ADVICE}`);
+  }
+
+  /** `source` is the UUID of a peer whose answer did not fit, or the name of a write that this node can't do without. */
+  noteRefused(source: string): void {
+    this.failing.add(source);
+  }
+
+  noteStored(source: string): void {
+    if (this.failing.delete(source)) this.wantedBytes = 0;
+  }
+
+  noteFull(neededBytes: number): void {
+    const wasFull = this.isFull;
+    this.isFull = true;
+    this.wantedBytes = Math.max(this.wantedBytes, neededBytes);
+    if (!wasFull) this.onFull();
+  }
+
+  /** Must be called when the disk has room for `wantedBytes`. */
+  noteRoom(): void {
+    this.isFull = false;
+    this.wantedBytes = 0;
+    this.failing.clear();
+  }
+}
+
+function addsData({ bucket, name, state, sizeBytes }: VersionRecord): boolean {
+  return state !== "gone" && isObjectSize(sizeBytes) && (bucket !== SYSTEM_BUCKET || name.startsWith(PARTS));
+}

@@ -1,0 +1,186 @@
+import { accepts, type ClusterView, type ViewNode } from "../cluster/cluster-view.ts";
+import type { RateLimit } from "../core/async/rate-limit.ts";
+import type { StepResult } from "../core/async/worker.ts";
+import { hasCode, messageOf } from "../core/errors.ts";
+import type { Key } from "../core/key.ts";
+import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
+import { VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
+import { roomFor } from "../core/space-policy.ts";
+import { spreadReplicas } from "../placement/failure-domains.ts";
+import type { LocalPeer } from "../replica/local-peer.ts";
+import { verifiedChunks } from "../replica/verify.ts";
+import type { WriteState } from "../replica/write-state.ts";
+import type { Inventory } from "../storage/inventory.ts";
+import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
+import { lacks } from "./repair-plan.ts";
+import { keepersAmong, type Surplus, Trim, type TrimOptions } from "./trim.ts";
+
+/** Paces the search through replicas that have nowhere to go. */
+const FRUITLESS_PAUSE_MS = 100;
+
+/** So many nodes must call a blob deleted, if there are as many, because one may not know yet that a ban was lifted. */
+const WITNESS_COUNT = 2;
+
+export interface HandoverOptions extends TrimOptions {
+  readonly localPeer: TrimOptions["localPeer"] & Pick<LocalPeer, "get" | "remove">;
+  readonly inventory: Pick<Inventory, "keysIn" | "ready">;
+  readonly writes: Pick<WriteState, "volume" | "soonFreeBytes" | "isMetadataStuck" | "look">;
+  readonly rate: Pick<RateLimit, "take">;
+}
+
+/** A replica of this node, and what the other nodes have said about its blob. */
+interface Replica {
+  readonly key: Key;
+  readonly sizeBytes: number;
+  readonly holders: readonly ViewNode[];
+  readonly lacking: readonly ViewNode[];
+}
+
+/**
+ * Makes room for metadata, which keeps growing on a drive that takes no more uploads. It moves replicas to drives with
+ * room, as long as no blob loses a replica or a zone. If the node can't store metadata any more, it learns of no
+ * deletion, so it also removes the replicas that its peers refuse as deleted.
+ */
+export class Handover {
+  private readonly options: HandoverOptions;
+  private readonly trim: Trim;
+  private next = FIRST_KEY;
+
+  constructor(options: HandoverOptions) {
+    this.options = options;
+    this.trim = new Trim(options);
+  }
+
+  async step(signal: AbortSignal): Promise<StepResult> {
+    const { inventory, writes, log } = this.options;
+    const view = this.options.view();
+    if (!inventory.ready || view.nodes.length === 1) return "idle";
+    const wantedBytes = this.wantedBytes(view);
+    if (wantedBytes <= 0 && !writes.isMetadataStuck) return "idle";
+
+    const keys = inventory.keysIn({ from: this.next, to: undefined }, VOUCH_KEYS_MAX_COUNT);
+    const answers = await askForReplicas(keys, (key) => [view.ownNode, ...candidatesFor(key, view)], { log, signal });
+    const replicas = [...answers].flatMap(([key, statuses]) => replicaOf(key, statuses, view) ?? []);
+    const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, signal));
+    if (hasRemoved || (await this.move(replicas, wantedBytes, view, signal))) {
+      await writes.look(0);
+      return "busy";
+    }
+    const next = keys.length < VOUCH_KEYS_MAX_COUNT ? undefined : keyAfter(keys.at(-1) as Key);
+    this.next = next ?? FIRST_KEY;
+    return next === undefined ? "idle" : { afterMs: FRUITLESS_PAUSE_MS };
+  }
+
+  /** How much to move now. It ends far below the space at which this drive takes replicas back. */
+  private wantedBytes(view: ClusterView): number {
+    const { writes, dryRun } = this.options;
+    const { volume } = writes;
+    const hasDestination = view.nodes.filter(({ live }) => live).length > view.keptReplicas && view.nodes.some(hasRoom);
+    if (!volume || !hasDestination || dryRun || view.ownNode.draining || this.trim.status().blockedBecause) return 0;
+    return -roomFor("rescue", volume) - writes.soonFreeBytes;
+  }
+
+  /** Returns whether any replica has left this node. */
+  private async move(
+    replicas: readonly Replica[],
+    wantedBytes: number,
+    view: ClusterView,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const moved: Surplus[] = [];
+    let movedBytes = 0;
+    for (const replica of replicas.toSorted((a, b) => b.sizeBytes - a.sizeBytes)) {
+      if (movedBytes >= wantedBytes) break;
+      const keepers = keepersOf(replica, view);
+      if (!keepers) continue;
+      const targets = keepers.filter((node) => !replica.holders.includes(node));
+      const outcomes = await Promise.all(targets.map((node) => this.offer(replica, node, signal)));
+      if (outcomes.some((outcome) => outcome !== "stored")) continue;
+      moved.push({ key: replica.key, holders: keepers });
+      movedBytes += replica.sizeBytes;
+    }
+    const deletedBefore = this.trim.status().deleted;
+    if (moved.length > 0) await this.trim.trim(moved, view, signal);
+    return this.trim.status().deleted > deletedBefore;
+  }
+
+  /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */
+  private async removeDeleted(replicas: readonly Replica[], signal: AbortSignal): Promise<boolean> {
+    const { localPeer, log } = this.options;
+    let hasRemoved = false;
+    for (const replica of replicas) {
+      if (!(await this.isDeletedElsewhere(replica, signal))) continue;
+      try {
+        await localPeer.remove(replica.key);
+        hasRemoved = true;
+      } catch (error) {
+        log.warn(
+          { key: replica.key, err: error },
+          `could not remove a deleted blob, will try again: ${messageOf(error)}`,
+        );
+      }
+    }
+    return hasRemoved;
+  }
+
+  /** That peers lack a blob proves nothing: this may be its last replica. They must refuse it as deleted. */
+  private async isDeletedElsewhere(replica: Replica, signal: AbortSignal): Promise<boolean> {
+    const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";
+    if (replica.holders.some(knowsDeletions)) return false;
+    const informed = replica.lacking.filter(knowsDeletions);
+    const witnesses = (informed.length > 0 ? informed : replica.lacking).slice(0, WITNESS_COUNT);
+    for (const node of witnesses) if ((await this.offer(replica, node, signal)) !== "deleted") return false;
+    return witnesses.length > 0;
+  }
+
+  private async offer(
+    { key, sizeBytes }: Replica,
+    node: ViewNode,
+    signal: AbortSignal,
+  ): Promise<"stored" | "deleted" | "failed"> {
+    const { rate, log } = this.options;
+    try {
+      await node.peer.put(key, { sizeBytes, read: () => this.read(key, signal) }, signal, "repair");
+      await rate.take(sizeBytes, signal); // only now, because a refusal comes before most of the bytes
+      return "stored";
+    } catch (error) {
+      if (signal.aborted) throw error;
+      if (hasCode(error, "DELETED")) return "deleted";
+      log.debug({ key, node: node.uuid, err: error }, `could not hand a replica over: ${messageOf(error)}`);
+      return "failed";
+    }
+  }
+
+  private async *read(key: Key, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const body = await this.options.localPeer.get(key, undefined, signal);
+    if (!body) throw new Error("the local replica was deleted");
+    yield* verifiedChunks(body, key);
+  }
+}
+
+function hasRoom(node: ViewNode): boolean {
+  return accepts(node, "repair");
+}
+
+/** The nodes that would hold a blob without this one, and the full ones before them. */
+function candidatesFor(key: Key, view: ClusterView): ViewNode[] {
+  const others = view.order(key).filter((node) => node !== view.ownNode && !node.draining && !node.peer.isGo);
+  return spreadReplicas(others, (node) => accepts(node, "rebalance"), view.keptReplicas).considered;
+}
+
+function replicaOf(key: Key, statuses: ReplicaStatuses, view: ClusterView): Replica | null {
+  const own = statuses.get(view.self);
+  if (own?.state !== "present" || own.sizeBytes === null) return null;
+  const candidates = candidatesFor(key, view);
+  // A node that does not respond may have a replica. Gossip soon tells whether it is down.
+  if (candidates.some(({ uuid }) => !statuses.has(uuid))) return null;
+  const holders = candidates.filter(({ uuid }) => statuses.get(uuid)?.state === "present");
+  const lacking = candidates.filter(({ uuid }) => lacks(statuses.get(uuid)));
+  return { key, sizeBytes: own.sizeBytes, holders, lacking };
+}
+
+/** Prefers nodes that have a replica already, and then those that repair would choose. */
+function keepersOf({ holders, lacking }: Replica, view: ClusterView): ViewNode[] | null {
+  const roomy = lacking.filter((node) => accepts(node, "rebalance"));
+  return keepersAmong([...new Set([...holders, ...roomy, ...lacking.filter(hasRoom)])], view);
+}
