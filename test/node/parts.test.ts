@@ -141,7 +141,7 @@ describe("the parts of a node", () => {
       buildReplicas(
         dependencies,
         stub(opened),
-        stub({ metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom() } }),
+        stub({ metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom(() => false) } }),
       ),
     );
     expect(replicas).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });

@@ -89,7 +89,7 @@ export class MetadataStore {
   readonly clock: ClusterClock;
   readonly records: Records;
   readonly backlog: Backlog;
-  readonly room = new MetadataRoom();
+  readonly room = new MetadataRoom((id) => this.table.despiteBacklog(() => Boolean(this.table.version(id))));
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;

@@ -17,6 +17,11 @@ export class MetadataRoom {
   wantedBytes = 0;
   /** The UUIDs of the peers whose last answer did not fit, and the names of the own writes that didn't. */
   private readonly failing = new Set<string>();
+  private readonly hasRow: (id: string) => boolean;
+
+  constructor(hasRow: (id: string) => boolean) {
+    this.hasRow = hasRow;
+  }
 
   /** This node lacks changes that it can't store, or can't even record a deletion. */
   get isStuck(): boolean {
@@ -30,10 +35,12 @@ export class MetadataRoom {
    */
   neededBytesFor(versions: readonly VersionRecord[], stagedBytes = 0): number {
     if (this.isFull && this.isQuorumFull()) return 0;
-    const addedBytes = versions.filter(addsData).reduce((sum, version) => sum + storedBytesOf(version), 0);
+    // A row that arrives already ended, such as that of a refused upload, takes as much space as any other.
+    const isDeletion = ({ id, state }: VersionRecord) => state === "gone" && (!this.isFull || this.hasRow(id));
+    const added = versions.filter((version) => isOfObject(version) && !isDeletion(version));
+    const addedBytes = added.reduce((sum, version) => sum + storedBytesOf(version), 0);
     const areFew = stagedBytes + addedBytes <= FEW_ROWS_BYTES;
-    const hasDeletion = versions.some(({ state }) => state === "gone");
-    return areFew && (addedBytes === 0 || hasDeletion) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
+    return areFew && (addedBytes === 0 || versions.some(isDeletion)) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
   }
 
   /** Throws NO_SPACE if the row of a new object could not be stored. */
@@ -67,6 +74,6 @@ export class MetadataRoom {
   }
 }
 
-function addsData({ bucket, name, state, sizeBytes }: VersionRecord): boolean {
-  return state !== "gone" && isObjectSize(sizeBytes) && (bucket !== SYSTEM_BUCKET || name.startsWith(PARTS));
+function isOfObject({ bucket, name, sizeBytes }: VersionRecord): boolean {
+  return isObjectSize(sizeBytes) && (bucket !== SYSTEM_BUCKET || name.startsWith(PARTS));
 }

@@ -28,5 +28,27 @@ export function requireRoom(db: SqliteFile, neededBytes: number): void {
   const { freeBytes, totalBytes } = db.diskSpace();
   if (freeBytes > neededBytes + PLENTY_BYTES) return;
   if (Math.min(freeBytes, db.freeBytes() - neededBytes) >= metadataMarginOf(totalBytes)) return;
-  throw new CaskError("NO_SPACE", "the disk is full, and its last space is kept for deletions");
+  throw diskIsFull();
+}
+
+/**
+ * Makes a write throw NO_SPACE if its new pages fit into the log, but not into the database as well. That log could never
+ * start over, and would take all space that is released for deletions.
+ */
+export function leavingRoomForCheckpoint<Args extends unknown[], Result>(
+  write: (db: SqliteFile, ...args: Args) => Result,
+): typeof write {
+  return (db, ...args) => {
+    if (db.diskSpace().freeBytes > PLENTY_BYTES) return write(db, ...args);
+    const beforeBytes = db.freeBytes();
+    const result = write(db, ...args);
+    const afterBytes = db.freeBytes();
+    const growthBytes = beforeBytes - afterBytes;
+    if (growthBytes > 0 && afterBytes < growthBytes) throw diskIsFull();
+    return result;
+  };
+}
+
+function diskIsFull(): CaskError {
+  return new CaskError("NO_SPACE", "the disk is full, and its last space is kept for deletions");
 }

@@ -10,7 +10,7 @@ import * as gc from "./gc.ts";
 import * as localState from "./local-state.ts";
 import { updateRecord } from "./record-updates.ts";
 import { restoreDamaged } from "./row-repair.ts";
-import { requireRoom } from "./row-space.ts";
+import { leavingRoomForCheckpoint, requireRoom } from "./row-space.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { retire } from "./version-vectors.ts";
@@ -21,8 +21,8 @@ import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
 
 /**
- * How much of the ballast a write may spend on a full disk. The rows of peers get only half, because they may never stop
- * arriving, and the removal of their data needs space too.
+ * How much of the ballast a write may spend on a full disk. Replication gets only half, because it may never stop, and the
+ * removal of deleted data needs space too.
  */
 export type BallastShare = "none" | "half" | "all";
 
@@ -60,7 +60,7 @@ const PLAIN: Needs = {
 const LONG = { isLimited: false };
 const LOCAL = { isShared: false };
 const ADDS_DATA = { ballast: "none" } as const;
-const OF_PEER = { ballast: "half" } as const;
+const HALF_BALLAST = { ballast: "half" } as const;
 const ANY_TIME = { waitsForBacklog: false };
 
 function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: Run, ...needs: Partial<Needs>[]) {
@@ -114,21 +114,21 @@ export const WRITES = {
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 
-  beginBacklog: write(staged.beginBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
-  stageBacklog: write(staged.stageBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
-  discardBacklog: write(staged.discardBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
-  endBacklog: write(endBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
-  stepBacklog: write(stepBacklog, OF_PEER, LONG, LOCAL, ANY_TIME),
-  apply: write(apply, OF_PEER, LONG, LOCAL),
+  beginBacklog: write(staged.beginBacklog, HALF_BALLAST, LONG, LOCAL, ANY_TIME),
+  stageBacklog: write(leavingRoomForCheckpoint(staged.stageBacklog), HALF_BALLAST, LONG, LOCAL, ANY_TIME),
+  discardBacklog: write(staged.discardBacklog, HALF_BALLAST, LONG, LOCAL, ANY_TIME),
+  endBacklog: write(leavingRoomForCheckpoint(endBacklog), HALF_BALLAST, LONG, LOCAL, ANY_TIME),
+  stepBacklog: write(leavingRoomForCheckpoint(stepBacklog), HALF_BALLAST, LONG, LOCAL, ANY_TIME),
+  apply: write(leavingRoomForCheckpoint(apply), HALF_BALLAST, LONG, LOCAL),
   restoreDamaged: write(restoreDamaged, LONG, { changesRecords: "always" }),
-  leaveTrace: write(leaveTrace, OF_PEER),
+  leaveTrace: write(leaveTrace, HALF_BALLAST),
   retire: write(retire),
 
   markComplete: write(localState.markComplete, LOCAL),
   markIncomplete: write(localState.markIncomplete, LOCAL, ANY_TIME),
   remember: write(localState.remember, LOCAL, ANY_TIME),
-  renewToken: write(localState.renewToken, LOCAL, ANY_TIME, { renewsToken: false }),
-  noteSettled: write(localState.noteSettled, OF_PEER, LOCAL, ANY_TIME, {
+  renewToken: write(localState.renewToken, HALF_BALLAST, LOCAL, ANY_TIME, { renewsToken: false }),
+  noteSettled: write(localState.noteSettled, HALF_BALLAST, LOCAL, ANY_TIME, {
     isSynced: false,
     renewsToken: false,
     isOfUploads: true,
