@@ -51,6 +51,23 @@ test("a nearly full machine gets a blob whose three replicas are on two other ma
   expect(plan("aBCD", { a: "repair" }, { zones }).postponed).toEqual(["a"]);
 });
 
+test("the share of a full drive goes to the other drive of its machine", () => {
+  const zones = { a: "x", b: "y", c: "z", d: "y", e: "x" };
+  expect(plan("aBCde", { a: "upload" }, { zones })).toEqual({ targets: ["rebalance e"], postponed: [] });
+  expect(plan("aBCDe", { a: "upload" }, { zones }).targets).toEqual(["rebalance e"]);
+});
+
+test("a blob whose replicas are all on one machine is rescued", () => {
+  const options = { zones: { a: "x", b: "y", c: "z", d: "y", e: "y" }, dead: ["a"] };
+  expect(plan("aBcD", { c: "rebalance" }, options).targets).toEqual(["rescue c"]);
+  expect(plan("aBcDE", { c: "rebalance" }, options).targets).toEqual(["rescue c"]);
+});
+
+test("a drain may put a second replica on a nearly full machine if no other one is left", () => {
+  const options = { zones: { a: "x", b: "y", c: "z", d: "y" }, draining: ["a"] };
+  expect(plan("ABCd", { d: "rebalance" }, options).targets).toEqual(["repair d"]);
+});
+
 describe("the last replica of a blob", () => {
   test("is copied once, even to a node that refuses uploads", () => {
     expect(plan("Abc", { b: "upload", c: "upload" })).toEqual({ targets: ["rescue b"], postponed: ["c"] });

@@ -1,5 +1,6 @@
 import type { NodeSpace } from "../../src/peer/overview-protocol.ts";
 import { clusterSpaceOf, shortfallWithout } from "../../src/serving/status/capacity.ts";
+import { ownSpace } from "../../src/serving/status/space.ts";
 import type { Survey } from "../../src/serving/status/survey.ts";
 import { stub } from "../support/fakes/stub.ts";
 
@@ -66,4 +67,11 @@ test("the shortfall stays when the machine is lost", () => {
   const survey = surveyOf(TIGHT);
   const nodes = survey.nodes.map((node) => ({ ...node, isUp: node.uuid !== "a" }));
   expect(clusterSpaceOf({ ...survey, nodes }, SIZES).shortfall_bytes).toBe(300);
+});
+
+test("a large drive that is too full for rebalancing still has room for the replicas of a retired machine", () => {
+  const gib = 2 ** 30;
+  const writes = { volume: { totalBytes: 500 * gib, freeBytes: 40 * gib, keepFreeBytes: gib } };
+  const antiEntropy = { status: () => ({ inventory: {}, reconcile: {}, scrub: {} }) };
+  expect(ownSpace(stub({ writes, antiEntropy })).roomBytes).toBeGreaterThan(37 * gib);
 });

@@ -3,9 +3,9 @@ import { runCapacity } from "../support/sim/capacity/run-capacity.ts";
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
 // `npm run campaign capacity` runs more, and requires all events.
-test("nearly full clusters keep their data, resume uploads and come to rest in three seeds", async () => {
+test("nearly full clusters keep their data, resume uploads and come to rest in five seeds", async () => {
   const happened: string[] = [];
-  for (const seed of [1, 2, 35]) {
+  for (const seed of [1, 2, 13, 14, 35]) {
     const { problem, events } = await runCapacity(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

@@ -27,6 +27,7 @@ import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
 import { MetadataRoom } from "./room.ts";
+import { writtenBytesOf } from "./row-space.ts";
 import { catchingUp } from "./sqlite-file.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
@@ -379,7 +380,10 @@ export class MetadataStore {
     if (versions.length === 0 && this.knows(end)) return;
     if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
       this.changeCount++;
-    await this.write("apply", versions, end, this.room.neededBytesFor(versions));
+    await this.write("apply", versions, end, this.room.neededBytesFor(versions)).catch((error: unknown) => {
+      if (hasCode(error, "NO_SPACE")) this.room.noteFull(writtenBytesOf(versions));
+      throw error;
+    });
     if (versions.some(isSetting)) this.recordChanges++;
     this.notifyWatchers();
   }

@@ -23,6 +23,11 @@ export function storedBytesOf({ bucket, name, details }: VersionRecord): number 
   return Math.ceil(1.15 * textBytes) + 4 * keyBytes + overflowPageBytes + 320;
 }
 
+/** The most space that one transaction with these rows takes. */
+export function writtenBytesOf(versions: readonly VersionRecord[]): number {
+  return WITH_LOG_FACTOR * versions.reduce((sum, version) => sum + storedBytesOf(version), 0);
+}
+
 /** Throws NO_SPACE unless the database can grow by this much, and still leave the space for deletions. */
 export function requireRoom(db: SqliteFile, neededBytes: number): void {
   const { freeBytes, totalBytes } = db.diskSpace();

@@ -67,6 +67,32 @@ it("lets requests pass while it goes through many deleted blobs", async () => {
   expect(removed).toBeGreaterThanOrEqual(500);
 });
 
+it.each([
+  { olderNodes: [], isRemoved: true },
+  { olderNodes: ["http://b"], isRemoved: false },
+])("removes leftovers early only if all nodes would follow: %j", async ({ olderNodes, isRemoved }) => {
+  const key = `sha1:${"a".repeat(40)}` as Key;
+  const { clock, metastores, replicators, removal } = await openPair();
+  const id = metastores.a.newId();
+  await metastores.a.write("begin", { id, ...upload, details: JSON.stringify({ parts: [{ key, sizeBytes: 1 }] }) });
+  await metastores.a.write("abandon", id);
+  await replicators.b.pull("all");
+  await clock.advance(TWO_DAYS_MS);
+  jest.spyOn(replicators.a, "nodesLacking").mockReturnValue(olderNodes);
+  await removal.removeLeftovers(TWO_DAYS_MS / 2);
+  expect(metastores.a.isDeleted(key)).toBe(isRemoved);
+});
+
+it("does not finish a purge while a banned replica can't be removed", async () => {
+  const { metastores, removal } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
+  await metastores.a.records.atomically((batch) => batch.put(DELETED_BLOBS, `sha1:${"a".repeat(40)}`, {}));
+  jest.spyOn(metastores.a.table, "lastPurgeMs").mockReturnValue(1);
+  await removal.step(signal);
+  expect(removal.collectedPurgeMs).toBe(0);
+  await removal.step(signal);
+  expect(removal.collectedPurgeMs).toBe(1);
+});
+
 it("ends an abandoned upload when all members respond", async () => {
   const { clock, metastores, removal } = await openPair();
   const id = metastores.b.newId();

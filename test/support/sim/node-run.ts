@@ -68,6 +68,8 @@ export interface SimSettings {
     readonly maxSegmentBytes?: number;
     readonly checkpointEveryBytes?: number;
   };
+  /** Whether the metadata database takes space on the disk. */
+  readonly chargesForMetadata?: boolean;
   /** Further settings, which override those that the simulator chooses. */
   readonly variables?: Readonly<Record<string, string | number | boolean>>;
 }
@@ -102,6 +104,7 @@ export interface NodeOptions {
 export interface SimDirectoryFile {
   load(): Uint8Array | undefined;
   save(image: Uint8Array): void;
+  onOpen(table: MetadataTable): void;
   isInPlace(): boolean;
   /** Called before each write. May wait, or reject as a failed disk does. */
   beforeWrite(): Promise<void> | undefined;
@@ -159,6 +162,10 @@ export class NodeRun implements ServingNode {
 
   get settings(): SimSettings {
     return this.options.settings;
+  }
+
+  get metadataRoom() {
+    return this.parts.metastore.room;
   }
 
   get vouchServer() {
@@ -303,7 +310,9 @@ export class NodeRun implements ServingNode {
         return disk.unerasedCount;
       },
     };
-    return { backend: this.options.watch(disk, this), s3Figures: () => null, segments };
+    const releaseBallast = (keptBytes: number) => disk.releaseBallast(keptBytes);
+    const ballast = settings.chargesForMetadata && { releaseBallast };
+    return { backend: this.options.watch(disk, this), s3Figures: () => null, segments, ...ballast };
   }
 
   private machine(): Machine {
@@ -376,6 +385,7 @@ export class NodeRun implements ServingNode {
     const { clock, random, metastore } = this.options;
     const table = openTable(":memory:", random.hex(6), metastore.load());
     this.table = table;
+    metastore.onOpen(table);
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
     return new MetadataStore({ path: ":memory:", clock, random, log: silentLogger() }, table, {

@@ -7,6 +7,7 @@ import type { Backend, Stage } from "../../../src/storage/backend.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { type Detector, watchEachOther } from "./failure-detector.ts";
 import { FileClients } from "./file-clients.ts";
+import { chargeForMetadata } from "./metadata-space.ts";
 import { NodeRun, type SimSettings } from "./node-run.ts";
 import { isGood, type KnownBlob, Oracle } from "./oracle.ts";
 import { SimClock, SimTime } from "./sim-clock.ts";
@@ -241,6 +242,9 @@ export class SimCluster {
         },
         save: (image) => {
           if (!isTwin && !simDisk.hasLostDirectory) simDisk.metastore = image;
+        },
+        onOpen: (table) => {
+          if (host.settings.chargesForMetadata) chargeForMetadata(table, simDisk);
         },
         isInPlace: () => isTwin || !simDisk.hasLostDirectory,
         beforeWrite: () => (isTwin ? undefined : host.directoryTrouble()),

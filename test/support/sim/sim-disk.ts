@@ -53,6 +53,8 @@ export class SimDisk {
    * The content of the SQLite file with the list of names. All its transactions are durable.
    */
   metastore: Uint8Array | undefined;
+  /** The space that this file and its log take. Only `chargeForMetadata` changes it. */
+  metadataSpace = { fileBytes: 0, logBytes: 0 };
   /** Set if that file was deleted while a process had it open. */
   hasLostDirectory = false;
   /** An earlier one, which an operator may restore. */
@@ -92,12 +94,16 @@ export class SimDisk {
   }
 
   get freeBytes(): number {
-    return Math.max(0, this.totalBytes - this.usedBytes);
+    return Math.max(0, this.totalBytes - this.usedBytes - this.metadataBytes);
+  }
+
+  get metadataBytes(): number {
+    return this.metadataSpace.fileBytes + this.metadataSpace.logBytes;
   }
 
   /** Sets the free space. */
   set freeBytes(bytes: number) {
-    this.totalBytes = this.usedBytes + bytes;
+    this.totalBytes = this.usedBytes + this.metadataBytes + bytes;
   }
 
   /**
@@ -114,6 +120,7 @@ export class SimDisk {
     disk.calls = this.calls;
     disk.hasLostSegment = this.hasLostSegment;
     disk.metastore = this.metastore;
+    disk.metadataSpace = { ...this.metadataSpace };
     disk.directoryBackup = this.directoryBackup;
     disk.lastIno = this.lastIno;
     disk.lastNs = this.lastNs;

@@ -83,6 +83,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     const bytes = this.options.network.arrived(Buffer.concat(parts));
     const cutAt = this.options.network.cuts() ? Math.floor(bytes.length / 2) : null;
     return this.call(async (node) => {
+      node.localPeer.checkDeleted(key);
       return node.localPeer.put(
         key,
         { sizeBytes: bytes.length, read: () => inPieces(bytes, cutAt) },

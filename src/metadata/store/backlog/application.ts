@@ -71,7 +71,7 @@ export function endBacklog(db: SqliteFile, end: ChangesEnd, atOnceCount: number)
   if (download.rowCount + comparedCount <= atOnceCount && fitsWithLog) {
     while (!stepBacklog(db, atOnceCount));
   } else if (db.freeBytes() < neededBytes) {
-    // A node that got stuck halfway could not even collect its garbage.
+    // A node that got stuck halfway could not even read its rows.
     throw new CaskError("NO_SPACE", `the disk lacks room for a backlog of ${download.rowCount} rows`);
   }
 }

@@ -10,6 +10,9 @@ import { SEGMENT_THRESHOLD_BYTES, type Site, Violation } from "./site.ts";
 const REQUEST_TIMEOUT_MS = 60_000;
 const CONCURRENT_UPLOADS_COUNT = 4;
 
+/** User metadata that makes a few rows take as much of a small disk as millions do of a real one. */
+const NOTES = Object.fromEntries(["a", "b", "c", "d"].map((name) => [name, name.repeat(1_900)]));
+
 /** With these errors, an upload has certainly not changed its object. */
 const REFUSALS = ["NO_SPACE", "TOO_FEW_COPIES", "READ_ONLY"];
 
@@ -20,7 +23,9 @@ export class Clients {
   private uploadsCount = 0;
   private gossipedMs = 0;
   /** Why the last batch of uploads was not accepted in full; null if it was. */
-  refusal: string | null = null;
+  refusal: CaskError | null = null;
+  /** The objects whose last upload failed for lack of room for metadata, and may or may not have taken effect. */
+  private readonly uncertain = new Set<string>();
 
   constructor(site: Site, ledger: Ledger) {
     this.site = site;
@@ -43,32 +48,44 @@ export class Clients {
     return this.refusal === null;
   }
 
-  private async put(overwritten: string | undefined): Promise<void> {
+  /** Like `upload`, with new objects that consist mostly of metadata. */
+  async uploadMetadata(): Promise<boolean> {
+    this.refusal = null;
+    const uploads = Array.from({ length: CONCURRENT_UPLOADS_COUNT }, () => this.put(undefined, NOTES));
+    await this.complete("an upload", Promise.all(uploads));
+    return this.refusal === null;
+  }
+
+  private async put(overwritten: string | undefined, notes?: Record<string, string>): Promise<void> {
     const { site, ledger } = this;
     const text = `object-${++this.uploadsCount}`;
     const name = overwritten ?? text;
     const sizeBytes = site.chance(0.6)
       ? site.between(20 * KIB, SEGMENT_THRESHOLD_BYTES)
       : site.between(70 * KIB, 120 * KIB);
-    const bytes = Buffer.alloc(Math.round(sizeBytes), text);
-    const object = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs: null };
+    const bytes = Buffer.alloc(notes ? text.length : Math.round(sizeBytes), text);
+    const object = { bucket: BUCKET, name, type: null, headers: {}, metadata: notes ?? {}, expiresMs: null };
     try {
       const { version } = await this.anyNode().objects.put(object, bodyOf(bytes));
       const blob = site.cluster.oracle.blobs.get(version.details.parts[0]?.key as Key) as KnownBlob;
       ledger.add({ name, bytes, blob });
       site.note(overwritten ? "overwrite" : "upload");
     } catch (error) {
-      if (!(error instanceof CaskError && REFUSALS.includes(error.code))) throw error;
-      this.refusal = error.message;
+      const isUncertain = site.cluster.running().some(({ metadataRoom }) => metadataRoom.isFull);
+      if (!(error instanceof CaskError && (isUncertain || REFUSALS.includes(error.code)))) throw error;
+      if (isUncertain) this.uncertain.add(name);
+      this.refusal = error;
       site.note("upload refused");
       site.cluster.say(`${name} is refused: ${error.message}`);
     }
   }
 
-  /** Deletes about this share of the objects. */
+  /** Deletes about this share of the objects, and those whose state is uncertain. */
   async delete(share: number): Promise<void> {
     const { site, ledger } = this;
-    const names = [...ledger.current.keys()].filter(() => site.chance(share));
+    const chosen = [...ledger.current.keys()].filter(() => site.chance(share));
+    const names = [...new Set([...chosen, ...this.uncertain])];
+    this.uncertain.clear();
     site.say(`deleting ${names.length} of ${ledger.current.size} objects`);
     const deletions = names.map((name) => {
       site.note(site.hasFullDrive ? "deletion with a full drive" : "deletion");
@@ -85,6 +102,7 @@ export class Clients {
   }
 
   async readAll(): Promise<void> {
+    if (this.uncertain.size > 0) await this.delete(0);
     const reads = [...this.ledger.current.values()].map(async ({ name, bytes }) => {
       const found = await getFile(this.anyNode(), name);
       if (!found.bytes.equals(bytes)) throw new Violation(`${name} has other bytes than were acknowledged`);
@@ -92,8 +110,11 @@ export class Clients {
     await this.complete("a download", Promise.all(reads));
   }
 
+  /** Like a load balancer, it avoids the nodes that are not ready. */
   private anyNode(): NodeRun {
-    return this.site.pick(this.site.cluster.running());
+    const ready = this.site.cluster.running().filter(({ metadataRoom }) => !metadataRoom.isStuck);
+    if (ready.length === 0) throw new Violation("no node can write metadata");
+    return this.site.pick(ready);
   }
 
   private async complete(what: string, request: Promise<unknown>): Promise<void> {

@@ -33,8 +33,11 @@ const WORK = ["repair whole", "repair repaired", "repair failed", "repair gone",
 export class Judge {
   private readonly site: Site;
   private readonly ledger: Ledger;
-  /** The drives that have had room for uploads since a client, another program or a rescue last wrote to them. */
-  private readonly hadRoom = new Set<Host>();
+  /**
+   * The drives that have had room for uploads since a client, another program or a rescue last wrote to them, with the
+   * size of their metadata then. A node must store the rows that it has missed, however full it is.
+   */
+  private readonly hadRoom = new Map<Host, number>();
   private wereFull = new Set<Host>();
 
   constructor(site: Site, ledger: Ledger) {
@@ -49,9 +52,9 @@ export class Judge {
     const put = localPeer.put.bind(localPeer);
     localPeer.put = async (key, source, signal, purpose = "upload") => {
       if (purpose === "upload") return put(key, source, signal, purpose);
-      const isLastReplica = this.holdersOf(key).filter(({ run }) => run?.ready).length <= 1;
+      const isOnOneUnit = site.countUnits(this.holdersOf(key).filter(isRunning)) <= 1;
       const receipt = await put(key, source, signal, purpose);
-      if (isLastReplica) this.hadRoom.delete(host);
+      if (isOnOneUnit) this.hadRoom.delete(host);
       site.note(`replica for ${purpose}`);
       site.cluster.say(`${uuid} took ${key.slice(5, 13)} for ${purpose}, ${freeBytesOf(host)} bytes are free`);
       return receipt;
@@ -106,12 +109,14 @@ export class Judge {
 
   /** A drive must be full at two checks in a row, because compaction copies a segment before it frees it. */
   private judgeBackgroundWork(): void {
-    const running = this.site.members.filter(({ run }) => run?.ready);
-    const full = running.filter((host) => freeBytesOf(host) < KEEP_FREE_BYTES - BOOKKEEPING_BYTES);
+    const running = this.site.members.filter(isRunning);
+    const growthOf = (host: Host) => Math.max(0, host.disk.metadataBytes - (this.hadRoom.get(host) ?? 0));
+    const full = running.filter((host) => freeBytesOf(host) + growthOf(host) < KEEP_FREE_BYTES - BOOKKEEPING_BYTES);
     const filled = full.find((host) => this.hadRoom.has(host) && this.wereFull.has(host));
     if (filled) throw new Violation(`background work took the space for uploads on ${filled.uuid}`);
     this.wereFull = new Set(full);
-    for (const host of running) if (freeBytesOf(host) >= KEEP_FREE_BYTES) this.hadRoom.add(host);
+    for (const host of running)
+      if (freeBytesOf(host) >= KEEP_FREE_BYTES) this.hadRoom.set(host, host.disk.metadataBytes);
   }
 
   async requireQuiet(quietMs = QUIET_MS): Promise<void> {
@@ -143,6 +148,63 @@ export class Judge {
     for (const { endedMs } of removed)
       site.note(endedMs + KEEP_MS > site.nowMs ? "history gave way" : "history expired");
     ledger.history = ledger.history.filter((version) => !removed.includes(version));
+  }
+
+  /** Every blob is on as many machines as have room, and on two even if that takes the last space for uploads. */
+  requireSpread(): Promise<void> {
+    const { site, ledger } = this;
+    return this.waitUntilSolved(() => {
+      const running = site.members.filter(isRunning);
+      const roomy = running.filter(hasRoom);
+      const writeable = running.filter((host) => freeBytesOf(host) > KEEP_FREE_BYTES && host.run?.isWriteable);
+      for (const { blob } of ledger.current.values()) {
+        const holders = this.holdersOf(blob.key).filter(isRunning);
+        const possibleCount = Math.max(
+          Math.min(REPLICATION, site.countUnits([...holders, ...roomy])),
+          Math.min(2, site.countUnits([...holders, ...writeable])),
+        );
+        if (holders.length === 0 || site.countUnits(holders) >= possibleCount) continue;
+        return `${blob.key} is only on ${holders.map(({ uuid }) => uuid)}, although another machine has room`;
+      }
+      return null;
+    });
+  }
+
+  /** Metadata leaves some space for deletions, and displaces the replicas that fit elsewhere on their machine. */
+  requireRoomBesideMetadata(): Promise<void> {
+    const { site, ledger } = this;
+    const couldHandOver = (host: Host) => {
+      const sibling = site.members.find((other) => other !== host && site.countUnits([host, other]) === 1);
+      if (!sibling || !hasRoom(sibling) || (host.settings.maxReplication ?? REPLICATION) > REPLICATION) return false;
+      const placements = ledger.retained.map(({ blob }) => this.holdersOf(blob.key));
+      return placements.some((holders) => holders.includes(host) && site.countUnits(holders) === REPLICATION);
+    };
+    return this.waitUntilSolved(() => {
+      const exhausted = site.members.find((host) => freeBytesOf(host) < BOOKKEEPING_BYTES);
+      if (exhausted) return `metadata has taken the space for deletions on ${exhausted.uuid}`;
+      const stuck = site.members.find(
+        (host) => host.run?.ready && host.run.metadataRoom.isStuck && couldHandOver(host),
+      );
+      return stuck ? `${stuck.uuid} has no room for metadata, but keeps replicas that fit on its other drive` : null;
+    });
+  }
+
+  /** An upload that needs a second machine is refused for lack of space, and not after its replicas were written. */
+  async requireEarlyRefusal(clients: Clients): Promise<void> {
+    const { site } = this;
+    const isOneLeft = () =>
+      site.cluster.running().every(({ cluster }) => {
+        const notFull = site.members.filter(
+          ({ uuid }) => !cluster.view().node(uuid)?.live || cluster.view().node(uuid)?.writeable,
+        );
+        return site.countUnits(notFull) === 1;
+      });
+    if (!isOneLeft()) return;
+    site.note("upload with one machine left");
+    await clients.upload(1);
+    if (isOneLeft() && clients.refusal?.code === "TOO_FEW_COPIES") {
+      throw new Violation(`all machines but one are full, but an upload was tried: ${clients.refusal.message}`);
+    }
   }
 
   requireErased(purged: readonly Version[]): Promise<void> {
@@ -181,8 +243,17 @@ export class Judge {
       return readOnly ? `${readOnly.uuid} refuses uploads although the retained data fits` : null;
     });
     if (clients.refusal !== null) site.note("uploads resumed");
-    if (!(await clients.upload(1))) throw new Violation(`the retained data fits, but: ${clients.refusal}`);
+    if (!(await clients.upload(1))) throw new Violation(`the retained data fits, but: ${clients.refusal?.message}`);
   }
+}
+
+function isRunning({ run }: Host): boolean {
+  return run?.ready === true;
+}
+
+/** By the manual, rebalancing leaves a tenth of a drive free. Another tenth allows for the largest blob. */
+function hasRoom(host: Host): boolean {
+  return freeBytesOf(host) > KEEP_FREE_BYTES + host.disk.totalBytes / 5 && host.run?.isWriteable === true;
 }
 
 function pendingWorkOf({ uuid, antiEntropy }: NodeRun): string[] {

@@ -29,4 +29,53 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [{ file: "src/storage/segments/compaction.ts", from: "volume ? copyRoomOf(volume) : ", to: "" }],
   },
+  {
+    name: "metadata-spends-ballast",
+    what: "the rows of other machines' uploads take all space of a full drive",
+    hunter: "capacity",
+    edits: [
+      {
+        file: "src/metadata/store/room.ts",
+        from: "if (this.isFull && this.isQuorumFull()) return 0;",
+        to: "return 0;",
+      },
+      { file: "src/metadata/store/writes.ts", from: '{ ballast: "half" }', to: '{ ballast: "all" }' },
+    ],
+  },
+  {
+    name: "deletions-wait-for-backlog",
+    what: "a drive without room for metadata keeps the replicas of purged objects",
+    hunter: "capacity",
+    edits: [{ file: "src/repair/handover.ts", from: "return witnesses.length > 0;", to: "return false;" }],
+  },
+  {
+    name: "full-drive-keeps-replicas",
+    what: "a drive hands no replica over as its metadata grows",
+    hunter: "capacity",
+    edits: [{ file: "src/repair/handover.ts", from: "if (movedBytes >= wantedBytes) break;", to: "break;" }],
+  },
+  {
+    name: "stand-in-on-any-machine",
+    what: "the share of a full drive goes to the next drive, whichever machine has it",
+    hunter: "capacity",
+    edits: [{ file: "src/placement/failure-domains.ts", from: "hasZones && servedZones.has(node.zone)", to: "false" }],
+  },
+  {
+    name: "rescue-counts-drives",
+    what: "a blob with two replicas on one machine is not rescued",
+    hunter: "capacity",
+    edits: [
+      {
+        file: "src/repair/repair-plan.ts",
+        from: "domains.size > 1) return walk;",
+        to: "places.size > 1) return walk;",
+      },
+    ],
+  },
+  {
+    name: "admission-counts-drives",
+    what: "an upload is tried although all drives with room are on one machine",
+    hunter: "capacity",
+    edits: [{ file: "src/blobs/admission.ts", from: " && spread.zoneCount >= neededZoneCount", to: "" }],
+  },
 ] as const;

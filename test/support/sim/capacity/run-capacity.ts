@@ -22,6 +22,7 @@ export async function runCapacity(seed: number): Promise<CapacityOutcome> {
     for (let round = 0; round < ROUNDS_COUNT; round++) {
       await steps.fill();
       if (round === growingRound) steps.addMachine();
+      else if (round === ROUNDS_COUNT - 1 && site.isUnequal) await steps.growMetadata();
       else await steps[site.pick(FAULTS)]();
       await steps.settle();
       await steps.deleteSome();

@@ -21,23 +21,41 @@ export const FOREIGN_FILE = "/foreign";
 const BALLAST_FILE = `${ROOT}/ballast`;
 const BYTES_PER_VNODE = 256 * KIB;
 
+const DRIVE_SIZES = {
+  small: { leastBytes: 2.25 * MIB, mostBytes: 2.5 * MIB },
+  medium: { leastBytes: 3 * MIB, mostBytes: 4 * MIB },
+  large: { leastBytes: 6 * MIB, mostBytes: 7 * MIB },
+};
+
+type DriveSize = keyof typeof DRIVE_SIZES;
+
 interface Layout {
   readonly name: string;
-  /** The sets of nodes that go away together: machines, or the drives of the only machine. */
-  readonly unitsCount: number;
-  readonly drivesPerUnit: number;
+  /** The drives of each *unit*, which go away together: a machine, or a drive of the only machine. */
+  readonly units: readonly (readonly DriveSize[])[];
   readonly zones: "one for each unit" | "one for all" | "none";
   /** The last unit joins during the run. */
   readonly grows: boolean;
 }
 
 const LAYOUTS: readonly Layout[] = [
-  { name: "3×2", unitsCount: 3, drivesPerUnit: 2, zones: "one for each unit", grows: false },
-  { name: "4×1", unitsCount: 4, drivesPerUnit: 1, zones: "none", grows: false },
-  { name: "3×1 + 1", unitsCount: 4, drivesPerUnit: 1, zones: "one for each unit", grows: true },
-  { name: "1×4", unitsCount: 4, drivesPerUnit: 1, zones: "one for all", grows: false },
-  { name: "3×1 + 1 without zones", unitsCount: 4, drivesPerUnit: 1, zones: "none", grows: true },
+  { name: "3×2", units: similarUnits(3, 2), zones: "one for each unit", grows: false },
+  { name: "4×1", units: similarUnits(4, 1), zones: "none", grows: false },
+  { name: "3×1 + 1", units: similarUnits(4, 1), zones: "one for each unit", grows: true },
+  { name: "1×4", units: similarUnits(4, 1), zones: "one for all", grows: false },
+  { name: "3×1 + 1 without zones", units: similarUnits(4, 1), zones: "none", grows: true },
+  unequal("a small machine", ["small"], ["large"], ["large"]),
+  unequal("a small drive beside a large one", ["small", "large"], ["large", "medium"], ["large"]),
+  unequal("two small machines", ["medium", "large"], ["small"], ["small"]),
 ];
+
+function similarUnits(count: number, drivesCount: number): DriveSize[][] {
+  return Array.from({ length: count }, () => new Array<DriveSize>(drivesCount).fill("medium"));
+}
+
+function unequal(name: string, ...units: DriveSize[][]): Layout {
+  return { name, units, zones: "one for each unit", grows: false };
+}
 
 export class Violation extends Error {}
 
@@ -53,18 +71,20 @@ export class Site {
     this.layout = LAYOUTS[seed % LAYOUTS.length] as Layout;
     this.historyGivesWay = this.chance(0.6);
     const settings = this.chooseSettings();
-    const { name, unitsCount, drivesPerUnit, grows } = this.layout;
-    this.cluster = new SimCluster({ seed, nodes: unitsCount * drivesPerUnit, settings });
+    const { name, units, grows } = this.layout;
+    const sizes = units.flat();
+    this.cluster = new SimCluster({ seed, nodes: sizes.length, settings });
     this.cluster.say(`${name}: ${JSON.stringify(settings)}`);
-    const isWeighted = this.chance(0.5);
-    for (const host of this.cluster.hosts) {
-      const totalBytes = Math.round(this.between(2.75 * MIB, 3.75 * MIB));
+    const isWeighted = this.chance(0.5) && !this.isUnequal;
+    for (const [index, host] of this.cluster.hosts.entries()) {
+      const { leastBytes, mostBytes } = DRIVE_SIZES[sizes[index] as DriveSize];
+      const totalBytes = Math.round(this.between(leastBytes, mostBytes));
       const vnodes = isWeighted ? Math.round(totalBytes / BYTES_PER_VNODE) : 12;
       host.disk = new SimDisk({ totalBytes });
       host.settings = { ...settings, variables: { ...settings.variables, CASK_VNODES: vnodes } };
       host.wallOffsetMs = 0;
       host.startAtMs = 0;
-      host.retired = grows && this.unitOf(host.uuid) === unitsCount - 1;
+      host.retired = grows && this.unitOf(host.uuid) === units.length - 1;
     }
   }
 
@@ -78,6 +98,7 @@ export class Site {
       trimGraceMs: 5_000,
       writeable: true,
       filesKeepMs: KEEP_MS,
+      chargesForMetadata: true,
       usesTable: false,
       zoneOf: (uuid) => this.zoneOf(uuid),
       segments: { segmentBlobMaxBytes: SEGMENT_THRESHOLD_BYTES },
@@ -90,6 +111,10 @@ export class Site {
         CASK_AAE_INTERVAL: 600,
       },
     };
+  }
+
+  get isUnequal(): boolean {
+    return this.layout.units.flat().includes("small");
   }
 
   get members(): Host[] {
@@ -114,7 +139,12 @@ export class Site {
   }
 
   unitOf(uuid: string): number {
-    return Math.floor(Number(uuid.slice(1)) / this.layout.drivesPerUnit);
+    const unitOfDrive = this.layout.units.flatMap((drives, unit) => drives.map(() => unit));
+    return unitOfDrive[Number(uuid.slice(1))] as number;
+  }
+
+  countUnits(hosts: readonly Host[]): number {
+    return new Set(hosts.map(({ uuid }) => this.unitOf(uuid))).size;
   }
 
   zoneOf(uuid: string): string {
@@ -153,9 +183,9 @@ export function freeBytesOf({ disk }: Host): number {
   return disk.freeBytes + sizeOf(disk, BALLAST_FILE);
 }
 
-/** What cask may use of a drive before it refuses uploads. */
+/** What replicas may use of a drive before it refuses uploads. */
 export function usableBytesOf({ disk }: Host): number {
-  return disk.totalBytes - sizeOf(disk, FOREIGN_FILE) - KEEP_FREE_BYTES;
+  return disk.totalBytes - sizeOf(disk, FOREIGN_FILE) - disk.metadataBytes - KEEP_FREE_BYTES;
 }
 
 function sizeOf(disk: SimDisk, path: string): number {

@@ -13,6 +13,9 @@ const FINAL_QUIET_MS = 70_000;
 /** At their usual interval, these rounds would take much of a seed's CPU time. */
 const METADATA_ROUND_EVERY_MS = 5_000;
 
+/** So many batches of large rows take more than CASK_KEEP_FREE. */
+const METADATA_BATCHES_COUNT = 10;
+
 /** What clients, operators and faults do to a site. */
 export class Steps {
   private readonly site: Site;
@@ -39,13 +42,14 @@ export class Steps {
     await this.clients.createBucket();
   }
 
-  /** Uploads until the cluster is 60 to 95 % full, or sometimes until it refuses. */
+  /** Uploads until the cluster is 60 to 95 % full, or sometimes until it refuses. Unequal drives: until one is full. */
   async fill(): Promise<void> {
     const { site, ledger, clients } = this;
     const fullness = site.chance(0.3) ? Number.POSITIVE_INFINITY : site.between(0.6, 0.95);
     let isAccepted = true;
-    while (isAccepted && ledger.fullness < fullness) isAccepted = await clients.upload();
-    if (!isAccepted && site.chance(0.4)) await this.keepTrying();
+    const isFilled = () => (site.isUnequal ? site.hasFullDrive : ledger.fullness >= fullness);
+    while (isAccepted && !isFilled()) isAccepted = await clients.upload();
+    if ((!isAccepted || site.isUnequal) && site.chance(0.4)) await this.keepTrying();
     site.say(`filled to ${Math.round(100 * ledger.fullness)} %`);
   }
 
@@ -55,6 +59,20 @@ export class Steps {
       await this.judge.wait(1_000);
       await this.clients.upload();
     }
+  }
+
+  /** The drives with room go on taking uploads, whose metadata reaches the full ones too. */
+  async growMetadata(): Promise<void> {
+    const { site, clients, judge } = this;
+    await judge.wait(DETECTION_MS);
+    for (let batch = 0; batch < METADATA_BATCHES_COUNT; batch++) {
+      const isAccepted = await clients.uploadMetadata();
+      if (!isAccepted) await judge.wait(1_000);
+      else if (site.hasFullDrive) site.note("metadata grew on a full drive");
+    }
+    await judge.wait(DETECTION_MS);
+    site.say("the metadata has grown");
+    await judge.requireRoomBesideMetadata();
   }
 
   async deleteSome(): Promise<void> {
@@ -77,6 +95,9 @@ export class Steps {
     const purged = this.ledger.history;
     await this.judge.wait(1_000);
     this.site.note(this.site.members.some(({ disk }) => disk.freeBytes === 0) ? "purge with no byte free" : "purge");
+    if (this.site.cluster.running().some(({ metadataRoom }) => metadataRoom.isStuck)) {
+      this.site.note("purge with a node that can't write metadata");
+    }
     await this.clients.purge();
     await this.withKill(() => this.judge.requireErased(purged));
   }
@@ -89,6 +110,7 @@ export class Steps {
     for (const host of absent) site.cluster.kill(host, "a long absence", Number.POSITIVE_INFINITY);
     await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
     await judge.requireQuiet();
+    await judge.requireSpread();
     if (site.cluster.running().length >= site.cluster.settings.writeQuorum) {
       await this.clients.delete(0.05);
       if (site.chance(0.6)) await this.fill();
@@ -118,10 +140,15 @@ export class Steps {
     const { site } = this;
     const host = site.pick(site.members);
     site.note("disk filled by another program");
+    const deletesFirst = site.chance(0.4);
+    if (deletesFirst) await this.deleteSome();
     host.disk.put(FOREIGN_FILE, Buffer.alloc(host.disk.freeBytes));
     site.say(`another program has filled ${host.uuid}`);
-    await this.clients.upload();
-    await this.deleteSome();
+    if (!deletesFirst) {
+      await this.clients.upload();
+      await this.judge.wait(DETECTION_MS);
+      await this.deleteSome();
+    }
     await this.purge();
     await this.settle();
     host.disk.remove(FOREIGN_FILE);
@@ -134,6 +161,8 @@ export class Steps {
 
   async check(): Promise<void> {
     this.judge.requireNothingLost();
+    await this.judge.requireSpread();
+    await this.judge.requireEarlyRefusal(this.clients);
     await this.judge.requireNoExtraReplicasOnFullDrives();
     await this.judge.requireUploadsIfDataFits(this.clients);
   }
