@@ -3,7 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
-import { isLargeTransfer, TRANSFERS } from "../core/memory/transfers.ts";
+import { isLargeTransfer, TRANSFERS, type Transfer } from "../core/memory/transfers.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import {
   type ReceivedBody,
@@ -15,7 +15,7 @@ import {
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { type AdmissionOptions, admitUpload } from "./admission.ts";
-import { type Replicated, type ReplicateOptions, replicate } from "./replicate.ts";
+import { type Replicated, type ReplicateOptions, type ReplicationServices, replicate } from "./replicate.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
@@ -31,12 +31,10 @@ export interface PutResult extends Replicated {
   readonly key: Key;
 }
 
-export interface PutOptions extends AdmissionOptions {
+export interface PutOptions extends AdmissionOptions, ReplicationServices {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
-  /** Called if an upload succeeded with fewer replicas than wanted. */
-  readonly onUnderReplicated: (key: Key, replicas: number) => void;
   readonly clock: Clock;
 }
 
@@ -81,15 +79,14 @@ export class Put {
       return receiveUpload({ ...upload, backend, maxBytes });
     };
     const needsMemory = "chunks" in upload && !upload.isCopy && isLargeTransfer(upload.sizeBytes);
-    return needsMemory ? asLargeTransfer(read) : read();
+    return needsMemory ? asLargeTransfer(upload.sizeBytes, read) : read();
   }
 
   /** The second half of `put`: makes the replicas. */
   async store(upload: StagedUpload, how: Omit<ReplicateOptions, "upload" | "view" | "clock">): Promise<PutResult> {
-    const { view, clock, writes, onUnderReplicated } = this.options;
-    const replicated = await replicate({ upload, view: view(), clock, ...how });
+    const { view, clock, writes } = this.options;
+    const replicated = await replicate({ upload, view: view(), clock, ...how }, this.options);
     const { success, copies, wanted, failures } = replicated;
-    if (success && copies.length < wanted) onUnderReplicated(upload.key, copies.length);
     if (success) await this.remember(upload).catch(() => undefined); // the blob is stored; the cache is optional
     if (success) this.outcomes.note(null);
     else
@@ -140,10 +137,17 @@ export class Put {
 }
 
 /** Waits for memory before the body is read. The transfer lasts until the body is released. */
-async function asLargeTransfer(read: () => Promise<ReceivedBody>): Promise<ReceivedBody> {
-  const end = TRANSFERS.tryBegin() ?? (await TRANSFERS.wait());
+async function asLargeTransfer(
+  sizeBytes: number | undefined,
+  read: () => Promise<ReceivedBody>,
+): Promise<ReceivedBody> {
+  let isReceiving = true;
+  // An arriving body goes into pooled buffers and its stage, which have their own limits.
+  const transfer: Transfer = { direction: "upload", sizeBytes, bufferedBytes: () => (isReceiving ? 0 : null) };
+  const end = TRANSFERS.tryBegin(transfer) ?? (await TRANSFERS.wait(transfer));
   try {
     const body = await read();
+    isReceiving = false;
     const release = () => {
       body.release();
       end();

@@ -1,11 +1,12 @@
 import { type Environment, setDiskThreads } from "../config/config.ts";
-import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
+import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../config/memory-setting.ts";
 import { serverSettings } from "../config/minio/translation.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
 import { affordableServingCount, type MemorySizes, nodeBudgets, sizesFor } from "../core/memory/budget.ts";
+import { TRANSFERS } from "../core/memory/transfers.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
@@ -26,6 +27,7 @@ const ASSIGNMENT = "SUPERVISED_BY_CASK";
 interface DriveAssignment {
   readonly drive: DriveAttributes;
   readonly address: Pick<MachineAddress, "port" | "isOwn">;
+  readonly borrowableFraction: number;
 }
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
@@ -75,7 +77,8 @@ export async function runServer(args: readonly string[], env: Environment, log: 
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
 export function runDrive(args: readonly string[], env: Environment): Promise<void> {
-  const { drive, address } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  const { drive, address, borrowableFraction } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  TRANSFERS.borrowableFraction = borrowableFraction;
   return runNode({
     read: () => serverSettings(args, env),
     isSupervised: true,
@@ -92,16 +95,18 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     CASK_S3_API_HOST: s3Host = host,
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
+  logBudget(machine.config, services.log);
   const machineBytes = budgetOf(machine.config);
   const nodeCount = machine.folders.length;
   const servingCount = affordableServingCount(machineBytes, { nodeCount, servingCount: SERVING_MAX_COUNT });
   const budgets = nodeBudgets(machineBytes, { nodeCount, servingCount });
+  const borrowableFraction = borrowableFractionOf(machine.config, servingCount);
   const nodes = machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
       async command() {
         const { args, env, drive } = await machine.prepare(index);
-        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 } };
+        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 }, borrowableFraction };
         const sizes = sizesFor(budgets[index] as number);
         const nodeArgs = [
           ...smallHeapFlags(index < servingCount, sizes),
@@ -123,8 +128,9 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   const supervisor: Supervisor = new Supervisor(nodes, {
     ...services,
     restarts: true,
-    onEnd: (child) => gateway.release(child),
+    onEnd: () => gateway.reassign(),
     async onMessage({ process: sender }, message) {
+      gateway.onMessage(sender, message);
       if (message.kind === "cluster id") await machine.noteClusterId(message.id);
       if (message.kind === "ask metrics" && sender) send(sender, { kind: "metrics", text: await gathering.run() });
     },
@@ -141,6 +147,5 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
     [process.exitCode] = await Promise.all([supervisor.run(), serve()]);
   } finally {
     supervisor.stop();
-    for (const child of supervisor.children) gateway.release(child);
   }
 }
