@@ -96,6 +96,15 @@ export function metadataMarginOf(totalBytes: number): number {
   return Math.min(2 * MIB, Math.floor(totalBytes / 32));
 }
 
+/**
+ * How much a volume should move to others, so that its metadata can grow. It then still has less room than repair needs
+ * to send replicas back.
+ */
+export function handoverBytesOf(volume: VolumeSpace): number {
+  const metadataReserveBytes = ballastBytesOf(volume) + 1.5 * metadataMarginOf(volume.totalBytes);
+  return Math.max(reserveFor("rescue", volume), metadataReserveBytes) - volume.freeBytes;
+}
+
 /** Even the ballast is used up, or the volume never had one. */
 export function isExhausted(volume: VolumeSpace): boolean {
   return roomFor("reclaim", volume) < MIB;

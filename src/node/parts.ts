@@ -179,7 +179,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildHandover(
-  { config, replicas, members, metrics, clock, random, log }: Built,
+  { config, opened, replicas, members, metrics, clock, random, log }: Built,
   { workers }: AntiEntropy,
 ): Worker {
   const handover = new Handover({
@@ -187,6 +187,7 @@ function buildHandover(
     inventory: replicas.backend,
     view: () => members.cluster.view(),
     rate: new RateLimit(config.CASK_REPAIR_RATE, clock),
+    beginErasure: () => opened.segments?.beginErasure(),
     graceMs: config.CASK_TRIM_GRACE,
     dryRun: config.CASK_TRIM_DRY_RUN,
     onDeleted: () => metrics.rebalanceDeletes.inc(),

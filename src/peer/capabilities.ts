@@ -24,6 +24,8 @@ const CAPABILITIES = {
   bucketPolicies: { versions: new RegExp(`${BEFORE_0_4.source}|^$`) },
   /** Decides conditional updates of records. */
   recordUpdates: { versions: /^0\.[0-5]\.|^$/, role: "older" },
+  /** Removes the leftovers of uploads as soon as any node has done so. */
+  leftoverHorizon: { versions: /^0\.[0-5]\./, role: "older" },
   /** Notices missing replicas without waiting for its next periodic comparison. */
   promptRepair: { versions: BEFORE_0_4 },
 } satisfies Record<string, Exclusions>;

@@ -5,7 +5,7 @@ import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
 import { VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
-import { roomFor } from "../core/space-policy.ts";
+import { handoverBytesOf } from "../core/space-policy.ts";
 import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import { verifiedChunks } from "../replica/verify.ts";
@@ -26,6 +26,8 @@ export interface HandoverOptions extends TrimOptions {
   readonly inventory: Pick<Inventory, "keysIn" | "ready">;
   readonly writes: Pick<WriteState, "volume" | "soonFreeBytes" | "isMetadataStuck" | "look">;
   readonly rate: Pick<RateLimit, "take">;
+  /** Makes compaction reclaim all deleted data, however little a segment has. */
+  readonly beginErasure?: () => void;
 }
 
 /** A replica of this node, and what the other nodes have said about its blob. */
@@ -45,6 +47,8 @@ export class Handover {
   private readonly options: HandoverOptions;
   private readonly trim: Trim;
   private next = FIRST_KEY;
+  /** This pass has removed deleted replicas. Compaction waits for its end, or it would copy segments again and again. */
+  private needsErasure = false;
 
   constructor(options: HandoverOptions) {
     this.options = options;
@@ -62,22 +66,26 @@ export class Handover {
     const answers = await askForReplicas(keys, (key) => [view.ownNode, ...candidatesFor(key, view)], { log, signal });
     const replicas = [...answers].flatMap(([key, statuses]) => replicaOf(key, statuses, view) ?? []);
     const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, signal));
+    this.needsErasure ||= hasRemoved;
     if (hasRemoved || (await this.move(replicas, wantedBytes, view, signal))) {
       await writes.look(0);
       return "busy";
     }
     const next = keys.length < VOUCH_KEYS_MAX_COUNT ? undefined : keyAfter(keys.at(-1) as Key);
     this.next = next ?? FIRST_KEY;
-    return next === undefined ? "idle" : { afterMs: FRUITLESS_PAUSE_MS };
+    if (next !== undefined) return { afterMs: FRUITLESS_PAUSE_MS };
+    if (this.needsErasure) this.options.beginErasure?.();
+    this.needsErasure = false;
+    return "idle";
   }
 
-  /** How much to move now. It ends far below the space at which this drive takes replicas back. */
+  /** How much to move now. */
   private wantedBytes(view: ClusterView): number {
     const { writes, dryRun } = this.options;
     const { volume } = writes;
     const hasDestination = view.nodes.filter(({ live }) => live).length > view.keptReplicas && view.nodes.some(hasRoom);
     if (!volume || !hasDestination || dryRun || view.ownNode.draining || this.trim.status().blockedBecause) return 0;
-    return -roomFor("rescue", volume) - writes.soonFreeBytes;
+    return handoverBytesOf(volume) - writes.soonFreeBytes;
   }
 
   /** Returns whether any replica has left this node. */

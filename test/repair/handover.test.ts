@@ -21,7 +21,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}) {
   const view = viewOf({ peers: [own, b, c, spare], zones, replication: 3, keptReplicas: 3, readOnly: ["own"] });
   const remove = async (key: Key) => own.blobs.delete(key);
   const nothing = async () => undefined;
-  const volume = { freeBytes: 49, keepFreeBytes: 100, totalBytes: 1_000 };
+  const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
   const handover = new Handover(
     stub({
       view: () => view,

@@ -356,10 +356,11 @@ export class MetadataStore {
         return await this.backlog.receive(sender, arrived[0] as ChangesPart, concat(arrived, rest));
       }
       if (!part.end) continue;
-      await this.applyShort(
-        arrived.flatMap(({ versions }) => versions),
-        part.end,
-      );
+      const rows = arrived.flatMap(({ versions }) => versions);
+      if (sender !== "" && this.room.needsSteps(rows)) {
+        return await this.backlog.receive(sender, arrived[0] as ChangesPart, concat(arrived, rest));
+      }
+      await this.applyShort(rows, part.end);
       return await this.backlog.abandonIf((former) => former === sender);
     }
     throw endedEarly();

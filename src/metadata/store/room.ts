@@ -1,9 +1,15 @@
 import { CaskError, SPACE_ADVICE } from "../../core/errors.ts";
+import { groupsOf } from "../../core/groups.ts";
+import { KIB } from "../../core/limits.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { isObjectSize } from "./codec.ts";
 import { PARTS } from "./predicates.ts";
 import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";
+
+/** On a full disk, a batch of a backlog has this size, or this share of the batches before it. */
+const SMALL_BATCH_BYTES = 32 * KIB;
+const SMALL_BATCH_SHARE = 1 / 16;
 
 /** Decides which rows of peers may use the last space of the disk, and remembers what has found no room. */
 export class MetadataRoom {
@@ -41,6 +47,19 @@ export class MetadataRoom {
     const addedBytes = added.reduce((sum, version) => sum + storedBytesOf(version), 0);
     const areFew = stagedBytes + addedBytes <= FEW_ROWS_BYTES;
     return areFew && (addedBytes === 0 || versions.some(isDeletion)) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
+  }
+
+  /** Whether to store even a short answer as a backlog, because one transaction would need twice its space. */
+  needsSteps(versions: readonly VersionRecord[]): boolean {
+    return this.isFull && this.neededBytesFor(versions) > WITH_LOG_FACTOR * FEW_ROWS_BYTES;
+  }
+
+  /** Divides a batch of a backlog if the disk is full, so that the log stays small beside the rows. */
+  batchesOf(versions: VersionRecord[], stagedBytes = 0): Iterable<VersionRecord[]> {
+    if (!this.needsSteps(versions)) return [versions];
+    return groupsOf(versions, storedBytesOf, {
+      maxBytes: Math.max(SMALL_BATCH_BYTES, SMALL_BATCH_SHARE * stagedBytes),
+    });
   }
 
   /** Throws NO_SPACE if the row of a new object could not be stored. */

@@ -100,8 +100,8 @@ export class GarbageCollector {
     const nowMs = (await this.catchUp()) ? metastore.clock.certainMs() : null;
     if (nowMs === null) return false;
     if (!metastore.table.hasEnded(nowMs - ageMs)) return true;
-    // Nodes before 0.6, which also lack this capability, would keep their replicas and report ours as missing.
-    if (replicator.nodesLacking("recordUpdates").length > 0) return true;
+    // Older nodes would keep their replicas and report ours as missing.
+    if (replicator.nodesLacking("leftoverHorizon").length > 0) return true;
     // Peers may know of a running backup, and may have completed an upload just before they saw its end.
     if ((await replicator.pull("all")).length > 0 && (await replicator.pull("majority")).length > 0) return false;
     for (;;) {

@@ -80,6 +80,15 @@ test("rows that fit only into the log are refused, and leave the other half", as
   expect(ballast.sizeBytes).toBe(BALLAST_BYTES / 2);
 });
 
+test("an answer that does not fit together with its log is stored in steps", async () => {
+  const { metastore, disk, upload, pull } = await setUp();
+  for (let i = 0; i < 100; i++) upload(`${i}`);
+  disk.freeBytes = 1.75 * MIB;
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  await pull();
+  expect(metastore.table.totalsOf("docs").files).toBe(101);
+});
+
 test("a full node catches up if deletions need it for their quorum", async () => {
   const { metastore, upload, pull } = await setUp();
   upload("second");

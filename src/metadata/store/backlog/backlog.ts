@@ -40,7 +40,7 @@ export function beginsBacklog({ isResumed, end }: ChangesPart, partNumber: numbe
 interface Store {
   readonly table: Pick<MetadataTable, "backlogState" | "hidesRows">;
   readonly isComplete: boolean;
-  readonly room: Pick<MetadataRoom, "neededBytesFor">;
+  readonly room: Pick<MetadataRoom, "neededBytesFor" | "batchesOf">;
   write<K extends WriteName>(name: K, ...args: Parameters<MetadataTable[K]>): Promise<unknown>;
 }
 
@@ -151,8 +151,7 @@ export class Backlog {
         chars += versions.reduce((sum, { details }) => sum + details.length, 0);
         if (!end && batch.length < this.sizes.stepCount && chars < BATCH_MAX_CHARS) continue;
         await writing;
-        const roomBytes = this.store.room.neededBytesFor(batch, this.state?.neededBytes);
-        writing = this.reloadAfter(this.store.write("stageBacklog", batch, roomBytes));
+        writing = this.stageBatch(batch);
         writing.catch(() => undefined); // it is awaited later
         if (end) return end;
         batch = [];
@@ -161,6 +160,14 @@ export class Backlog {
       throw endedEarly();
     } finally {
       await writing;
+    }
+  }
+
+  private async stageBatch(versions: VersionRecord[]): Promise<void> {
+    const { store } = this;
+    for (const batch of store.room.batchesOf(versions, this.state?.neededBytes)) {
+      const roomBytes = store.room.neededBytesFor(batch, this.state?.neededBytes);
+      await this.reloadAfter(store.write("stageBacklog", batch, roomBytes));
     }
   }
 

@@ -14,6 +14,7 @@ export const EVENTS = [
   "uploads resumed",
   "drive over 90 % full",
   "long absence",
+  "machines absent in turn",
   "drive replaced",
   "machine added",
   "machine added to a full cluster",

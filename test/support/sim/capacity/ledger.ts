@@ -53,17 +53,19 @@ export class Ledger {
     return (REPLICATION * sizeOfAll([...this.current.values()])) / usableBytes;
   }
 
-  /** Whether each drive has room for the retained blobs that the ring assigns to it. */
+  /** Whether each drive has room for all metadata, and for the retained blobs that the ring assigns to it. */
   get fits(): boolean {
     const { site, retained } = this;
     const ring = site.ring();
     const keepsExtraReplicas = (site.cluster.settings.maxReplication ?? REPLICATION) > REPLICATION;
+    const metadataBytes = Math.max(...site.members.map(({ disk }) => disk.metadataSpace.fileBytes));
     return site.members.every((host) => {
       const share = retained.filter(({ blob }) => {
         const isOwner = ring.order(blob.key).indexOf(host.uuid) < REPLICATION;
         return isOwner || (keepsExtraReplicas && copyOn(host.disk, blob) !== null);
       });
-      return sizeOfAll(share) <= FITTING_SHARE * usableBytesOf(host);
+      const backlogBytes = metadataBytes - host.disk.metadataSpace.fileBytes;
+      return sizeOfAll(share) + backlogBytes <= FITTING_SHARE * usableBytesOf(host);
     });
   }
 }

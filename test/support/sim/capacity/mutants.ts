@@ -39,6 +39,7 @@ export const CAPACITY_MUTANTS = [
         from: "if (this.isFull && this.isQuorumFull()) return 0;",
         to: "return 0;",
       },
+      { file: "src/metadata/store/row-space.ts", from: "growthBytes > 0 && afterBytes < growthBytes", to: "false" },
       { file: "src/metadata/store/writes.ts", from: '{ ballast: "half" }', to: '{ ballast: "all" }' },
     ],
   },

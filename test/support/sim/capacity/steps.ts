@@ -1,3 +1,4 @@
+import type { Host } from "../sim-cluster.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { Clients } from "./clients.ts";
 import { Judge } from "./judge.ts";
@@ -115,7 +116,23 @@ export class Steps {
       await this.clients.delete(0.05);
       if (site.chance(0.6)) await this.fill();
     }
-    for (const host of absent) host.startAtMs = 0;
+    const hasSharedMachines = site.members.length > site.countUnits(site.members);
+    if (hasSharedMachines && site.chance(0.5)) await this.returnWhileNextIsAway(absent);
+    else for (const host of absent) host.startAtMs = 0;
+  }
+
+  /** What was uploaded during the absence is then left on one machine, perhaps on two of its drives. */
+  private async returnWhileNextIsAway(returning: readonly Host[]): Promise<void> {
+    const { site, judge } = this;
+    const unit = site.unitOf(site.pick(site.cluster.running()).uuid);
+    const next = site.members.filter(({ uuid }) => site.unitOf(uuid) === unit);
+    site.note("machines absent in turn");
+    for (const host of next) site.cluster.kill(host, "the next absence", Number.POSITIVE_INFINITY);
+    await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
+    for (const host of returning) host.startAtMs = 0;
+    await judge.wait(DETECTION_MS);
+    await judge.requireSpread();
+    for (const host of next) host.startAtMs = 0;
   }
 
   async replaceDrive(): Promise<void> {
