@@ -57,7 +57,17 @@ const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
 const DAY_MS = 86_400_000;
 
 /** The workers that poll for changes on other nodes. A node that can't have peers runs them less often. */
-const CLUSTER_WORKERS = ["names", "compare names", "keys", "placement", "trim", "drain", "repair", "lost files"];
+const CLUSTER_WORKERS = [
+  "names",
+  "compare names",
+  "keys",
+  "placement",
+  "trim",
+  "handover",
+  "drain",
+  "repair",
+  "lost files",
+];
 const ALONE_WAIT_MS = 60_000;
 /** A lone node waits this long between scrub passes, because even a pass without blobs takes 40 ms of CPU time. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
@@ -203,7 +213,7 @@ function conditionOf(status: StatusContext): Condition {
     isReady,
     isHealthy: isReady && replicator.isReady && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
-    isCatchingUp: replicator.catchUp !== null,
+    isCatchingUp: replicator.catchUp !== null || writes.isMetadataStuck,
     isShortOfSpace: writes.isLow || writes.hasLackedRoom,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
@@ -258,7 +268,8 @@ function builtAtFirstUse(build: () => Promise<RequestListener>): RequestListener
 async function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
-  const needsStandIn = () => status.writes.isFailing || status.replicator.catchUp !== null;
+  const needsStandIn = () =>
+    status.writes.isFailing || status.writes.isMetadataStuck || status.replicator.catchUp !== null;
   const refusesUploads = () => needsStandIn() || status.writes.hasLackedRoom;
   const dashboard = new Dashboard(status);
   const contexts = mainPortContexts(parts, base, status, dashboard);
