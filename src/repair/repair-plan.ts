@@ -180,11 +180,9 @@ function withRescue(situation: RepairSituation, holders: readonly ViewNode[], wa
   const domains = new Set([...places].map(failureDomainOf));
   if (situation.replication === 1 || holders.length === 0 || domains.size > 1) return walk;
   const isElsewhere = (node: ViewNode) => !domains.has(failureDomainOf(node));
-  const helpful = situation.order.filter(
-    (node) => node.live && !node.draining && (isElsewhere(node) || places.size === 1),
-  );
-  // A full node that does not respond may have a replica. Gossip soon tells whether it is down.
-  if (helpful.some((node) => !situation.statuses.has(node.uuid))) return walk;
+  const helpful = situation.order.filter((node) => !node.draining && (isElsewhere(node) || places.size === 1));
+  // A node that does not respond, or is expected to return, may have a replica.
+  if (helpful.some((node) => node.awaited || !situation.statuses.has(node.uuid))) return walk;
   const able = walk.short.filter((node) => helpful.includes(node) && hasRoom(node, "rescue", situation));
   const node = able.find(isElsewhere) ?? able[0];
   if (!node) return walk;

@@ -63,6 +63,11 @@ test("a blob whose replicas are all on one machine is rescued", () => {
   expect(plan("aBcDE", { c: "rebalance" }, options).targets).toEqual(["rescue c"]);
 });
 
+test("a blob on one machine takes no space from uploads while another machine is expected to return", () => {
+  const options = { zones: { a: "x", b: "y", c: "z", d: "y" }, awaited: ["a"] };
+  expect(plan("aBcd", { c: "upload" }, options).targets).toEqual(["rebalance d"]);
+});
+
 test("a drain may put a second replica on a nearly full machine if no other one is left", () => {
   const options = { zones: { a: "x", b: "y", c: "z", d: "y" }, draining: ["a"] };
   expect(plan("ABCd", { d: "rebalance" }, options).targets).toEqual(["repair d"]);

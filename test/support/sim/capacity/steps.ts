@@ -3,7 +3,7 @@ import { SimDisk } from "../sim-disk.ts";
 import { Clients } from "./clients.ts";
 import { Judge } from "./judge.ts";
 import { Ledger } from "./ledger.ts";
-import { DAY_MS, FOREIGN_FILE, REPAIR_GRACE_MS, type Site } from "./site.ts";
+import { DAY_MS, FOREIGN_FILE, freeBytesOf, KEEP_FREE_BYTES, REPAIR_GRACE_MS, type Site } from "./site.ts";
 
 /** Nodes need this time to notice that a peer has gone or come. */
 const DETECTION_MS = 8_000;
@@ -121,17 +121,26 @@ export class Steps {
     else for (const host of absent) host.startAtMs = 0;
   }
 
-  /** What was uploaded during the absence is then left on one machine, perhaps on two of its drives. */
+  /**
+   * What was uploaded during the absence is then left on one machine, perhaps on two of its drives. Another program
+   * leaves the returning machine room for uploads, but not for rebalancing.
+   */
   private async returnWhileNextIsAway(returning: readonly Host[]): Promise<void> {
     const { site, judge } = this;
     const unit = site.unitOf(site.pick(site.cluster.running()).uuid);
     const next = site.members.filter(({ uuid }) => site.unitOf(uuid) === unit);
     site.note("machines absent in turn");
+    if (site.cluster.running().length >= site.cluster.settings.writeQuorum) await this.clients.upload();
     for (const host of next) site.cluster.kill(host, "the next absence", Number.POSITIVE_INFINITY);
     await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
-    for (const host of returning) host.startAtMs = 0;
+    for (const host of returning) {
+      const spareBytes = freeBytesOf(host) - KEEP_FREE_BYTES - Math.round(host.disk.totalBytes / 12);
+      host.disk.put(FOREIGN_FILE, Buffer.alloc(Math.max(0, spareBytes)));
+      host.startAtMs = 0;
+    }
     await judge.wait(DETECTION_MS);
     await judge.requireSpread();
+    for (const host of returning) host.disk.remove(FOREIGN_FILE);
     for (const host of next) host.startAtMs = 0;
   }
 
