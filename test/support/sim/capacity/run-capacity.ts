@@ -19,6 +19,7 @@ export async function runCapacity(seed: number): Promise<CapacityOutcome> {
   let problem: string | null = null;
   try {
     await steps.begin();
+    if (site.hasMachineWithTwoDrives && site.chance(0.4)) await steps.absencesInTurn();
     for (let round = 0; round < ROUNDS_COUNT; round++) {
       await steps.fill();
       if (round === growingRound) steps.addMachine();

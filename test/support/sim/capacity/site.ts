@@ -117,6 +117,10 @@ export class Site {
     return this.layout.units.flat().includes("small");
   }
 
+  get hasMachineWithTwoDrives(): boolean {
+    return this.layout.units.some((drives) => drives.length > 1);
+  }
+
   get members(): Host[] {
     return this.cluster.hosts.filter((host) => !host.retired);
   }

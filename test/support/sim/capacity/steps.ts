@@ -116,9 +116,19 @@ export class Steps {
       await this.clients.delete(0.05);
       if (site.chance(0.6)) await this.fill();
     }
-    const hasSharedMachines = site.members.length > site.countUnits(site.members);
-    if (hasSharedMachines && site.chance(0.5)) await this.returnWhileNextIsAway(absent);
+    if (site.hasMachineWithTwoDrives && site.chance(0.5)) await this.returnWhileNextIsAway(absent);
     else for (const host of absent) host.startAtMs = 0;
+  }
+
+  /** Unlike a long absence, this comes while the other machines have room for all three replicas. */
+  async absencesInTurn(): Promise<void> {
+    const { site, judge } = this;
+    const absent = site.members.filter(({ uuid }) => site.unitOf(uuid) === site.layout.units.length - 1);
+    await judge.wait(DETECTION_MS);
+    for (const host of absent) site.cluster.kill(host, "the first absence", Number.POSITIVE_INFINITY);
+    await judge.wait(DETECTION_MS);
+    await this.returnWhileNextIsAway(absent);
+    await judge.wait(DETECTION_MS);
   }
 
   /**
