@@ -18,7 +18,7 @@ import { keepersAmong, type Surplus, Trim, type TrimOptions } from "./trim.ts";
 /** Paces the search through replicas that have nowhere to go. */
 const FRUITLESS_PAUSE_MS = 100;
 
-/** So many nodes must call a blob deleted, if there are as many, because one may not know yet that a ban was lifted. */
+/** One peer may not know yet that a ban was lifted, so it suffices only in a cluster of two nodes. */
 const WITNESS_COUNT = 2;
 
 export interface HandoverOptions extends TrimOptions {
@@ -135,10 +135,11 @@ export class Handover {
   private async isDeletedElsewhere(replica: Replica, signal: AbortSignal): Promise<boolean> {
     const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";
     if (replica.holders.some(knowsDeletions)) return false;
-    const informed = replica.lacking.filter(knowsDeletions);
-    const witnesses = (informed.length > 0 ? informed : replica.lacking).slice(0, WITNESS_COUNT);
+    const neededCount = Math.min(WITNESS_COUNT, this.options.view().nodes.length - 1);
+    const witnesses = replica.lacking.filter(knowsDeletions).slice(0, neededCount);
+    if (witnesses.length < neededCount) return false;
     for (const node of witnesses) if ((await this.offer(replica, node, signal)) !== "deleted") return false;
-    return witnesses.length > 0;
+    return true;
   }
 
   private async offer(
@@ -173,7 +174,8 @@ function hasRoom(node: ViewNode): boolean {
 /** The nodes that would hold a blob without this one, and the full ones before them. */
 function candidatesFor(key: Key, view: ClusterView): ViewNode[] {
   const others = view.order(key).filter((node) => node !== view.ownNode && !node.draining && !node.peer.isGo);
-  return spreadReplicas(others, (node) => accepts(node, "rebalance"), view.keptReplicas).considered;
+  return spreadReplicas(others, (node) => accepts(node, "rebalance"), Math.max(view.keptReplicas, WITNESS_COUNT))
+    .considered;
 }
 
 function replicaOf(key: Key, statuses: ReplicaStatuses, view: ClusterView): Replica | null {

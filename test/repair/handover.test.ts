@@ -6,19 +6,26 @@ import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { viewOf } from "../support/fakes/views.ts";
+import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const BLOBS = ["first", "other"].map((text) => Buffer.from(text));
 
 /** Three machines have both blobs. This node is a full drive of machine a, and lacks one byte. */
-function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}) {
+function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, seen: Partial<ViewOptions> = {}) {
   const own = new FakePeer("own");
   const b = new FakePeer("b");
   const c = new FakePeer("c");
   const spare = new FakePeer("spare");
   for (const peer of [own, b, c]) for (const bytes of BLOBS) peer.blobs.set(keyOfBytes(bytes), bytes);
   const zones = { own: "a", b: "b", c: "c", spare: spareZone };
-  const view = viewOf({ peers: [own, b, c, spare], zones, replication: 3, keptReplicas: 3, readOnly: ["own"] });
+  const view = viewOf({
+    peers: [own, b, c, spare],
+    zones,
+    replication: 3,
+    keptReplicas: 3,
+    readOnly: ["own"],
+    ...seen,
+  });
   const remove = async (key: Key) => own.blobs.delete(key);
   const nothing = async () => undefined;
   const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
@@ -84,6 +91,16 @@ describe("a node that can't write metadata", () => {
     purge(c);
     await step();
     expect(own.blobs.size).toBe(0);
+  });
+
+  test.each<[string, Partial<ViewOptions>]>([
+    ["are down", { dead: ["c", "spare"] }],
+    ["have no room for metadata either", { shortages: { c: "metadata", spare: "metadata" } }],
+  ])("does not rely on a single peer if the others %s", async (_what, seen) => {
+    const { own, b, c, spare, step } = setUp(STUCK, seen);
+    for (const peer of [b, c, spare]) purge(peer);
+    await step();
+    expect(own.blobs.size).toBe(2);
   });
 
   test.each<[string, (peer: FakePeer) => unknown]>([

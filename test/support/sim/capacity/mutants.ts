@@ -47,7 +47,13 @@ export const CAPACITY_MUTANTS = [
     name: "deletions-wait-for-backlog",
     what: "a drive without room for metadata keeps the replicas of purged objects",
     hunter: "capacity",
-    edits: [{ file: "src/repair/handover.ts", from: "return witnesses.length > 0;", to: "return false;" }],
+    edits: [
+      {
+        file: "src/repair/handover.ts",
+        from: "if (witnesses.length < neededCount) return false;",
+        to: "return false;",
+      },
+    ],
   },
   {
     name: "full-drive-keeps-replicas",
