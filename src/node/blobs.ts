@@ -37,10 +37,11 @@ export function buildBlobs(options: BlobsOptions) {
   });
   // Counting one replica less gives a new upload priority over other blobs with the same number of replicas.
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
+  const needsTwoZones = config.CASK_NAMES_QUORUM === "majority";
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
-  const put = new Put({ ...replication, view, backend, writes, cache, maxUploadBytes, clock });
+  const put = new Put({ ...replication, view, needsTwoZones, backend, writes, cache, maxUploadBytes, clock });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   return { cache, get, put, vouchServer, slowPeers };
 }

@@ -19,9 +19,11 @@ export async function runCapacity(seed: number): Promise<CapacityOutcome> {
   let problem: string | null = null;
   try {
     await steps.begin();
+    if (site.hasMachineWithTwoDrives && site.chance(0.4)) await steps.absencesInTurn();
     for (let round = 0; round < ROUNDS_COUNT; round++) {
       await steps.fill();
       if (round === growingRound) steps.addMachine();
+      else if (round === ROUNDS_COUNT - 1 && site.isUnequal) await steps.growMetadata();
       else await steps[site.pick(FAULTS)]();
       await steps.settle();
       await steps.deleteSome();

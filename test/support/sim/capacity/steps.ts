@@ -1,8 +1,9 @@
+import type { Host } from "../sim-cluster.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { Clients } from "./clients.ts";
 import { Judge } from "./judge.ts";
 import { Ledger } from "./ledger.ts";
-import { DAY_MS, FOREIGN_FILE, REPAIR_GRACE_MS, type Site } from "./site.ts";
+import { DAY_MS, FOREIGN_FILE, freeBytesOf, KEEP_FREE_BYTES, REPAIR_GRACE_MS, type Site } from "./site.ts";
 
 /** Nodes need this time to notice that a peer has gone or come. */
 const DETECTION_MS = 8_000;
@@ -12,6 +13,9 @@ const FINAL_QUIET_MS = 70_000;
 
 /** At their usual interval, these rounds would take much of a seed's CPU time. */
 const METADATA_ROUND_EVERY_MS = 5_000;
+
+/** So many batches of large rows take more than CASK_KEEP_FREE. */
+const METADATA_BATCHES_COUNT = 10;
 
 /** What clients, operators and faults do to a site. */
 export class Steps {
@@ -39,13 +43,14 @@ export class Steps {
     await this.clients.createBucket();
   }
 
-  /** Uploads until the cluster is 60 to 95 % full, or sometimes until it refuses. */
+  /** Uploads until the cluster is 60 to 95 % full, or sometimes until it refuses. Unequal drives: until one is full. */
   async fill(): Promise<void> {
     const { site, ledger, clients } = this;
     const fullness = site.chance(0.3) ? Number.POSITIVE_INFINITY : site.between(0.6, 0.95);
     let isAccepted = true;
-    while (isAccepted && ledger.fullness < fullness) isAccepted = await clients.upload();
-    if (!isAccepted && site.chance(0.4)) await this.keepTrying();
+    const isFilled = () => (site.isUnequal ? site.hasFullDrive : ledger.fullness >= fullness);
+    while (isAccepted && !isFilled()) isAccepted = await clients.upload();
+    if ((!isAccepted || site.isUnequal) && site.chance(0.4)) await this.keepTrying();
     site.say(`filled to ${Math.round(100 * ledger.fullness)} %`);
   }
 
@@ -55,6 +60,20 @@ export class Steps {
       await this.judge.wait(1_000);
       await this.clients.upload();
     }
+  }
+
+  /** The drives with room go on taking uploads, whose metadata reaches the full ones too. */
+  async growMetadata(): Promise<void> {
+    const { site, clients, judge } = this;
+    await judge.wait(DETECTION_MS);
+    for (let batch = 0; batch < METADATA_BATCHES_COUNT; batch++) {
+      const isAccepted = await clients.uploadMetadata();
+      if (!isAccepted) await judge.wait(1_000);
+      else if (site.hasFullDrive) site.note("metadata grew on a full drive");
+    }
+    await judge.wait(DETECTION_MS);
+    site.say("the metadata has grown");
+    await judge.requireRoomBesideMetadata();
   }
 
   async deleteSome(): Promise<void> {
@@ -77,6 +96,9 @@ export class Steps {
     const purged = this.ledger.history;
     await this.judge.wait(1_000);
     this.site.note(this.site.members.some(({ disk }) => disk.freeBytes === 0) ? "purge with no byte free" : "purge");
+    if (this.site.cluster.running().some(({ metadataRoom }) => metadataRoom.isStuck)) {
+      this.site.note("purge with a node that can't write metadata");
+    }
     await this.clients.purge();
     await this.withKill(() => this.judge.requireErased(purged));
   }
@@ -89,11 +111,47 @@ export class Steps {
     for (const host of absent) site.cluster.kill(host, "a long absence", Number.POSITIVE_INFINITY);
     await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
     await judge.requireQuiet();
+    await judge.requireSpread();
     if (site.cluster.running().length >= site.cluster.settings.writeQuorum) {
       await this.clients.delete(0.05);
       if (site.chance(0.6)) await this.fill();
     }
-    for (const host of absent) host.startAtMs = 0;
+    if (site.hasMachineWithTwoDrives && site.chance(0.5)) await this.returnWhileNextIsAway(absent);
+    else for (const host of absent) host.startAtMs = 0;
+  }
+
+  /** Unlike a long absence, this comes while the other machines have room for all three replicas. */
+  async absencesInTurn(): Promise<void> {
+    const { site, judge } = this;
+    const absent = site.members.filter(({ uuid }) => site.unitOf(uuid) === site.layout.units.length - 1);
+    await judge.wait(DETECTION_MS);
+    for (const host of absent) site.cluster.kill(host, "the first absence", Number.POSITIVE_INFINITY);
+    await judge.wait(DETECTION_MS);
+    await this.returnWhileNextIsAway(absent);
+    await judge.wait(DETECTION_MS);
+  }
+
+  /**
+   * What was uploaded during the absence is then left on one machine, perhaps on two of its drives. Another program
+   * leaves the returning machine room for uploads, but not for rebalancing.
+   */
+  private async returnWhileNextIsAway(returning: readonly Host[]): Promise<void> {
+    const { site, judge } = this;
+    const unit = site.unitOf(site.pick(site.cluster.running()).uuid);
+    const next = site.members.filter(({ uuid }) => site.unitOf(uuid) === unit);
+    site.note("machines absent in turn");
+    if (site.cluster.running().length >= site.cluster.settings.writeQuorum) await this.clients.upload();
+    for (const host of next) site.cluster.kill(host, "the next absence", Number.POSITIVE_INFINITY);
+    await judge.wait(DETECTION_MS + REPAIR_GRACE_MS);
+    for (const host of returning) {
+      const spareBytes = freeBytesOf(host) - KEEP_FREE_BYTES - Math.round(host.disk.totalBytes / 12);
+      host.disk.put(FOREIGN_FILE, Buffer.alloc(Math.max(0, spareBytes)));
+      host.startAtMs = 0;
+    }
+    await judge.wait(DETECTION_MS);
+    await judge.requireSpread();
+    for (const host of returning) host.disk.remove(FOREIGN_FILE);
+    for (const host of next) host.startAtMs = 0;
   }
 
   async replaceDrive(): Promise<void> {
@@ -118,10 +176,15 @@ export class Steps {
     const { site } = this;
     const host = site.pick(site.members);
     site.note("disk filled by another program");
+    const deletesFirst = site.chance(0.4);
+    if (deletesFirst) await this.deleteSome();
     host.disk.put(FOREIGN_FILE, Buffer.alloc(host.disk.freeBytes));
     site.say(`another program has filled ${host.uuid}`);
-    await this.clients.upload();
-    await this.deleteSome();
+    if (!deletesFirst) {
+      await this.clients.upload();
+      await this.judge.wait(DETECTION_MS);
+      await this.deleteSome();
+    }
     await this.purge();
     await this.settle();
     host.disk.remove(FOREIGN_FILE);
@@ -134,6 +197,8 @@ export class Steps {
 
   async check(): Promise<void> {
     this.judge.requireNothingLost();
+    await this.judge.requireSpread();
+    await this.judge.requireEarlyRefusal(this.clients);
     await this.judge.requireNoExtraReplicasOnFullDrives();
     await this.judge.requireUploadsIfDataFits(this.clients);
   }
