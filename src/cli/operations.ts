@@ -74,14 +74,18 @@ function describeSpace(space: ClusterSpace): string[] {
   ];
 }
 
-/** Waits until all nodes run and have their replicas, so that the next one may stop. Returns false after the timeout. */
+/**
+ * Waits until all nodes run and have the replicas of everything that was acknowledged before, so that the next one may
+ * stop. Returns false after the timeout.
+ */
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
   const clock = new SystemClock();
-  const endMs = clock.nowMs() + timeoutMsOf(timeout);
+  const begunMs = clock.nowMs();
+  const endMs = begunMs + timeoutMsOf(timeout);
   let noted = "";
   let allRunSinceMs = clock.nowMs();
   for (;;) {
-    const { recovering, members, machines, space } = await askAboutRecovery(cask);
+    const { recovering, members, machines, space } = await askAboutRecovery(cask, clock.nowMs() - begunMs);
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
     }
@@ -123,9 +127,9 @@ function goAheadFor(machines: readonly ListedMachine[], space: ClusterSpace | un
   return [`all nodes run, ${replicas}`, ...warnings].join("\n");
 }
 
-async function askAboutRecovery(cask: Cask) {
+async function askAboutRecovery(cask: Cask, waitedMs: number) {
   const { recovering, members, machines, space } = await cask.requests
-    .json<StatusOfAll>(`${pathTo("status")}?notices`)
+    .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
       return { recovering: [messageOf(error)], members: [], machines: undefined, space: undefined }; // the node may be starting

@@ -12,9 +12,8 @@ import { noteForAudit } from "../serving/audit/audit.ts";
 import { store } from "../serving/blobs.ts";
 import type { ConsoleContext, PageContext } from "../serving/context.ts";
 import { machinesOf } from "../serving/status/machines.ts";
-import { statusJson } from "../serving/status/status.ts";
+import { nameOf, statusJson } from "../serving/status/status.ts";
 import { sendAsset } from "./assets.ts";
-import { nameOf } from "./dashboard/overview.ts";
 import {
   errorPage,
   type FormFields,

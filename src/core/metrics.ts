@@ -1,6 +1,8 @@
 import type * as client from "@prometheus-io/client";
 import { late } from "./late.ts";
 
+type ByLabel = Readonly<Record<string, number>>;
+
 // The package's main file loads 80 more modules. These four have no type declarations, so they can't be imported.
 const Counter = late<typeof client.Counter>("@prometheus-io/client/lib/counter.js")();
 const Gauge = late<typeof client.Gauge>("@prometheus-io/client/lib/gauge.js")();
@@ -62,15 +64,16 @@ export class Metrics {
   }
 
   /** Like `gauge`, with one value for each value of a label. */
-  family(name: string, help: string, label: string, read: () => Readonly<Record<string, number>>): void {
+  family(name: string, help: string, label: string, read: () => ByLabel | Promise<ByLabel>): void {
     new Gauge({
       name,
       help,
       labelNames: [label],
       registers: this.registers,
-      collect() {
+      async collect() {
+        const values = await read();
         this.reset();
-        for (const [key, value] of Object.entries(read())) this.set({ [label]: key }, value);
+        for (const [key, value] of Object.entries(values)) this.set({ [label]: key }, value);
       },
     });
   }

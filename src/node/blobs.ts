@@ -1,6 +1,5 @@
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
-import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
 import type { Config } from "../config/config.ts";
@@ -10,6 +9,7 @@ import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
 import { BlobCache } from "../storage/blob-cache.ts";
+import { GapNotingPut } from "./gap-noting-put.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 
@@ -20,7 +20,7 @@ interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluste
 }
 
 export function buildBlobs(options: BlobsOptions) {
-  const { backend, localPeer, queue, writes, cluster, heartbeat, config, clock, log } = options;
+  const { backend, localPeer, queue, gaps, writes, cluster, heartbeat, config, clock, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
@@ -41,7 +41,17 @@ export function buildBlobs(options: BlobsOptions) {
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
-  const put = new Put({ ...replication, view, needsTwoZones, backend, writes, cache, maxUploadBytes, clock });
+  const put = new GapNotingPut({
+    ...replication,
+    gaps,
+    view,
+    needsTwoZones,
+    backend,
+    writes,
+    cache,
+    maxUploadBytes,
+    clock,
+  });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   return { cache, get, put, vouchServer, slowPeers };
 }

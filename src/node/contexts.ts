@@ -62,7 +62,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
       "workers",
     ),
     ...pick(members, "cluster", "departures"),
-    ...pick(replicas, "backend", "writes"),
+    ...pick(replicas, "backend", "writes", "gaps"),
     ...pick(blobs, "put", "cache"),
     replicator: parts.objectLayer.replicator,
     version: BUILD,
@@ -128,7 +128,7 @@ export function mainPortContexts(
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
       vouchServer,
-      dashboard,
+      status,
     },
     operators: {
       ...status,

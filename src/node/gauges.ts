@@ -5,12 +5,17 @@ import type { GossipStatus } from "../gossip/gossip.ts";
 import type { ClusterSpace } from "../protocol/status.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { clusterSpaceOf } from "../serving/status/capacity.ts";
+import { assessHealth, SEVERITY } from "../serving/status/health/health.ts";
+import { measureHealth } from "../serving/status/snapshot.ts";
 import { extraReplicaBytesOf, ownSpace, readObjectSizes } from "../serving/status/space.ts";
-import { takeSurvey } from "../serving/status/survey.ts";
+import type { Survey } from "../serving/status/survey.ts";
 
 type Repair = ReturnType<StatusContext["antiEntropy"]["status"]>;
 
-/** The figures of the whole cluster take a request to each node, so scrapes share them for this time. */
+/** The health of the cluster takes a request to each node, so scrapes share it for this time. */
+const HEALTH_MAX_AGE_MS = 5_000;
+
+/** Its space also takes queries of the metadata. */
 const CLUSTER_SPACE_MAX_AGE_MS = 60_000;
 
 /** Omits the gauges of sources that are null. */
@@ -29,7 +34,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   addTransfers(metrics);
   addFiles(metrics, sources);
   addBlobs(metrics, sources);
-  addSpace(metrics, sources);
+  addCluster(metrics, sources);
   addBackup(metrics, sources);
   addS3(metrics, sources);
   addRepair(metrics, sources);
@@ -68,18 +73,43 @@ function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): 
   metrics.gauge("cask_blobs_unavailable", unavailable, () => lostBlobs.counts?.unavailable ?? null);
 }
 
-function addSpace(metrics: Metrics, sources: StatusContext): void {
-  const { clock, replicator } = sources;
-  let last: { readonly atMs: number; readonly space: Promise<ClusterSpace | null> } | undefined;
-  const measure = async () => clusterSpaceOf(await takeSurvey(sources), await readObjectSizes(sources));
-  const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () => {
-    if (!replicator.isComplete) return null;
-    if (!last || clock.nowMs() > last.atMs + CLUSTER_SPACE_MAX_AGE_MS) {
-      // An unreadable metadata database must not take the other metrics with it.
-      last = { atMs: clock.nowMs(), space: measure().catch(() => null) };
+/** Reuses a measurement until it is too old. A failed one gives null, so that it does not take the other metrics with it. */
+function shared<Args extends unknown[], T>(
+  { clock }: StatusContext,
+  maxAgeMs: number,
+  measure: (...args: Args) => Promise<T>,
+) {
+  let last: { readonly atMs: number; readonly result: Promise<T | null> } | undefined;
+  return (...args: Args) => {
+    if (!last || clock.nowMs() > last.atMs + maxAgeMs) {
+      last = { atMs: clock.nowMs(), result: measure(...args).catch(() => null) };
     }
-    return (await last.space)?.[field] ?? null;
+    return last.result;
   };
+}
+
+function addCluster(metrics: Metrics, sources: StatusContext): void {
+  const readFacts = shared(sources, HEALTH_MAX_AGE_MS, () => measureHealth(sources));
+  const spaceOf = shared(sources, CLUSTER_SPACE_MAX_AGE_MS, async (survey: Survey) =>
+    clusterSpaceOf(survey, await readObjectSizes(sources)),
+  );
+  const readSpace = async () => {
+    const facts = await readFacts();
+    return facts && sources.replicator.isComplete ? spaceOf(facts.survey) : null;
+  };
+  addSpace(metrics, sources, readSpace);
+  const help = "Severity of each notice of `cask status`: 0 is ok, 1 a note, 2 a problem";
+  metrics.family("cask_notice_severity", help, "code", async () => {
+    const [facts, space] = await Promise.all([readFacts(), readSpace()]);
+    const notices = facts ? assessHealth({ ...facts, space: space ?? undefined }).notices : [];
+    // Of several notices with one code, the most severe must come last.
+    return Object.fromEntries(notices.toReversed().map(({ code, level }) => [code, SEVERITY[level]]));
+  });
+}
+
+function addSpace(metrics: Metrics, sources: StatusContext, readSpace: () => Promise<ClusterSpace | null>): void {
+  const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () =>
+    (await readSpace())?.[field] ?? null;
   const current = "Size of the current objects in the cluster, without replicas";
   const history = "Size of the noncurrent, overwritten and deleted versions in the cluster, without replicas";
   const shortfall = "Estimated size of the replicas that would find no room after the loss of one machine";

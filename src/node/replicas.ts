@@ -3,6 +3,7 @@ import { messageOf } from "../core/errors.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { RepairQueue } from "../repair/repair-queue.ts";
+import { ReplicaGaps } from "../repair/replica-gaps.ts";
 import { LocalPeer } from "../replica/local-peer.ts";
 import { WriteState } from "../replica/write-state.ts";
 import { Inventory } from "../storage/inventory.ts";
@@ -49,6 +50,7 @@ export async function buildReplicas(
   const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, reservedBytes, metadata, clock, log });
   await writes.look(); // the first announcement needs the free space
   const queue = new RepairQueue();
+  const gaps = new ReplicaGaps(clock);
   const localPeer = new LocalPeer({
     uuid: identity.uuid,
     backend,
@@ -56,11 +58,12 @@ export async function buildReplicas(
     writes,
     onQuarantined: (key) => {
       metrics.quarantines.inc();
+      gaps.noteUnknown();
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
     isDeleted: (key) => metastore.isDeleted(key),
     clock,
     log,
   });
-  return { backend, identity, writes, queue, localPeer };
+  return { backend, identity, writes, queue, gaps, localPeer };
 }

@@ -34,7 +34,7 @@ import {
   parseCompared,
   parseMetadataAnswer,
 } from "./metadata-protocol.ts";
-import { type NodeOverview, parseOverview } from "./overview-protocol.ts";
+import { type NodeOverview, type OverviewRequest, parseOverview } from "./overview-protocol.ts";
 import {
   type BlobBody,
   type BlobSource,
@@ -336,8 +336,8 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     return (await this.post(PATH.table, {}, { signal }))["table"];
   }
 
-  async overview(signal?: AbortSignal): Promise<NodeOverview> {
-    return parseOverview(await this.post(PATH.overview, {}, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
+  async overview(signal?: AbortSignal, request: OverviewRequest = {}): Promise<NodeOverview> {
+    return parseOverview(await this.post(PATH.overview, request, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
   }
 
   /** Sends JSON and resolves with the JSON of the response. */

@@ -5,9 +5,42 @@ import { isAmount, type Json } from "./protocol.ts";
 
 const amount = v.custom<number>(isAmount);
 
-/** What an operator should know. `bad`: act now. `warn`: good to know. */
-export type Notice = Parsed<typeof NOTICE>;
-const NOTICE = v.object({ level: v.picklist(["bad", "warn", "good"]), text });
+/** The request of `POST /local/overview/`. */
+export interface OverviewRequest {
+  /** Asks the node to compare its replicas ahead of its schedule. Nodes before version 0.7 ignore it. */
+  readonly compare?: boolean;
+}
+
+/** A `Notice` as another node sends it. Nodes before version 0.7 send only `level` and `text`. */
+export type ReportedNotice = Parsed<typeof NOTICE>;
+const NOTICE = v.object({
+  level: v.picklist(["bad", "warn", "good"]),
+  text,
+  code: v.optional(text),
+  subject: v.optional(text),
+  summary: v.optional(text),
+  remedy: v.nullish(text),
+});
+
+/** A state of a node that clients or operators must wait out. `reason` usually continues "This node". */
+export type Condition = Parsed<typeof CONDITION>;
+const CONDITION = v.object({ code: text, reason: text });
+
+/** What a node has measured about its health. Times are sent as ages, because clocks differ. */
+export type NodeHealth = Parsed<typeof HEALTH>;
+const HEALTH = v.object({
+  /** Why the S3 port is not ready. */
+  unready: v.array(CONDITION),
+  /** Why no other node should stop, whatever was uploaded lately. */
+  unfinished: v.nullable(CONDITION),
+  /** See `ReplicationWatermark`. */
+  watermarkAgeMs: v.nullable(amount),
+  /** See `ReplicaGaps`. */
+  gapAgeMs: amount,
+  oneDomainGapAgeMs: amount,
+  /** The base URLs of the peers that it finds persistently slow. */
+  slowPeers: v.array(text),
+});
 
 /** Work in progress. `secondsLeft`: estimated, or null. */
 export type Progress = Parsed<typeof PROGRESS>;
@@ -23,7 +56,7 @@ const SPACE = v.object({
   storedBytes: v.nullable(amount),
   /** Deleted data that compaction has not freed yet. */
   reclaimableBytes: amount,
-  /** What it still takes from other nodes when they rebalance. */
+  /** What repair may take without costing history. */
   roomBytes: v.nullable(amount),
 });
 
@@ -51,6 +84,7 @@ const REPORT = v.object({
   /** The retired members that it removes as soon as they stop. */
   removable: v.array(text),
   space: v.optional(SPACE),
+  health: v.optional(HEALTH),
 });
 
 /** The response of `POST /local/overview/`: what dashboards show about a node. Older versions lack optional fields. */
@@ -70,7 +104,7 @@ const OVERVIEW = v.object({
   traffic: v.object({ end: amount, steps: v.array(v.array(amount)) }),
   /** Problems of this node alone. */
   notices: v.array(NOTICE),
-  /** Why no other node should stop now, or null. */
+  /** Why no other node should stop now, or null. It serves nodes that don't know `report.health`. */
   recovering: v.nullish(text),
   report: v.optional(REPORT),
 });

@@ -3,7 +3,7 @@ import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import type { ReplicaPurpose } from "../core/space-policy.ts";
 import type { EncryptionReport } from "./encryption-protocol.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "./metadata-protocol.ts";
-import type { NodeOverview } from "./overview-protocol.ts";
+import type { NodeOverview, OverviewRequest } from "./overview-protocol.ts";
 import type {
   Announcement,
   ChangesPart,
@@ -178,7 +178,7 @@ export interface MemberRequests {
   /** Returns the peer's placement table as JSON, or null if it has none. */
   fetchTable(signal?: AbortSignal): Promise<unknown>;
   /** What the dashboards of other nodes show about the peer. */
-  overview(signal?: AbortSignal): Promise<NodeOverview>;
+  overview(signal?: AbortSignal, request?: OverviewRequest): Promise<NodeOverview>;
 }
 
 /** Another node, to which this one keeps connections. */

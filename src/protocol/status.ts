@@ -1,5 +1,5 @@
 import type { BlobTotals } from "../blobs/counter.ts";
-import type { Notice } from "../peer/overview-protocol.ts";
+import type { ReportedNotice } from "../peer/overview-protocol.ts";
 import type { ContinuousBackupStatus } from "./continuous-backup.ts";
 
 export interface ListedNode {
@@ -27,10 +27,13 @@ export interface NodeStatus {
 
 /** The response of `GET /status/?notices`. Each notice names the `nodes` that report it. */
 export interface StatusOfAll extends NodeStatus {
-  readonly notices: ReadonlyArray<Notice & { readonly nodes: readonly string[] }>;
+  readonly notices: ReadonlyArray<ReportedNotice & { readonly nodes: readonly string[] }>;
   /** What the failure of each zone would do. */
   readonly outlook?: readonly string[];
-  /** Why no node should stop now. Nodes before version 0.4 don't send it. */
+  /**
+   * Why no node should stop now. With `&waited_ms=N`, it is empty only after all nodes have compared the replicas that they
+   * had N milliseconds ago, and ignores later uploads. Nodes before version 0.4 don't send it.
+   */
   readonly recovering?: readonly string[];
   readonly machines?: readonly ListedMachine[];
   /** The cluster's space usage. It is missing while the node fetches the metadata, and before version 0.6. */

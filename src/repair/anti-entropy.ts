@@ -113,6 +113,16 @@ export class AntiEntropy {
     };
   }
 
+  /** See `Reconcile.progress`. */
+  progress() {
+    return this.parts.reconcile.progress();
+  }
+
+  /** Starts a comparison ahead of its schedule, unless one is running or has just ended. */
+  compareNow(): void {
+    if (this.parts.reconcile.hasRested) this.workers.find(({ name }) => name === "reconcile")?.wake();
+  }
+
   /** Null if nothing waits, or nothing was done yet. */
   private repairSecondsLeft(): number | null {
     const { done, startMs } = this.run;

@@ -13,9 +13,12 @@ import { Division, type Part } from "./division.ts";
 import type { Refusals } from "./refusals.ts";
 import { planFor } from "./repair-plan.ts";
 import type { RepairQueue } from "./repair-queue.ts";
+import { ReplicationWatermark } from "./replication-watermark.ts";
 
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
 export const RECONCILE_RETRY_MS = 2_000;
+
+const REST_MIN_MS = 100;
 
 /** A rebuilding node repeats so many passes at the short interval while its replicas arrive. */
 const HURRIED_PASSES_COUNT = 30;
@@ -38,7 +41,8 @@ export interface ReconcileOptions extends Services {
   readonly random: Random;
 }
 
-const LACKING_MAX_COUNT = 1_000;
+/** Below the limit of one comparison, so that a truncated result never counts as complete. */
+const LACKING_MAX_COUNT = RECONCILE_FINDINGS_MAX_COUNT / 2;
 
 const SURPLUS_AGAIN_PASSES = 32;
 
@@ -105,13 +109,6 @@ function noteLacking(pass: Pass, key: Key): void {
   if (pass.lacking && pass.lacking.add(key).size > LACKING_MAX_COUNT) pass.lacking = null;
 }
 
-/** Each pass under load finds uploads that are on their way. A replica is late only if two passes miss it. */
-function hasCaughtUp({ view, lacking, unanswered }: Pass, before: Pass | null): boolean {
-  if (unanswered || !lacking) return false;
-  const earlier = before?.view === view && !before.unanswered ? before.lacking : null;
-  return [...lacking].every((key) => earlier !== null && !earlier.has(key));
-}
-
 /** Finds missing replicas by comparing digests of key ranges, and queues them for repair. */
 export class Reconcile {
   private readonly options: ReconcileOptions;
@@ -119,6 +116,7 @@ export class Reconcile {
   private division: Division | null = null;
   private lastPass: Pass | null = null;
   private caughtUpWith: ClusterView | null = null;
+  private watermark = new ReplicationWatermark();
   private passes = 0;
   private hurriedCount = 0;
   private lastMissing: number | null = null;
@@ -146,6 +144,19 @@ export class Reconcile {
       /** The owners with room have all blobs that this node had when a member last started, failed or changed. */
       caughtUp: this.caughtUpWith === this.options.view(),
     };
+  }
+
+  /** See `ReplicationWatermark`. It is unknown until this node has caught up with the current members. */
+  progress(): Pick<ReplicationWatermark, "untilMs" | "hasOverdue"> {
+    const { untilMs, hasOverdue } = this.watermark;
+    return { untilMs: this.caughtUpWith === this.options.view() ? untilMs : null, hasOverdue };
+  }
+
+  /** Whether a pass ahead of schedule would keep comparisons below half of the time. */
+  get hasRested(): boolean {
+    if (this.pass || !this.lastPass) return false;
+    const tookMs = 1_000 * (this.lastPassSeconds ?? 0);
+    return this.options.clock.nowMs() >= this.lastPass.begunMs + tookMs + Math.max(tookMs, REST_MIN_MS);
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
@@ -190,7 +201,10 @@ export class Reconcile {
   }
 
   private async end(pass: Pass): Promise<void> {
-    this.caughtUpWith = hasCaughtUp(pass, this.lastPass) ? pass.view : null;
+    if (this.lastPass?.view !== pass.view) this.watermark = new ReplicationWatermark();
+    const allLacking = pass.unanswered ? null : pass.lacking;
+    if (allLacking) this.watermark.advance(pass.begunMs, allLacking);
+    this.caughtUpWith = allLacking && this.watermark.untilMs !== null ? pass.view : null;
     if (this.division && this.caughtUpWith === this.options.view())
       this.options.onCaughtUp?.(Math.min(this.division.spread, pass.spread));
     this.hurriedCount = this.lastPass?.view === pass.view ? this.hurriedCount + Number(pass.expectsReplicas) : 0;

@@ -44,11 +44,11 @@ import type { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { Recovery } from "../objects/verify/recovery.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
-import type { NodeOverview } from "../peer/overview-protocol.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import type { LostFiles } from "../repair/lost-files.ts";
+import type { ReplicaGaps } from "../repair/replica-gaps.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { VouchServer } from "../replica/vouch-server.ts";
 import type { WriteState } from "../replica/write-state.ts";
@@ -71,8 +71,6 @@ export interface LivePage {
   page(): Promise<Html>;
   /** Sends server-sent events until the browser disconnects. Throws OVERLOADED. */
   watch(res: ServerResponse): void;
-  /** What the pages of other nodes show about this one. */
-  overview(): NodeOverview;
 }
 
 export type Check = "process" | "node" | "main port" | "downloads" | "uploads";
@@ -178,7 +176,7 @@ export interface PeerContext extends BaseContext {
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
   readonly comparison: MetadataAntiEntropy;
-  readonly dashboard: LivePage;
+  readonly status: StatusContext;
 }
 
 /** Administration of the cluster. Much of it acts on the parts that the status reports. */
@@ -220,7 +218,8 @@ export interface StatusContext extends BaseContext {
   readonly put: Put;
   readonly cache: BlobCache;
   readonly replicator: Replicator;
-  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain">;
+  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain" | "progress" | "compareNow">;
+  readonly gaps: ReplicaGaps;
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;

@@ -6,7 +6,7 @@ import { parseArgs } from "node:util";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol|past|events|capacity|backup]`: puts each known defect back
+ * `npm run campaign mutants [-- --seeds 300] [--only NAME|protocol|past|events|capacity|backup|health]`: puts each known defect back
  * into a copy of the code and expects the simulator to find it. Exits with code 1 if one is not found.
  */
 

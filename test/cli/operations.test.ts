@@ -138,7 +138,7 @@ test.each([
   const sleep = jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async (ms) => {
     nowMs += ms;
   });
-  const { cask, terminal } = setUp([
+  const { cask, terminal, sent } = setUp([
     ...Array(10).fill({ recovering: ["a waits for b"], members: [{ version, state: "dead" }] }),
     ...Array(99).fill({ recovering: [], members: [{ version, state: "alive" }] }),
   ]);
@@ -146,6 +146,7 @@ test.each([
   for (const spy of [now, sleep]) spy.mockRestore();
   expect(isDone).toBe(true);
   expect(nowMs).toEqual(1_000 * seconds);
+  expect(sent.at(-1)).toBe(`/status/?notices&waited_ms=${nowMs}`);
 });
 
 test("a command fails if its result can't be written", async () => {

@@ -7,7 +7,6 @@ import { settingsPage } from "../../src/console/buckets/settings-page.ts";
 import type { SettingsPage } from "../../src/console/buckets/settings-section.ts";
 import { healthSection } from "../../src/console/dashboard/health-section.ts";
 import { forgottenPage, operations } from "../../src/console/dashboard/operations.ts";
-import { overviewOf } from "../../src/console/dashboard/overview.ts";
 import { repairSection } from "../../src/console/dashboard/repair-section.ts";
 import { trafficSection } from "../../src/console/dashboard/traffic-section.ts";
 import { secretPage, uploadedPage } from "../../src/console/forms.ts";
@@ -19,6 +18,8 @@ import { nodePage } from "../../src/console/node-page.ts";
 import { placementPage } from "../../src/console/placement-page.ts";
 import type { Html } from "../../src/http/html.ts";
 import { html } from "../../src/http/html.ts";
+import { notice } from "../../src/serving/status/health/notice.ts";
+import { overviewOf } from "../../src/serving/status/snapshot.ts";
 import type { Status } from "../../src/serving/status/status.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { surveyOf } from "../support/fakes/surveys.ts";
@@ -299,9 +300,9 @@ const shownNode = (name: string, overview: object | null) => ({
   uuid: name,
   baseUrl: `http://${name}`,
   isSelf: name === "a",
-  overview,
+  overview: overview && { notices: [], recovering: null, ...overview },
 });
-const slow = (seconds: number) => ({ level: "warn", text: `It took ${seconds} s. Check the disk.` });
+const slow = (seconds: number) => notice("warn", "node_slow", `It took ${seconds} s.`, "Check the disk.");
 const frame = (mayInspect: boolean) =>
   stub<Html>({
     text: layout({

@@ -1,6 +1,7 @@
 import { Metrics } from "../../src/core/metrics.ts";
 import { addGauges } from "../../src/node/gauges.ts";
 import type { StatusContext } from "../../src/serving/context.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 const REPAIR = {
   inventory: { keys: 5 },
@@ -25,7 +26,8 @@ const DEAD = { live: false };
 function metricsOf(sources: object = {}): Metrics {
   const metrics = new Metrics();
   const given = {
-    cluster: { view: () => ({ nodes: [{ live: true }, DEAD] }) },
+    clock: new ManualClock(),
+    cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, DEAD] }) },
     replicator: { isComplete: false },
     writes: { isWriteable: true, freeBytes: 1234 },
     gossip: () => null,
@@ -63,10 +65,10 @@ test("exports the eight metrics of Go Cask", async () => {
 });
 
 test("reads the values when the page is requested", async () => {
-  const nodes = [{ live: true }, DEAD];
+  const nodes = [{ live: true, peer: {} }, DEAD];
   const metrics = metricsOf({ cluster: { view: () => ({ nodes }) } });
   expect((await metrics.page()).text).toMatch(/^cask_cluster_total 1$/m);
-  nodes.push({ live: true }, { live: true }, { live: true });
+  nodes.push({ live: true, peer: {} }, { live: true, peer: {} }, { live: true, peer: {} });
   metrics.joins.inc();
   metrics.joins.inc();
   const { text } = await metrics.page();

@@ -1,7 +1,7 @@
 import { readBackupSetting } from "../../src/config/backup-setting.ts";
-import { aboutBackup } from "../../src/console/dashboard/backup-notices.ts";
 import { Worker } from "../../src/core/async/worker.ts";
 import { BackupScheduler } from "../../src/node/backup/scheduler.ts";
+import { aboutBackup } from "../../src/serving/status/health/backup-notices.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { HOUR_MS, Site } from "../support/sim/backup/site.ts";
 import type { NodeRun } from "../support/sim/node-run.ts";

@@ -2,7 +2,9 @@ import { randomBytes } from "node:crypto";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import type { StartedNode } from "../../src/node/start-node.ts";
+import type { StatusOfAll } from "../../src/protocol/status.ts";
 import { SECRET, startNodes } from "../support/processes/local-nodes.ts";
+import { eventually } from "../support/processes/processes.ts";
 
 /** Real nodes that talk over HTTP and gossip, in this process. */
 let nodes: StartedNode[];
@@ -72,9 +74,22 @@ test("a file that changes at one node changes at all", async () => {
   }
 });
 
+test("the status and the metrics show the same notice", async () => {
+  const status = (await (await fetch(`${urls[0]}/status/?notices`)).json()) as StatusOfAll;
+  expect(status.notices).toContainEqual(expect.objectContaining({ code: "few_zones", level: "warn" }));
+  expect(await (await fetch(`${urls[0]}/metrics`)).text()).toContain('cask_notice_severity{code="few_zones"} 1');
+});
+
+test("the status refuses a waiting time that is no number", async () => {
+  expect((await fetch(`${urls[0]}/status/?notices&waited_ms=soon`)).status).toBe(400);
+});
+
 test("the page about the cluster shows the state, zone and figures of all nodes", async () => {
-  const page = await (await fetch(urls[0] as string, { headers: { accept: "text/html" } })).text();
-  expect(page).toContain("3 of 3 nodes are alive. Each blob has 2 replicas.");
+  let page = "";
+  await eventually(async () => {
+    page = await (await fetch(urls[0] as string, { headers: { accept: "text/html" } })).text();
+    expect(page).toContain("3 of 3 nodes are alive. Each blob has 2 replicas.");
+  });
   const rows = page.slice(page.indexOf('id="nodes"')).match(/<tr>\n<th scope="row">.*?<\/tr>/gs) ?? [];
   expect(rows).toHaveLength(3);
   expect(page).toContain("Zone here <small>nodes that respond: 3 of 3</small>");

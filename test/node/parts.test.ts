@@ -193,10 +193,11 @@ test("the metrics show the figures of all parts", async () => {
   addGauges(
     metrics,
     stub({
-      cluster: { view: () => ({ nodes: [{ live: true }, { live: false }] }) },
+      cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, { live: false }] }) },
       replicator: { isComplete: false },
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
+      clock: new ManualClock(),
       backupStatus: () => null,
       indexStatus: () => ({ waiting: 7 }),
       objects: {

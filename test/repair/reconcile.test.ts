@@ -374,7 +374,7 @@ describe("keys that this node does not own", () => {
   });
 });
 
-test("has caught up when no replica is missing twice, and not after the members have changed", async () => {
+test("has caught up when the replicas that it missed at first have arrived, and not after the members have changed", async () => {
   const { peers, reconcile, pass, state, build } = setUp();
   const hasCaughtUp = () => pass().then(() => reconcile.status().caughtUp);
   const [early, late] = ["a", "b"].map((digit) => `sha1:${digit.repeat(40)}`) as [Key, Key];

@@ -2,6 +2,7 @@ import { ACCESS_MUTANTS } from "./sim/access/mutants.ts";
 import { BACKUP_MUTANTS } from "./sim/backup/mutants.ts";
 import { CAPACITY_MUTANTS } from "./sim/capacity/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
+import { HEALTH_MUTANTS } from "./sim/health/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
 
@@ -21,7 +22,7 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity" | "backup";
+  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity" | "backup" | "health";
   /** The test file that must find the defect, if the simulators reach the situation rarely or never. */
   readonly test?: string;
 }
@@ -469,6 +470,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EVENT_MUTANTS,
   ...CAPACITY_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...HEALTH_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

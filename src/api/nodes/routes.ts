@@ -31,6 +31,7 @@ import {
 import { expressPath } from "../../protocol/routes.ts";
 import { type StagedUpload, stageUpload } from "../../replica/staged-upload.ts";
 import type { PeerContext } from "../../serving/context.ts";
+import { answerOverview } from "../../serving/status/snapshot.ts";
 import { acceptedPurpose, fetchBatch, putBatch } from "./batches.ts";
 import { getLocal } from "./get-replica.ts";
 
@@ -61,7 +62,7 @@ export function localRoutes(context: PeerContext): Router {
     // Other members get no pauses: while many objects change, they might never catch up.
     await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
   });
-  const { cluster, localPeer, vouchServer, objects, placements, dashboard } = context;
+  const { cluster, localPeer, vouchServer, objects, placements } = context;
   /** The request and the response are JSON. */
   const post = (path: string, answer: (json: Json, signal: AbortSignal) => unknown) => {
     router.post(path, async (req, res) => {
@@ -94,7 +95,7 @@ export function localRoutes(context: PeerContext): Router {
   });
   post(PATH.encryption, () => objects.keySelector.report());
   post(PATH.table, () => ({ table: placements.table }));
-  post(PATH.overview, () => context.writes.testDrive().then(() => dashboard.overview()));
+  post(PATH.overview, (json) => answerOverview(context.status, { compare: json["compare"] === true }));
   router.post(PATH.local, (req, res) => postLocal(context, req, res));
   router.put(expressPath("replica"), (req, res) => putLocal(context, req, res, parseKey(String(req.params["key"]))));
   router.get(expressPath("replica"), (req, res) => getLocal(context, req, res, parseKey(String(req.params["key"]))));

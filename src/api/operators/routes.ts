@@ -1,8 +1,6 @@
 import { type Request, type Response, Router } from "express";
 import { type NeighborAddress, readNeighbor } from "../../cluster/neighbor-address.ts";
-import { statusOfAll } from "../../console/dashboard/health-section.ts";
 import { forgottenPage } from "../../console/dashboard/operations.ts";
-import { takeConclusiveSnapshot } from "../../console/dashboard/overview.ts";
 import { joinedPage } from "../../console/forms.ts";
 import { placementPage } from "../../console/placement-page.ts";
 import { sendPage } from "../../console/routes.ts";
@@ -17,7 +15,9 @@ import { authorize, authorizeNode } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
+import { takeConclusiveSnapshot } from "../../serving/status/snapshot.ts";
 import { statusJson } from "../../serving/status/status.ts";
+import { statusOfAll } from "../../serving/status/status-of-all.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
 import { backupRoutes } from "./backup.ts";
 import { blobRoutes } from "./blobs.ts";
@@ -55,8 +55,8 @@ export function adminRoutes(context: OperatorContext): Router {
   });
   router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
   router.get(expressPath("status"), async (req, res) => {
-    const isOfAll = req.query["notices"] !== undefined;
-    sendJson(res, 200, isOfAll ? statusOfAll(await takeConclusiveSnapshot(context)) : statusJson(context));
+    if (req.query["notices"] === undefined) return sendJson(res, 200, statusJson(context));
+    sendJson(res, 200, statusOfAll(await takeConclusiveSnapshot(context, parseWaitedMs(req.query["waited_ms"]))));
   });
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
@@ -70,6 +70,12 @@ export function adminRoutes(context: OperatorContext): Router {
     policyRoutes(context),
   );
   return router;
+}
+
+function parseWaitedMs(given: unknown): number | undefined {
+  if (given === undefined) return undefined;
+  if (typeof given === "string" && /^\d{1,15}$/.test(given)) return Number(given);
+  throw new CaskError("BAD_REQUEST", "waited_ms: expected a whole number of milliseconds");
 }
 
 function readyz(context: OperatorContext, res: Response): void {

@@ -1,13 +1,11 @@
 import type { ServerResponse } from "node:http";
 import { type Html, html } from "../../http/html.ts";
-import type { NodeOverview } from "../../peer/overview-protocol.ts";
 import type { LivePage, StatusContext } from "../../serving/context.ts";
-import { ownReport } from "../../serving/status/report.ts";
-import { statusJson } from "../../serving/status/status.ts";
+import { type ClusterSnapshot, takeSnapshot } from "../../serving/status/snapshot.ts";
+import { isOnlyNode } from "../../serving/status/status.ts";
 import { healthSection } from "./health-section.ts";
 import { nodesSection, workSection } from "./nodes-section.ts";
 import { operations } from "./operations.ts";
-import { type DashboardSnapshot, isOnlyNode, overviewOf, takeSnapshot } from "./overview.ts";
 import { storageSection } from "./storage-section.ts";
 import { trafficSection } from "./traffic-section.ts";
 import { Viewers } from "./viewers.ts";
@@ -15,7 +13,7 @@ import { Viewers } from "./viewers.ts";
 const UPDATE_EVERY_MS = 2_000;
 
 /** The dashboard's sections, by the id of their HTML element. */
-const SECTIONS: Readonly<Record<string, (snapshot: DashboardSnapshot) => Html>> = {
+const SECTIONS: Readonly<Record<string, (snapshot: ClusterSnapshot) => Html>> = {
   health: healthSection,
   nodes: ofCluster("nodes", nodesSection),
   storage: (snapshot) => storageSection(snapshot, isOnlyNode(snapshot.status)),
@@ -25,8 +23,8 @@ const SECTIONS: Readonly<Record<string, (snapshot: DashboardSnapshot) => Html>> 
 };
 
 /** Hides a section on a single node. The element stays, so that a live update can fill it when another node joins. */
-function ofCluster(id: string, section: (snapshot: DashboardSnapshot) => Html) {
-  return (snapshot: DashboardSnapshot) =>
+function ofCluster(id: string, section: (snapshot: ClusterSnapshot) => Html) {
+  return (snapshot: ClusterSnapshot) =>
     isOnlyNode(snapshot.status) ? html`<section id="${id}" hidden></section>` : section(snapshot);
 }
 
@@ -48,10 +46,6 @@ export class Dashboard implements LivePage {
   async page(): Promise<Html> {
     const snapshot = await takeSnapshot(this.context);
     return html`${Object.values(SECTIONS).map((section) => section(snapshot))}`;
-  }
-
-  overview(): NodeOverview {
-    return { ...overviewOf(statusJson(this.context), this.context.traffic), ...ownReport(this.context) };
   }
 
   watch(res: ServerResponse): void {

@@ -2,15 +2,15 @@ import { formatBytes, formatMs, formatNumber, formatSeconds } from "../../core/f
 import { added, countIn, percentileMs, STEP_SECONDS } from "../../core/traffic.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { NodeOverview, Progress } from "../../peer/overview-protocol.ts";
+import type { ClusterSnapshot, ShownNode } from "../../serving/status/snapshot.ts";
 import type { MemberStatus } from "../../serving/status/status.ts";
-import type { DashboardSnapshot, ShownNode } from "./overview.ts";
 
 /** The table shows the requests of the last minute. */
 const RECENT_STEPS = 60 / STEP_SECONDS;
 
 const STATE_CLASS: Record<MemberStatus["state"], string> = { alive: "good", suspect: "warn", dead: "bad", left: "" };
 
-export function nodesSection({ status, nodes }: DashboardSnapshot): Html {
+export function nodesSection({ status, nodes }: ClusterSnapshot): Html {
   const showsZones = nodes.some(({ zone }) => zone !== null);
   const zones = [...Map.groupBy(nodes, ({ zone }) => zone ?? "")].sort(([a], [b]) =>
     a.localeCompare(b, "en", { numeric: true }),
@@ -32,7 +32,7 @@ function zoneRow(zone: string, nodes: readonly ShownNode[]): Html {
   return html`<tr><th scope="rowgroup" colspan="6">${title} <small>nodes that respond: ${count} of ${nodes.length}</small></th></tr>`;
 }
 
-function nodeRow(node: ShownNode, status: DashboardSnapshot["status"]): Html {
+function nodeRow(node: ShownNode, status: ClusterSnapshot["status"]): Html {
   const member = status.members.find(({ uuid }) => uuid === node.uuid);
   const free = node.overview?.freeBytes ?? member?.free_bytes ?? null;
   const { learners } = status.names;
@@ -99,7 +99,7 @@ export function bar(share: number): Html {
 }
 
 /** Repair and scrub of each node. */
-export function workSection({ nodes }: DashboardSnapshot): Html {
+export function workSection({ nodes }: ClusterSnapshot): Html {
   const known = nodes.flatMap(({ name, overview }) => (overview ? [{ name, overview }] : []));
   return html`
 <section id="work">

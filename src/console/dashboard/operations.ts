@@ -1,8 +1,7 @@
 import type { Forgotten } from "../../cluster/forget.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
-import type { MemberStatus, Status } from "../../serving/status/status.ts";
-import { isOnlyNode, nameOf } from "./overview.ts";
+import { isOnlyNode, type MemberStatus, nameOf, type Status } from "../../serving/status/status.ts";
 import { repairSection } from "./repair-section.ts";
 
 const WORK: Readonly<Record<string, string>> = {

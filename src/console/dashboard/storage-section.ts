@@ -1,9 +1,9 @@
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import type { ClusterSnapshot } from "../../serving/status/snapshot.ts";
+import { isFetchingMetadata } from "../../serving/status/status.ts";
 import { bar } from "./nodes-section.ts";
-import { isFetchingMetadata } from "./notices.ts";
-import type { DashboardSnapshot } from "./overview.ts";
 
 const BUCKETS_MAX_COUNT = 6;
 
@@ -15,7 +15,7 @@ interface Share {
 }
 
 /** Which buckets and nodes fill the disks, the largest first. */
-export function storageSection(snapshot: DashboardSnapshot, isAlone = false): Html {
+export function storageSection(snapshot: ClusterSnapshot, isAlone = false): Html {
   return html`
 <section id="storage">
 <h2>What fills the disks</h2>
@@ -26,7 +26,7 @@ ${!isAlone && html`<figure><figcaption><b>Nodes</b> with blobs and deleted objec
 </section>`;
 }
 
-function spareSpace({ space }: DashboardSnapshot): Html | null {
+function spareSpace({ space }: ClusterSnapshot): Html | null {
   if (!space) return null;
   const { extra_replica_bytes: extraBytes, reclaimable_bytes: reclaimableBytes } = space;
   const extra = html`<p><b>Extra replicas</b> take about ${formatBytes(extraBytes)}. They go when a drive runs short of space,
@@ -35,7 +35,7 @@ unless <code>CASK_MAX_REPLICATION</code> is set.</p>`;
   return html`${extraBytes > 0 && extra}${reclaimableBytes > 0 && reclaimable}`;
 }
 
-function historySpace({ status, buckets, ended }: DashboardSnapshot, isAlone: boolean): Html | null {
+function historySpace({ status, buckets, ended }: ClusterSnapshot, isAlone: boolean): Html | null {
   const basis = !isAlone && ", without replicas";
   const objectCount = sum(buckets.map(({ old }) => old?.files ?? 0));
   const bytes = sum(buckets.map(({ old }) => old?.bytes ?? 0));
@@ -53,7 +53,7 @@ function historySpace({ status, buckets, ended }: DashboardSnapshot, isAlone: bo
   return html`${objectCount > 0 && old}<p><b>Overwritten and deleted objects</b> take ${amount}. ${expiry} ${advice}</p>`;
 }
 
-function bucketShares({ status, buckets }: DashboardSnapshot): Html {
+function bucketShares({ status, buckets }: ClusterSnapshot): Html {
   if (isFetchingMetadata(status)) return html`<p>Unknown until this node has fetched all metadata.</p>`;
   if (buckets.length === 0) return html`<p>No bucket has <a href="${pathTo("buckets")}">objects</a> yet.</p>`;
   const sorted = buckets.toSorted((a, b) => b.bytes - a.bytes);
@@ -71,7 +71,7 @@ function bucketShares({ status, buckets }: DashboardSnapshot): Html {
   return shares(shown);
 }
 
-function nodeShares({ nodes }: DashboardSnapshot): Html {
+function nodeShares({ nodes }: ClusterSnapshot): Html {
   // A node knows the size of its replicas only after it has scrubbed some.
   const hasSizes = nodes.every(({ overview }) => overview === null || overview.storedBytes != null);
   const all = nodes.map(({ name, overview }) => {

@@ -1,7 +1,7 @@
 import { formatMs, formatNumber, formatRate } from "../../core/format.ts";
 import { added, countIn, percentileMs, STEP_SECONDS, sumOf } from "../../core/traffic.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { DashboardSnapshot } from "./overview.ts";
+import type { ClusterSnapshot } from "../../serving/status/snapshot.ts";
 
 interface Line {
   readonly label: string;
@@ -9,7 +9,7 @@ interface Line {
 }
 
 /** Requests of all nodes, as text. `assets/charts.js` adds the lines. */
-export function trafficSection({ nodes }: DashboardSnapshot): Html {
+export function trafficSection({ nodes }: ClusterSnapshot): Html {
   const { end, steps } = sumOf(nodes.flatMap(({ overview }) => overview?.traffic ?? []));
   const rates = steps.map((step) => countIn(step) / STEP_SECONDS);
   const times = (share: number) => steps.map((step) => percentileMs(step, share));

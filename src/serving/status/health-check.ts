@@ -3,7 +3,7 @@ import type { HealthCheck, StatusContext } from "../context.ts";
 import { impactOf } from "./impact.ts";
 import { describe } from "./outlook.ts";
 import { notReadyBecause } from "./readiness.ts";
-import { type Survey, takeSurvey } from "./survey.ts";
+import { requestComparisons, type Survey, takeSurvey } from "./survey.ts";
 
 /** Probes need no credentials, so they share surveys, and cause at most one in this time. */
 const SURVEY_GAP_MS = 100;
@@ -25,7 +25,9 @@ export function healthCheck(context: StatusContext): HealthCheck {
       if (!isStopping) return OK;
       const own = survey.machines.flatMap(({ nodes }) => (nodes.includes(context.cluster.uuid) ? nodes : []));
       const impact = impactOf(survey, own);
-      return impact.isHarmless ? OK : { status: 412, text: `without this machine, ${describe(impact)}` };
+      if (impact.isHarmless) return OK;
+      requestComparisons(context, survey);
+      return { status: 412, text: `without this machine, ${describe(impact)}` };
     } catch (error) {
       context.log.warn({ err: error }, "a health check could not find out the state of the cluster");
       return { status: 503, text: "the state of the cluster is unknown: see the log" };

@@ -17,6 +17,12 @@ export interface NodeState {
   readonly isDrained: boolean;
   /** The owners have all blobs that this node had when the cluster last changed. */
   readonly isCaughtUp: boolean;
+  /** Some of its blobs from before the `Cutoff` may lack replicas. Only running nodes since 0.7 tell this and the next two. */
+  readonly isBehindCutoff?: boolean;
+  /** Some of its blobs may lack replicas, even if only the latest ones. */
+  readonly mayHaveGaps?: boolean;
+  /** Some of its blobs may have no replica outside its failure domain yet. */
+  readonly mayHoldOnlyReplicas?: boolean;
   /** Some owners have no room for this node's blobs, which may thus lack replicas although it has caught up. */
   readonly waitsForSpace?: boolean | undefined;
   /** See `NodeInfo.spread`. Undefined if it is unknown. */
@@ -114,7 +120,7 @@ function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blo
   const unusable = nodes.filter((node) => missing.includes(node) || node.isRebuilding);
   if (left.length === 0) return "lost";
   if (missing.length === 0 || unusable.length < cluster.leastReplicas) return "safe";
-  const isCaughtUp = missing.every((node) => node.isCaughtUp);
+  const isCaughtUp = missing.every((node) => node.isCaughtUp && !node.mayHaveGaps);
   const writersCount = nodes.filter(({ isUp, acceptsBlobs }) => isUp && acceptsBlobs).length;
   const hasAllReplicas = isCaughtUp && !missing.some(({ waitsForSpace }) => waitsForSpace);
   if (hasAllReplicas && unusable.length < Math.min(cluster.replication, writersCount)) return "safe";
@@ -123,6 +129,8 @@ function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blo
   const areOlderSafe = missing.every(({ spread = 0 }) => spread > domainsOf(unusable));
   // Blobs that arrived after a node's last comparison have only the replicas that an acknowledgement requires.
   const isOneZone = domainsOf(unusable) === 1 && unusable.every(({ zone }) => zone !== "");
-  const areNewerSafe = unusable.length < cluster.writeQuorum || (cluster.needsMajority && isOneZone);
+  // A majority quorum puts objects into two zones, but not the blobs that are stored by hash.
+  const areInTwoZones = cluster.needsMajority && !missing.some(({ mayHoldOnlyReplicas }) => mayHoldOnlyReplicas);
+  const areNewerSafe = unusable.length < cluster.writeQuorum || (areInTwoZones && isOneZone);
   return areOlderSafe && (isCaughtUp || areNewerSafe) ? "safe" : "unknown";
 }

@@ -1,3 +1,4 @@
+import type { Condition } from "../../peer/overview-protocol.ts";
 import type { StatusContext } from "../context.ts";
 import type { Status } from "./status.ts";
 
@@ -5,14 +6,31 @@ type Port = "main" | "s3";
 
 /** Why `/readyz` answers 503 on this port; null when clients should send requests to it. */
 export function notReadyBecause(context: StatusContext, port: Port): string | null {
-  const { cluster, writes, join, put, declaredBuckets, replicator } = context;
-  if (!cluster.joined || join?.hasTried === false) return "has not joined its neighbors yet";
-  if (writes.isMetadataStuck) return "can't write metadata, because its disk is full";
-  if (replicator.catchUp) return replicator.catchUp;
-  if (declaredBuckets.areAwaited) return "has not created the declared buckets yet";
-  if (writes.inConflict) return "another node with this UUID is alive";
-  if (isCutOff(context) && !servesStaleReads(context, port)) return "is cut off from most of the cluster";
-  return put.outcomes.areFailing ? `uploads fail: ${put.outcomes.status()?.last_error}` : null;
+  const [first] = unreadyConditions(context, port);
+  return first?.reason ?? null;
+}
+
+/** Everything that keeps a port from being ready, the most basic first. It depends on no other node's response. */
+export function* unreadyConditions(context: StatusContext, port: Port): Generator<Condition> {
+  const { writes, put, declaredBuckets } = context;
+  yield* outOfServiceConditions(context);
+  if (declaredBuckets.areAwaited) yield { code: "buckets_pending", reason: "has not created the declared buckets yet" };
+  if (writes.inConflict) yield { code: "uuid_conflict", reason: "another node with this UUID is alive" };
+  if (isCutOff(context) && !servesStaleReads(context, port)) {
+    yield { code: "cut_off", reason: "is cut off from most of the cluster" };
+  }
+  if (put.outcomes.areFailing) {
+    yield { code: "uploads_failing", reason: `uploads fail: ${put.outcomes.status()?.last_error}` };
+  }
+}
+
+/** The conditions under which a node can neither serve clients nor stand in for another node. */
+export function* outOfServiceConditions({ cluster, join, writes, replicator }: StatusContext): Generator<Condition> {
+  if (!cluster.joined || join?.hasTried === false)
+    yield { code: "not_joined", reason: "has not joined its neighbors yet" };
+  if (writes.isMetadataStuck)
+    yield { code: "metadata_stuck", reason: "can't write metadata, because its disk is full" };
+  if (replicator.catchUp) yield { code: "fetching_metadata", reason: replicator.catchUp };
 }
 
 /** Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody. */

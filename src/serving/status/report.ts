@@ -1,7 +1,10 @@
 import { formatCount } from "../../core/format.ts";
-import type { NodeOverview } from "../../peer/overview-protocol.ts";
+import type { Condition, NodeHealth, NodeOverview } from "../../peer/overview-protocol.ts";
 import type { StatusContext } from "../context.ts";
+import { outOfServiceConditions, unreadyConditions } from "./readiness.ts";
 import { ownSpace } from "./space.ts";
+
+const COMPARING = "compares its replicas with other nodes, and sends what they lack";
 
 /** What this node contributes to a survey. */
 export function ownReport(context: StatusContext) {
@@ -24,8 +27,9 @@ export function ownReport(context: StatusContext) {
   // Without the placement table, which differs while CASK_PLACEMENT is changed one node at a time.
   const [ring = ""] = cluster.view().ringDigest.split(" ");
   const removable = departures.removable.map(({ nodeInfo }) => nodeInfo.uuid);
+  const health = ownHealth(context, voting.voters);
   return {
-    recovering: unfinishedWork(context, voting.voters),
+    recovering: health.unfinished?.reason ?? pendingRepairs(context),
     report: {
       state,
       isTestingDrive: writes.isTestingDrive,
@@ -35,21 +39,42 @@ export function ownReport(context: StatusContext) {
       drain: { state: drain.state, text: drain.text },
       removable,
       space: ownSpace(context),
+      health,
     },
   } satisfies Partial<NodeOverview>;
 }
 
-function unfinishedWork({ cluster, writes, replicator, antiEntropy }: StatusContext, voters: string[]): string | null {
-  if (!cluster.joined) return "has not joined its neighbors yet";
+function ownHealth(context: StatusContext, voters: string[]): NodeHealth {
+  const { antiEntropy, gaps, replicator, clock } = context;
+  const { untilMs, hasOverdue } = antiEntropy.progress();
+  const nowMs = clock.nowMs();
+  return {
+    unready: [...unreadyConditions(context, "s3")],
+    unfinished: unfinishedWork(context, voters),
+    watermarkAgeMs: untilMs === null ? null : nowMs - untilMs,
+    gapAgeMs: hasOverdue ? 0 : nowMs - gaps.lastMs,
+    oneDomainGapAgeMs: nowMs - gaps.lastInOneDomainMs,
+    slowPeers: replicator.status().slow_nodes ?? [],
+  };
+}
+
+function unfinishedWork(context: StatusContext, voters: string[]): Condition | null {
+  const { cluster, writes, replicator, antiEntropy } = context;
+  const [outOfService] = outOfServiceConditions(context);
+  if (outOfService) return outOfService;
   const down = cluster.members().flatMap(({ state, nodeInfo }) => (state === "alive" ? [] : nodeInfo));
   const awaited = down.filter(({ uuid, draining }) => !draining || voters.includes(uuid));
-  if (awaited.length > 0) return `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}`;
-  if (writes.isMetadataStuck) return "can't write metadata, because its disk is full";
-  if (writes.isFailing) return "can't write to its drive";
-  if (replicator.catchUp) return replicator.catchUp;
-  if (!replicator.isComplete) return "is fetching metadata";
-  if (cluster.nodeInfo().incomplete && !writes.isDraining) return "is being rebuilt";
-  const { reconcile, repair } = antiEntropy.status();
-  if (!reconcile.caughtUp) return "compares its replicas with other nodes, and sends what they lack";
-  return repair.retries > 0 ? `will try again to repair ${formatCount(repair.retries, "blob")}` : null;
+  if (awaited.length > 0)
+    return { code: "node_down", reason: `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}` };
+  if (writes.isFailing) return { code: "drive_failing", reason: "can't write to its drive" };
+  if (!replicator.isComplete) return { code: "fetching_metadata", reason: "is fetching metadata" };
+  if (cluster.nodeInfo().incomplete && !writes.isDraining) return { code: "rebuilding", reason: "is being rebuilt" };
+  return antiEntropy.progress().untilMs === null ? { code: "comparing", reason: COMPARING } : null;
+}
+
+/** Nodes before version 0.7 read no watermarks, so they must wait for every replica that is known to be late. */
+function pendingRepairs({ antiEntropy }: StatusContext): string | null {
+  if (antiEntropy.progress().hasOverdue) return COMPARING;
+  const { retries } = antiEntropy.status().repair;
+  return retries > 0 ? `will try again to repair ${formatCount(retries, "blob")}` : null;
 }

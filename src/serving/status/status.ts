@@ -81,3 +81,25 @@ function memberJson({ clock }: StatusContext, { nodeInfo: a, state, stateSinceMs
     state_since_seconds: ago(stateSinceMs),
   };
 }
+
+/** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */
+export function isFetchingMetadata({ names, members }: Status): boolean {
+  return (!names.complete || names.catching_up !== undefined) && members.length > 0;
+}
+
+/** Whether a node's id was chosen by a person, rather than being a random UUID. */
+export function hasName(uuid: string): boolean {
+  return !/^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(uuid);
+}
+
+/**
+ * Returns a node's display name: CASK_UUID if a person chose it, or else the beginning that `cask status` shows too.
+ */
+export function nameOf(uuid: string): string {
+  return hasName(uuid) ? uuid : `node-${uuid.slice(0, 8)}`;
+}
+
+/** Whether the node runs alone with one replica, so that replication, repair and draining don't apply. */
+export function isOnlyNode({ members, replication }: Status): boolean {
+  return members.length === 0 && replication.wanted === 1;
+}

@@ -4,6 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
 import type { StatusContext } from "../context.ts";
+import { type Cutoff, coverageOf, type TimedAges } from "./coverage.ts";
 import type { ClusterState, NodeState } from "./impact.ts";
 import { type Machine, machinesOf } from "./machines.ts";
 import { ownReport } from "./report.ts";
@@ -23,12 +24,27 @@ export interface Survey extends ClusterState {
   readonly overviews: ReadonlyMap<string, NodeOverview>;
 }
 
-export async function takeSurvey(context: StatusContext): Promise<Survey> {
-  const { cluster, replicator } = context;
+interface Answer extends Pick<TimedAges, "askedMs" | "answeredMs"> {
+  readonly uuid: string;
+  readonly overview: NodeOverview;
+}
+
+/** The cutoff for a question about the present. */
+export function cutoffNow({ clock }: StatusContext): Cutoff {
+  return { atMs: clock.nowMs(), needsComparison: false };
+}
+
+export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(context)): Promise<Survey> {
+  const { cluster, replicator, clock } = context;
   const asking = Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
   const [answers] = await Promise.all([asking, context.writes.testDrive()]);
-  const overviews = new Map(answers.flat());
+  const overviews = new Map(answers.flat().map(({ uuid, overview }) => [uuid, overview]));
+  const askedMs = clock.nowMs();
   const { report: own } = ownReport(context);
+  const ages = new Map<string, TimedAges>([[cluster.uuid, { ...own.health, askedMs, answeredMs: clock.nowMs() }]]);
+  for (const { uuid, overview, ...times } of answers.flat()) {
+    if (overview.report?.health) ages.set(uuid, { ...overview.report.health, ...times });
+  }
   const reports = new Map<string, NodeReport>([[cluster.uuid, own]]);
   for (const [uuid, { report }] of overviews) if (report) reports.set(uuid, report);
   const infos = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
@@ -41,12 +57,26 @@ export async function takeSurvey(context: StatusContext): Promise<Survey> {
     const isOmitted = !info.spread && context.clock.wallMs() > info.started_ms + SPREAD_WAIT_MS;
     const isCaughtUp =
       report.state.isCaughtUp && report.ring === own.ring && (report.spread === info.spread || isOmitted);
-    return { ...assumed, ...report.state, isUp: true, isCaughtUp, spread: report.spread };
+    const ownAges = ages.get(info.uuid);
+    const coverage = ownAges && coverageOf(ownAges, [...ages.values()], cutoff);
+    return { ...assumed, ...report.state, ...coverage, isUp: true, isCaughtUp, spread: report.spread };
   });
   const { replication, writeQuorum, leastReplicas } = cluster.view();
   const { needsMajority, staleReads } = replicator;
   const settings = { replication, writeQuorum, leastReplicas, needsMajority, staleReads };
   return { nodes, ...settings, ...votingOf(own, reports), machines: machinesOf(infos), reports, overviews };
+}
+
+/** Asks the nodes whose watermark is behind to compare their replicas now, so that a later survey knows more. */
+export function requestComparisons({ cluster, antiEntropy, log }: StatusContext, { nodes }: Survey): void {
+  // A node that has not caught up compares at short intervals anyway.
+  for (const { uuid } of nodes.filter(({ isCaughtUp, isBehindCutoff }) => isCaughtUp && isBehindCutoff)) {
+    if (uuid === cluster.uuid) antiEntropy.compareNow();
+    const member = cluster.view().node(uuid)?.peer.member;
+    member?.overview(undefined, { compare: true }).catch((error: unknown) => {
+      log.debug({ err: error }, `could not ask ${uuid} to compare its replicas`);
+    });
+  }
 }
 
 /** Voters do the counting for all nodes. Where they differ, the worst case holds. */
@@ -92,11 +122,13 @@ function assumedState(
   };
 }
 
-async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode): Promise<[string, NodeOverview][]> {
+async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode): Promise<Answer[]> {
   if (!live || !peer.member) return [];
   const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
   try {
-    return [[uuid, await withTimeout(clock, ASK_TIMEOUT_MS, peer.member.overview(), late)]];
+    const askedMs = clock.nowMs();
+    const overview = await withTimeout(clock, ASK_TIMEOUT_MS, peer.member.overview(), late);
+    return [{ uuid, overview, askedMs, answeredMs: clock.nowMs() }];
   } catch (error) {
     log.debug({ err: error }, `got no overview from ${uuid}`);
     return [];

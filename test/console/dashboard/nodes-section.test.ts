@@ -1,6 +1,6 @@
 import { bar, nodesSection, workSection } from "../../../src/console/dashboard/nodes-section.ts";
-import type { DashboardSnapshot, ShownNode } from "../../../src/console/dashboard/overview.ts";
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
+import type { ClusterSnapshot, ShownNode } from "../../../src/serving/status/snapshot.ts";
 import type { MemberStatus } from "../../../src/serving/status/status.ts";
 import { surveyOf } from "../../support/fakes/surveys.ts";
 
@@ -20,7 +20,7 @@ const OVERVIEW: NodeOverview = {
 
 /** This node and another one, without tags; a bar is shown as its width. */
 function shown(
-  section: (snapshot: DashboardSnapshot) => { text: string },
+  section: (snapshot: ClusterSnapshot) => { text: string },
   overview: Partial<NodeOverview> | null,
   other = {},
 ) {
@@ -35,7 +35,7 @@ function shown(
     node: own,
     names: { learners: ["a", "b"] },
     members: [{ ...alive, ...other } as MemberStatus],
-  } as DashboardSnapshot["status"];
+  } as ClusterSnapshot["status"];
   const rows = section({ status, nodes, survey: surveyOf(), buckets: [] }).text.split("<tr>");
   const bars = (rows.at(-1) as string).replaceAll(
     /<svg class="([^"]*)".*?width="(\d+)" height="8"\/><\/svg>/g,
@@ -94,7 +94,7 @@ test.each([
 test("groups nodes by their zones, and marks voters and this node", () => {
   const nodes = ["rack", null, "rack"].map((zone, i) => ({ uuid: `${i}`, baseUrl: "http://a", zone, isSelf: i === 0 }));
   const status = { members: [], node: { writeable: true }, names: { learners: ["0", "1"] } };
-  const { text } = nodesSection({ nodes, status } as unknown as DashboardSnapshot);
+  const { text } = nodesSection({ nodes, status } as unknown as ClusterSnapshot);
   expect(text.match(/Zone \w+|Without a zone|\d of \d|this node|voter|draining/g)).toEqual([
     "Without a zone",
     "0 of 1",

@@ -1,11 +1,15 @@
-import { healthSection, statusOfAll } from "../../../src/console/dashboard/health-section.ts";
-import { clusterNotices, ownNotices } from "../../../src/console/dashboard/notices.ts";
+import { healthSection } from "../../../src/console/dashboard/health-section.ts";
 import { operations } from "../../../src/console/dashboard/operations.ts";
-import { overviewOf, type ShownNode } from "../../../src/console/dashboard/overview.ts";
 import { repairSection } from "../../../src/console/dashboard/repair-section.ts";
 import { Traffic } from "../../../src/core/traffic.ts";
+import type { NodeHealth, NodeOverview } from "../../../src/peer/overview-protocol.ts";
+import { clusterNotices } from "../../../src/serving/status/health/cluster-notices.ts";
+import { ownNotices } from "../../../src/serving/status/health/node-notices.ts";
+import { overviewOf, type ShownNode } from "../../../src/serving/status/snapshot.ts";
 import type { MemberStatus, Status } from "../../../src/serving/status/status.ts";
+import { statusOfAll } from "../../../src/serving/status/status-of-all.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { stub } from "../../support/fakes/stub.ts";
 import { surveyOf } from "../../support/fakes/surveys.ts";
 
 const NAMES: Status["names"] = {
@@ -323,6 +327,48 @@ describe("notices", () => {
     const go = member({ version: "unknown", replication: 1, max_replication: 4, points: 16 });
     expect(noticesOf(statusOf({ members: [member(), go] }))).toMatchObject([{ level: "good" }]);
   });
+});
+
+describe("the reports of other nodes", () => {
+  const snapshotWith = (overview: Partial<NodeOverview>) => {
+    const status = statusOf();
+    const other = { ...shownNode("b", status), overview: { ...overviewOf(status, TRAFFIC), ...overview } };
+    return { status, nodes: [shownNode("self", status, true), other], survey: surveyOf(), buckets: [] };
+  };
+  const reporting = (health: Partial<NodeHealth>) => snapshotWith(stub({ report: { state: {}, health } }));
+
+  test("name a slow node, which is no problem and no reason to wait", () => {
+    const snapshot = reporting({ slowPeers: ["http://self"] });
+    expect(statusOfAll(snapshot)).toMatchObject({
+      notices: [{ code: "node_slow", level: "warn", remedy: expect.stringContaining("link") }, { code: "healthy" }],
+      recovering: [],
+    });
+    expect(healthSection(snapshot).text).toContain("http://self is persistently slow");
+  });
+
+  test("show why a node is not ready", () => {
+    const { notices } = statusOfAll(reporting({ unready: [{ code: "buckets_pending", reason: "has no buckets" }] }));
+    expect(notices).toMatchObject([{ code: "not_ready", text: "Not ready: has no buckets.", nodes: ["b"] }]);
+  });
+
+  test("keep the dashboard from claiming replicas that are not confirmed", () => {
+    expect(healthSection(reporting({})).text).toContain("Each blob has 2 replicas");
+    const { text } = healthSection(reporting({ unfinished: { code: "comparing", reason: "compares" } }));
+    expect(text).not.toMatch(/Each blob has|Healthy/);
+  });
+
+  test("count even if they come from an older version", () => {
+    const notices = ["One.", "Another."].map((text) => ({ level: "bad" as const, text }));
+    expect(statusOfAll(snapshotWith({ notices, recovering: "is being rebuilt" }))).toMatchObject({
+      notices: notices.map((notice) => ({ ...notice, code: "unclassified" })),
+      recovering: ["b is being rebuilt"],
+    });
+  });
+});
+
+test("a server with one copy does not call itself replicated", () => {
+  const [only] = noticesOf(statusOf({ members: [], replication: { wanted: 1, needed: 1, max: 1 } }));
+  expect(only?.text).toBe("Healthy. No damage is known, but there is only one copy of each object.");
 });
 
 describe("the replication section", () => {

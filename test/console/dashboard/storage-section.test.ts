@@ -1,11 +1,11 @@
 import { healthSection } from "../../../src/console/dashboard/health-section.ts";
-import { clusterNotices } from "../../../src/console/dashboard/notices.ts";
-import { nameOf, type ShownNode, takeSnapshot } from "../../../src/console/dashboard/overview.ts";
 import { storageSection } from "../../../src/console/dashboard/storage-section.ts";
 import { Traffic } from "../../../src/core/traffic.ts";
 import type { Html } from "../../../src/http/html.ts";
 import { startNode } from "../../../src/node/start-node.ts";
-import type { Status } from "../../../src/serving/status/status.ts";
+import { clusterNotices } from "../../../src/serving/status/health/cluster-notices.ts";
+import { type ShownNode, takeSnapshot } from "../../../src/serving/status/snapshot.ts";
+import { nameOf, type Status } from "../../../src/serving/status/status.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, stub } from "../../support/fakes/stub.ts";
 import { surveyOf } from "../../support/fakes/surveys.ts";
@@ -145,7 +145,9 @@ test("the dashboard asks the live members, and waits a second for them", async (
       blobCounter: { totals: async () => null },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },
-      antiEntropy: { status: () => status.repair },
+      antiEntropy: { status: () => status.repair, progress: () => ({ untilMs: null }) },
+      gaps: {},
+      declaredBuckets: {},
     }),
   );
   await clock.advance(999);
@@ -159,7 +161,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
     ["suspect", false, false],
   ]);
   expect(snapshot.status.members.slice(0, 2)).toMatchObject([
-    { version: "0.2.0", unreachable_because: "refused", state_since_seconds: 1.5, zone: "rack" },
+    { version: "0.2.0", unreachable_because: "refused", state_since_seconds: 2.5, zone: "rack" },
     { version: "0.1.0+abc", unreachable_because: null },
   ]);
   expect(log.debug).toHaveBeenCalledTimes(1);

@@ -1,5 +1,5 @@
+import { reasonsToWait } from "../../../src/serving/status/health/recovery.ts";
 import { impactOf } from "../../../src/serving/status/impact.ts";
-import { reasonsToWait } from "../../../src/serving/status/recovery.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 

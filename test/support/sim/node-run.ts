@@ -16,6 +16,7 @@ import { type MetadataTable, openTable } from "../../../src/metadata/store/table
 import { callAlone } from "../../../src/metadata/store/writer/thread.ts";
 import type { Blobs } from "../../../src/node/blobs.ts";
 import type { Machine } from "../../../src/node/machine.ts";
+import type { OwnDrive } from "../../../src/node/own-drive.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
 import type { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../../../src/objects/objects.ts";
@@ -25,11 +26,13 @@ import type { NodeInfo } from "../../../src/peer/protocol.ts";
 import { makeTables } from "../../../src/placement/table.ts";
 import type { AntiEntropy } from "../../../src/repair/anti-entropy.ts";
 import type { LocalPeer } from "../../../src/replica/local-peer.ts";
+import type { StatusContext } from "../../../src/serving/context.ts";
 import type { Backend } from "../../../src/storage/backend.ts";
 import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import type { KeySet } from "../../../src/storage/key-table.ts";
 import type { OpenedBackend } from "../../../src/storage/open.ts";
 import type { Compacted } from "../../../src/storage/segments/compaction.ts";
+import { statusContextOf } from "./health/status-context.ts";
 import type { SimClock, SimTime } from "./sim-clock.ts";
 import type { SimNetwork } from "./sim-network.ts";
 import { type ServingNode, SimPeer } from "./sim-peer.ts";
@@ -57,6 +60,8 @@ export interface SimSettings {
   readonly filesKeepMs: number;
   /** The zone of a node, like CASK_ZONE. */
   readonly zoneOf?: (uuid: string) => string;
+  /** The id that `cask server` would give the machine of a node. */
+  readonly machineOf?: (uuid: string) => string;
   /** Default: auto. */
   readonly staleReads?: StaleReads;
   /** With these keys, all files are encrypted. */
@@ -147,6 +152,7 @@ export class NodeRun implements ServingNode {
   /** By the ids of uploads: whether this process has written their row, or only tried to write an open one. */
   readonly rows = new Map<string, "tried" | "written">();
   private parts!: NodeParts;
+  private statusContext: StatusContext | undefined;
   private sleeping: Array<() => void> = [];
 
   constructor(options: NodeOptions) {
@@ -166,6 +172,11 @@ export class NodeRun implements ServingNode {
 
   get metadataRoom() {
     return this.parts.metastore.room;
+  }
+
+  get status(): StatusContext {
+    this.statusContext ??= statusContextOf(this.parts);
+    return this.statusContext;
   }
 
   get vouchServer() {
@@ -317,7 +328,9 @@ export class NodeRun implements ServingNode {
 
   private machine(): Machine {
     const { disk, url: from, network, onEvent } = this.options;
+    const machine = this.settings.machineOf?.(this.uuid);
     return {
+      ...(machine && { drive: { attributes: { machine, mountDepth: 0 } } as OwnDrive }),
       fileSystem: disk.files,
       pause: () => Promise.resolve(),
       makeTables: async (...args) => {

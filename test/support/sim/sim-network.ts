@@ -50,6 +50,8 @@ export class SimNetwork {
   private lastTroubleMs = Number.NEGATIVE_INFINITY;
   /** How often links were blocked or repaired. */
   linkChanges = 0;
+  /** How long a replica takes on a link, beyond the usual delay. */
+  replicaMs: (from: string, to: string) => number = () => 0;
 
   constructor(time: SimTime, random: Random) {
     this.time = time;

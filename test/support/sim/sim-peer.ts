@@ -10,7 +10,7 @@ import type { Decider } from "../../../src/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
 import type { Objects } from "../../../src/objects/objects.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/peer/metadata-protocol.ts";
-import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
+import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/peer/overview-protocol.ts";
 import type {
   BlobBody,
   BlobSource,
@@ -35,6 +35,8 @@ import type {
 import type { LocalPeer } from "../../../src/replica/local-peer.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../../src/replica/verify.ts";
 import type { VouchServer } from "../../../src/replica/vouch-server.ts";
+import type { StatusContext } from "../../../src/serving/context.ts";
+import { answerOverview } from "../../../src/serving/status/snapshot.ts";
 import type { Reached, SimNetwork } from "./sim-network.ts";
 
 /** What a peer needs of the target process. */
@@ -47,6 +49,7 @@ export interface ServingNode extends Reached {
   readonly decider: Decider;
   readonly comparison: MetadataAntiEntropy;
   readonly placements: Placements;
+  readonly status: StatusContext;
 }
 
 export interface SimPeerOptions {
@@ -82,6 +85,9 @@ export class SimPeer implements RemotePeer, MemberRequests {
     for await (const chunk of source.read()) parts.push(Buffer.from(chunk));
     const bytes = this.options.network.arrived(Buffer.concat(parts));
     const cutAt = this.options.network.cuts() ? Math.floor(bytes.length / 2) : null;
+    const { network, from, caller } = this.options;
+    const transferMs = network.replicaMs(from, this.baseUrl);
+    if (transferMs > 0) await network.transfer(caller, transferMs);
     return this.call(async (node) => {
       node.localPeer.checkDeleted(key);
       return node.localPeer.put(
@@ -173,8 +179,9 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return this.call(async (node) => node.comparison.answer(compared), signal);
   }
 
-  overview(): Promise<NodeOverview> {
-    return Promise.reject(new Error("the simulator has no dashboards"));
+  async overview(signal?: AbortSignal, request: OverviewRequest = {}): Promise<NodeOverview> {
+    const overview = await this.call((node) => answerOverview(node.status, request), signal);
+    return parseOverview(JSON.parse(JSON.stringify(overview)));
   }
 
   async fetchTable(signal?: AbortSignal): Promise<unknown> {

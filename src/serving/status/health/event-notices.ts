@@ -1,6 +1,6 @@
-import { formatCount, formatSeconds } from "../../core/format.ts";
-import type { Notice } from "../../peer/overview-protocol.ts";
-import type { Status } from "../../serving/status/status.ts";
+import { formatCount, formatSeconds } from "../../../core/format.ts";
+import type { Status } from "../status.ts";
+import { type Notice, notice } from "./notice.ts";
 
 /** A backlog of this age gets a warning, even if the webhook has reported no error. */
 const LATE_SECONDS = 60;
@@ -18,19 +18,18 @@ export function aboutEvents({ events }: Status): Notice[] {
     const buckets = queues.length === 1 ? queues[0]?.bucket : "several buckets";
     const error = queues.find(({ last_error }) => last_error)?.last_error;
     const lastError = error ? `Last error: ${error.message}. ` : "";
-    return {
-      level: age >= STUCK_SECONDS ? "bad" : "warn",
-      text:
-        `The webhook ${target} has a backlog of ${formatCount(count, "event")} of ${buckets}, ` +
-        `the oldest ${formatSeconds(age)} old. ${lastError}See "cask events".`,
-    };
+    const summary =
+      `The webhook ${target} has a backlog of ${formatCount(count, "event")} of ${buckets}, ` +
+      `the oldest ${formatSeconds(age)} old.`;
+    return notice(age >= STUCK_SECONDS ? "bad" : "warn", "webhook_backlog", summary, `${lastError}See "cask events".`);
   });
-  return [...notices, ...events.problems.map((problem): Notice => ({ level: "bad", text: `Webhooks: ${problem}.` }))];
+  return [...notices, ...events.problems.map((problem) => notice("bad", "webhook_problem", `Webhooks: ${problem}.`))];
 }
 
 export function aboutAuditLog({ audit_log: audit }: Status): Notice[] {
   if (!audit || (audit.error === null && audit.dropped === 0)) return [];
-  const dropped = `has dropped ${formatCount(audit.dropped, "line")} since the start. Check the disk of CASK_AUDIT_LOG.`;
-  if (audit.error === null) return [{ level: "warn", text: `The audit log ${dropped}` }];
-  return [{ level: "bad", text: `The audit log can't be written: ${audit.error}. It ${dropped}` }];
+  const dropped = `has dropped ${formatCount(audit.dropped, "line")} since the start.`;
+  const remedy = "Check the disk of CASK_AUDIT_LOG.";
+  if (audit.error === null) return [notice("warn", "audit_log", `The audit log ${dropped}`, remedy)];
+  return [notice("bad", "audit_log", `The audit log can't be written: ${audit.error}. It ${dropped}`, remedy)];
 }

@@ -1,0 +1,75 @@
+import { formatCount, formatSeconds } from "../../../core/format.ts";
+import type { ScheduledBackup } from "../../../objects/backup-schedules.ts";
+import type { LastBackup } from "../../../objects/gc/backups.ts";
+import type { ContinuousBackupStatus } from "../../../protocol/continuous-backup.ts";
+import type { Status } from "../status.ts";
+import { type Notice, notice } from "./notice.ts";
+
+const CHECK_JOB = 'Check the job that runs "cask backup".';
+
+export function aboutBackup(status: Status): Notice[] {
+  const { last_backup: last, scheduled_backups: scheduled, continuous_backup: continuous } = status;
+  return [
+    ...(continuous ? aboutContinuous(continuous) : []),
+    ...scheduled.flatMap(aboutScheduled),
+    ...(last ? aboutLast(last, scheduled) : []),
+  ];
+}
+
+function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
+  const { target, saved_until, lag_seconds, blobs_lag_seconds, overdue, error } = backup;
+  const subject = `The continuous backup to ${target}`;
+  if (!overdue) return error === null ? [] : [notice("warn", "backup_failed", `${subject} has a problem: ${error}.`)];
+  const lag = `is ${formatSeconds(lag_seconds)} behind, and ${formatSeconds(blobs_lag_seconds)} for blobs stored by hash`;
+  const state = saved_until === null ? "is not complete yet" : lag;
+  return [
+    notice(
+      "warn",
+      "backup_late",
+      `${subject} ${state}: ${error ?? "it is still sending data, or too few nodes respond"}.`,
+    ),
+  ];
+}
+
+function aboutScheduled(backup: ScheduledBackup): Notice[] {
+  const subject = `The last backup to ${backup.target}`;
+  const advice = `${CHECK_JOB} If you have given up this target, run that once with --every never.`;
+  const notices = aboutContents(subject, backup);
+  if (backup.overdue) {
+    const summary =
+      backup.ended === null ? `No backup to ${backup.target} has succeeded yet.` : `${subject} ${lateness(backup)}`;
+    notices.push(notice("warn", "backup_late", summary, advice));
+  } else if (backup.failed) notices.push(notice("warn", "backup_failed", `${subject} has failed.`, advice));
+  return notices;
+}
+
+/** Covers backups without `--every`, and those of a CLI that names no target. It repeats no warning of a scheduled one. */
+function aboutLast(last: LastBackup, scheduled: readonly ScheduledBackup[]): Notice[] {
+  const subject = "The last backup";
+  const isLate = last.overdue && !scheduled.some(({ overdue }) => overdue);
+  const shrunk = last.shrunk && !scheduled.some((backup) => backup.shrunk);
+  const problems = scheduled.some((backup) => backup.problems > 0) ? 0 : last.problems;
+  return [
+    ...(isLate ? [notice("warn", "backup_late", `${subject} ${lateness(last)}`, CHECK_JOB)] : []),
+    ...aboutContents(subject, { shrunk, problems }),
+  ];
+}
+
+function lateness({ age_seconds, every_seconds }: LastBackup | ScheduledBackup): string {
+  return `is ${formatSeconds(age_seconds)} old, but one is expected every ${formatSeconds(every_seconds)}.`;
+}
+
+function aboutContents(subject: string, { shrunk, problems }: Pick<LastBackup, "shrunk" | "problems">): Notice[] {
+  const notices: Notice[] = [];
+  if (shrunk) {
+    const summary = `${subject} lacks many objects of an earlier one, so old snapshots stay.`;
+    const remedy = 'If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+    notices.push(notice("warn", "backup_shrunk", summary, remedy));
+  }
+  if (problems > 0) {
+    const summary = `${subject} lacks ${formatCount(problems, "object")}.`;
+    const remedy = `Run "cask backup" again: it names what it can't save.`;
+    notices.push(notice("warn", "backup_incomplete", summary, remedy));
+  }
+  return notices;
+}

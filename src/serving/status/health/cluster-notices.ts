@@ -1,0 +1,93 @@
+import { formatSeconds } from "../../../core/format.ts";
+import { hasName, type MemberStatus, type Status } from "../status.ts";
+import { aboutBackup } from "./backup-notices.ts";
+import { aboutEvents } from "./event-notices.ts";
+import { type Notice, notice } from "./notice.ts";
+
+/** Returns the notices about the cluster, which every node can derive. */
+export function clusterNotices(status: Status): Notice[] {
+  return [
+    ...aboutWriters(status),
+    ...aboutMembers(status),
+    ...aboutZones(status),
+    ...aboutBackup(status),
+    ...aboutOthersPurge(status),
+    ...aboutEvents(status),
+  ];
+}
+
+function aboutOthersPurge({ purge }: Status): Notice[] {
+  if (!purge?.other_nodes.length) return [];
+  const summary = `Purged data may remain on ${purge.other_nodes.join(", ")}.`;
+  const remedy = "A node erases it while it runs; an older one needs an upgrade first.";
+  return [notice("warn", "purge_elsewhere", summary, remedy)];
+}
+
+function aboutZones({ node, members, replication }: Status): Notice[] {
+  const live = [node, ...members.filter(({ state }) => state === "alive" || state === "suspect")];
+  const zones = new Set(live.flatMap(({ zone }) => zone ?? []));
+  if (zones.size === 0) return [];
+  const without = live.filter(({ zone }) => zone === null).map(({ base_url }) => base_url);
+  if (without.length > 0) {
+    const summary = "Zones have no effect until all nodes have one.";
+    const remedy = `Set CASK_ZONE on ${without.join(", ")}.`;
+    return [notice("warn", "zone_missing", summary, remedy)];
+  }
+  const wanted = Math.min(replication.wanted, live.length);
+  if (zones.size >= wanted) return [];
+  const count = zones.size === 1 ? "1 zone" : `${zones.size} zones`;
+  return [
+    notice("warn", "few_zones", `There are ${wanted} replicas of each blob, but only ${count}: some share a zone.`),
+  ];
+}
+
+function aboutWriters({ node, members, replication }: Status): Notice[] {
+  const live = [node, ...members.filter((member) => member.state === "alive")];
+  const writers = live.filter(({ writeable }) => writeable).length;
+  if (writers >= replication.wanted) return [];
+  if (writers === 0) return [notice("bad", "few_writers", "No node accepts uploads.")];
+  const nodes = writers === 1 ? "1 node accepts" : `${writers} nodes accept`;
+  const fails = writers < replication.needed;
+  const effect = fails ? `${replication.needed} are needed: uploads fail with 503` : "new blobs have fewer replicas";
+  return [notice(fails ? "bad" : "warn", "few_writers", `Only ${nodes} uploads, and ${effect}.`)];
+}
+
+function aboutMembers({ node, members, disagreements, access_keys, refused }: Status): Notice[] {
+  const urls = new Set([node.base_url, ...members.filter(({ state }) => state === "alive").map((m) => m.base_url)]);
+  const dead = members.filter(({ state }) => state === "dead");
+  const gone = dead.map((member) => (urls.has(member.base_url) ? replacedMember(member) : deadMember(member)));
+  const differing = disagreements.map((text) =>
+    notice("warn", "settings_differ", `${text}.`, "Until this is fixed, no surplus replica is deleted."),
+  );
+  const keys = access_keys.map((text) => notice("warn", "access_keys_differ", `${text}.`));
+  const unreachable = members
+    .filter(({ state, unreachable_because }) => state === "alive" && unreachable_because !== null)
+    .map(unreachableMember);
+  const others = refused.map((text) => notice("bad", "other_cluster", `${text}.`));
+  return [...others, ...gone, ...unreachable, ...keys, ...differing];
+}
+
+/** A node that starts with an empty disk and without CASK_UUID gets a new UUID. */
+function replacedMember({ uuid, base_url }: MemberStatus): Notice {
+  const summary = `${base_url} was started with a new data folder and a new UUID.`;
+  const remedy =
+    `If the previous disk is lost, remove its UUID: "cask remove ${uuid}". ` +
+    "Until then, unknown keys may be answered with 503 instead of 404. " +
+    "Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
+  return notice("warn", "node_replaced", summary, remedy);
+}
+
+function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus): Notice {
+  const summary = `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}.`;
+  const remedy =
+    "Start it again; after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. " +
+    `If it will never return, remove it: "cask remove ${uuid}". ` +
+    "Until then, unknown keys may be answered with 503 instead of 404.";
+  return notice("bad", "node_down", summary, remedy);
+}
+
+function unreachableMember({ base_url, unreachable_because }: MemberStatus): Notice {
+  const summary = `${base_url} is alive, but does not respond to this node's requests: ${unreachable_because}.`;
+  const remedy = "Check CASK_BASE_URL of that node, and the firewall between the two.";
+  return notice("bad", "node_unreachable", summary, remedy);
+}

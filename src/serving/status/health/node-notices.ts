@@ -1,0 +1,199 @@
+import { formatBytes, formatCount, formatSeconds } from "../../../core/format.ts";
+import { UPLOADS_FAILING_COUNT } from "../../../core/limits.ts";
+import { doubtAboutNames } from "../readiness.ts";
+import { isFetchingMetadata, type Status } from "../status.ts";
+import { encryptionNotices } from "./encryption-notices.ts";
+import { aboutAuditLog } from "./event-notices.ts";
+import { aboutLostBlobs, aboutLostObjects } from "./loss-notices.ts";
+import { type Notice, notice } from "./notice.ts";
+
+const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
+
+/** Returns the notices that only this node can report about itself. */
+export function ownNotices(status: Status): Notice[] {
+  return [
+    ...aboutNode(status),
+    ...aboutHistory(status),
+    ...encryptionNotices(status.members.length > 0, status.names.encryption_keys),
+    ...aboutMetadata(status),
+    ...aboutOrphans(status),
+    ...aboutLostObjects(status),
+    ...aboutLostBlobs(status),
+    ...aboutOwnPurge(status),
+    ...aboutUploads(status),
+    ...aboutReplicas(status),
+    ...aboutWorkers(status),
+    ...aboutAuditLog(status),
+  ];
+}
+
+function aboutOwnPurge({ purge }: Status): Notice[] {
+  if (!purge || purge.finished_here) return [];
+  const { versions, segments, needs_restart, needs_bytes } = purge;
+  const sentences = [
+    versions > 0 && `The data of ${formatCount(versions, "version")} remains: start or remove any node that is down.`,
+    segments > 0 &&
+      `Deleted data remains in ${formatCount(segments, "segment")} until compaction, which needs free space.`,
+    needs_bytes &&
+      "Former hashes remain in the metadata database, " +
+        `whose vacuum needs ${formatBytes(needs_bytes)} more free space: delete objects, or add space.`,
+    needs_restart && "Former hashes remain in the metadata database: restart the nodes, one at a time.",
+  ];
+  const remedy = sentences.filter(Boolean).join(" ") || null;
+  return [notice("warn", "purge_unfinished", "The purge is not finished on this node.", remedy)];
+}
+
+function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (!node.joined) {
+    const summary = "This node has not joined its neighbors yet (CASK_NEIGHBORS).";
+    const remedy = "It answers 503 for blobs that it does not have.";
+    notices.push(notice("warn", "not_joined", summary, remedy));
+  }
+  if (node.metadata_stuck) {
+    const summary = "This node can't write metadata, because its disk is full.";
+    const remedy =
+      'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
+    notices.push(notice("bad", "metadata_stuck", summary, remedy));
+  }
+  if (drain.state === "draining") notices.push(notice("warn", "draining", `This node is draining: ${drain.text}.`));
+  if (drain.state === "done") notices.push(notice("good", "drained", `Drained: ${drain.text}.`));
+  if (node.read_only_because && drain.state === "no") {
+    const summary = `This node accepts no new blobs: ${node.read_only_because}.`;
+    notices.push({ ...notice("warn", "read_only", summary), subject: node.read_only_because });
+  }
+  if (node.incomplete && members.length === 0) {
+    const summary = "This node has lost blobs, and knows no other node that may have them.";
+    const remedy =
+      "It answers 503 for unknown keys. Restore the data folder from a backup. " +
+      "To accept the loss, stop the node, delete node.json in its state folder, and start it.";
+    notices.push(notice("bad", "rebuild_impossible", summary, remedy));
+  } else if (node.incomplete) {
+    const summary = "This node has lost blobs or has a new data folder.";
+    const remedy = "It answers 503 for unknown keys until it is rebuilt.";
+    notices.push(notice("warn", "rebuilding", summary, remedy));
+  }
+  return notices;
+}
+
+function aboutHistory({ names }: Status): Notice[] {
+  const notices: Notice[] = [];
+  if (names.clock_wrong) {
+    const summary = "The clock of this node differs from most others by more than a minute.";
+    const remedy = "Correct it.";
+    notices.push(notice("warn", "clock_skew", summary, remedy));
+  }
+  const keptSeconds = names.history_shortened_to_seconds;
+  if (keptSeconds !== undefined) {
+    const summary = "The disk was nearly full, so the history gave way.";
+    const remedy = `Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
+    notices.push(notice("warn", "history_shortened", summary, remedy));
+  }
+  if (names.begins_in_future) {
+    const summary = "The history of this cluster begins in the future, so rollbacks delete no object.";
+    const remedy = 'Correct the clocks. If they are right, run "cask purge".';
+    notices.push(notice("warn", "history_in_future", summary, remedy));
+  }
+  return notices;
+}
+
+function aboutMetadata(status: Status): Notice[] {
+  const { names } = status;
+  const notices: Notice[] = [];
+  if (names.damaged_records) {
+    const summary = "Bucket settings, policies or access keys are damaged on disk.";
+    const remedy = "The log names them, and what to do.";
+    notices.push(notice("bad", "records_damaged", summary, remedy));
+  }
+  if (names.catching_up) {
+    const summary = `This node ${names.catching_up}.`;
+    const remedy = "Only the other nodes take uploads of objects meanwhile.";
+    notices.push({ ...notice("warn", "fetching_metadata", summary, remedy), subject: "backlog" });
+  } else if (isFetchingMetadata(status)) {
+    const summary = "This node fetches object metadata from the others.";
+    const remedy = "It needs an answer from each: start those that are down, or remove them.";
+    notices.push(notice("warn", "fetching_metadata", summary, remedy));
+  }
+  const doubt = doubtAboutNames(names);
+  if (doubt !== null) {
+    const summary = `This node ${doubt}.`;
+    const remedy = "Start the nodes that are down.";
+    notices.push({ ...notice("warn", "cut_off", summary, remedy), subject: doubt });
+  }
+  if (names.older_nodes.length > 0) {
+    const summary =
+      "Reads and conditions are not consistent until these nodes run version 0.3, or are removed: " +
+      `${names.older_nodes.join(", ")}.`;
+    notices.push(notice("warn", "older_nodes", summary));
+  }
+  return notices;
+}
+
+function aboutOrphans({ files_without_names: { found, of, interrupted } }: Status): Notice[] {
+  if (found === 0) return [];
+  const replicas = `${found} of ${formatCount(of, "replica")} that were checked`;
+  if (interrupted) {
+    const summary = `${replicas} are orphaned blobs.`;
+    const remedy =
+      "A crash during an upload leaves these, and they do no harm. " +
+      "If an older copy of the metadata database was put back, they are objects whose metadata was lost. " +
+      "GET /files-found/ lists them; docs/troubleshooting.md describes both.";
+    return [notice("warn", "orphaned_blobs", summary, remedy)];
+  }
+  const summary = `Lost metadata: ${replicas} belong to objects that no node lists.`;
+  const remedy = "They are kept. POST /files-found/ restores their metadata; docs/troubleshooting.md describes it.";
+  return [notice("bad", "metadata_lost", summary, remedy)];
+}
+
+/** Upload failures that clients saw, for any reason. */
+function aboutUploads({ failed_uploads: failed }: Status): Notice[] {
+  if (!failed || failed.seconds_ago > FAILED_UPLOADS_SHOWN_SECONDS) return [];
+  const { failed_in_a_row: count, last_error, seconds_ago } = failed;
+  const uploads = count === 1 ? "The last upload" : `The last ${count} uploads`;
+  const summary = `${uploads} to this node failed, most recently ${formatSeconds(seconds_ago)} ago: ${last_error}.`;
+  const level = count >= UPLOADS_FAILING_COUNT ? "bad" : "warn";
+  return [{ ...notice(level, "uploads_failing", summary), subject: last_error }];
+}
+
+function aboutReplicas({ repair }: Status): Notice[] {
+  const { reconcile, quarantined, scrub, repair: queue } = repair;
+  const notices: Notice[] = [];
+  if (reconcile.missingCopies) {
+    const summary = `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes.`;
+    const remedy = `They are being rebuilt (${formatCount(queue.waiting + queue.retries, "blob")} in the queue).`;
+    notices.push(notice("warn", "under_replicated", summary, remedy));
+  }
+  if (reconcile.postponedBlobs) {
+    const summary =
+      "Repair waits for space: " +
+      `no node has room for another replica of ${formatCount(reconcile.postponedBlobs, "blob")}.`;
+    const remedy =
+      "The last space is kept for uploads. " +
+      'Start any node that is down, add space, or delete objects and run "cask purge".';
+    notices.push(notice("warn", "repair_needs_space", summary, remedy));
+  }
+  if (quarantined) {
+    const summary = `Quarantined: ${formatCount(quarantined, "damaged replica")}.`;
+    const remedy =
+      'They are never served, and are kept in the folder "quarantine". ' +
+      'Run "cask verify --recover" before you remove them. If there are many, or more each day, replace the disk.';
+    notices.push(notice("warn", "quarantined", summary, remedy));
+  }
+  if (scrub.unreadable > 0) {
+    const summary = `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node.`;
+    const remedy = `Check the disk. The last error: ${scrub.lastUnreadable}.`;
+    notices.push(notice("bad", "replicas_unreadable", summary, remedy));
+  }
+  return notices;
+}
+
+function aboutWorkers({ workers }: Status): Notice[] {
+  return workers.flatMap(({ name, state, lastError }): Notice[] => {
+    if (state === "failing") {
+      const summary = `The worker "${name}" is failing, and retries: ${lastError}.`;
+      return [{ ...notice("bad", "worker_failing", summary), subject: `${name}: ${lastError}` }];
+    }
+    if (state !== "paused") return [];
+    return [{ ...notice("warn", "worker_paused", `An operator paused the worker "${name}".`), subject: name }];
+  });
+}

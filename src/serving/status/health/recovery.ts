@@ -1,0 +1,50 @@
+import { type ClusterState, impactOf } from "../impact.ts";
+import type { Machine } from "../machines.ts";
+import { describe } from "../outlook.ts";
+import type { HealthFacts, ShownNode } from "../snapshot.ts";
+
+/** Returns why no machine should stop yet. */
+export function recoveryOfAll({ nodes, survey }: HealthFacts): string[] {
+  const gone = survey.nodes.flatMap(({ uuid, isUp, isDrained }) => (isDrained && !isUp ? uuid : []));
+  const behind = survey.nodes.flatMap(({ uuid, isBehindCutoff }) => (isBehindCutoff ? uuid : []));
+  const ofNodes = nodes
+    .filter(({ uuid }) => !gone.includes(uuid))
+    .flatMap((node) => {
+      const work = unfinishedWorkOf(node);
+      if (work !== null) return `${node.name} ${work}`;
+      return behind.includes(node.uuid) ? `${node.name} has not confirmed all replicas of its latest blobs` : [];
+    });
+  return ofNodes.length > 0 ? ofNodes : reasonsToWait(survey, survey.machines);
+}
+
+function unfinishedWorkOf({ overview }: ShownNode): string | null {
+  if (!overview) return "does not respond";
+  const { report, recovering, repair } = overview;
+  if (report?.health) return report.health.unfinished?.reason ?? null;
+  // A node before version 0.4 reports only its queue.
+  if (recovering === undefined && repair.done < repair.of) return "repairs replicas";
+  return recovering ?? null;
+}
+
+/**
+ * Returns why no machine should stop yet, although no node has unfinished work. A cluster that could not spare a
+ * machine even at its best has nothing to wait for.
+ */
+export function reasonsToWait(cluster: ClusterState, machines: readonly Machine[]): string[] {
+  if (cluster.areVotersChanging) return ["the voters are changing"];
+  if (cluster.nodes.some(({ isUp, isCaughtUp }) => isUp && !isCaughtUp)) return ["nodes compare their replicas"];
+  const now = impactOf(cluster);
+  const readOnly = cluster.nodes.filter(({ acceptsBlobs, isDraining }) => !acceptsBlobs && !isDraining);
+  if (readOnly.length === 0) return now.isHarmless ? [] : [describe(now)];
+  const atBest = {
+    ...cluster,
+    nodes: cluster.nodes.map((node) => ({ ...node, acceptsBlobs: !node.isDraining, isFailing: false })),
+  };
+  const isWorse = (without: readonly string[]) => {
+    const actual = impactOf(cluster, without);
+    const best = impactOf(atBest, without);
+    return actual.uploads !== best.uploads || actual.isHarmless !== best.isHarmless;
+  };
+  if (!isWorse([]) && !machines.some(({ nodes }) => isWorse(nodes))) return [];
+  return [`uploads depend on nodes that are read-only: ${readOnly.map(({ uuid }) => uuid).join(", ")}`];
+}

@@ -1,0 +1,68 @@
+import { formatBytes } from "../../../core/format.ts";
+import type { ReportedNotice } from "../../../peer/overview-protocol.ts";
+import { impactOf } from "../impact.ts";
+import { describe } from "../outlook.ts";
+import type { HealthFacts, ShownNode } from "../snapshot.ts";
+import { type Notice, notice } from "./notice.ts";
+
+export function aboutOutage({ survey }: HealthFacts): Notice[] {
+  const now = impactOf(survey);
+  if (now.uploads && now.lists && now.downloads) return [];
+  const isOnlyReadOnly =
+    now.lists && now.downloads && survey.nodes.every(({ isUp, acceptsBlobs }) => isUp && !acceptsBlobs);
+  if (isOnlyReadOnly) {
+    return [notice("bad", "outage", "Right now, uploads fail, because every node is full or read-only.")];
+  }
+  const remedy = "Start the nodes that are down, and check those that are read-only.";
+  return [notice("bad", "outage", `Right now, ${describe(now)}.`, remedy)];
+}
+
+export function aboutCapacity({ space, survey }: HealthFacts): Notice[] {
+  if (!space?.shortfall_bytes) return [];
+  const unit = survey.machines.length > 1 ? "machine" : "drive";
+  const remedy =
+    `About ${formatBytes(space.shortfall_bytes)} of its replicas would find no room until it is replaced. ` +
+    "Add space, or delete objects.";
+  return [notice("warn", "no_spare_capacity", `The cluster could not absorb a lost ${unit}.`, remedy)];
+}
+
+/** Only the nodes that serve clients notice a slow peer, so the word of any node counts. */
+export function aboutSlowNodes({ nodes }: HealthFacts): Notice[] {
+  const urls = new Set(nodes.flatMap(({ overview }) => overview?.report?.health?.slowPeers ?? []));
+  const remedy =
+    "Writes don't wait for it, and reads through it take an extra round trip. Check its link, disk and CPU.";
+  return [...urls]
+    .sort()
+    .map((url) => ({ ...notice("warn", "node_slow", `${url} is persistently slow.`, remedy), subject: url }));
+}
+
+/** The notices that a node has sent, and those that follow from its report or from its silence. */
+export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status }: HealthFacts): Notice[] {
+  const member = status.members.find((each) => each.uuid === uuid);
+  if (!overview) {
+    if (member?.state !== "alive") return [];
+    return [
+      notice(
+        "warn",
+        "node_silent",
+        "This node does not report its state.",
+        "It is very busy, or has an older version.",
+      ),
+    ];
+  }
+  const notices = overview.notices.map(completed);
+  const has = (code: string) => notices.some((each) => each.code === code);
+  if (overview.report?.state.isFailing && !has("metadata_stuck")) {
+    const summary = "Writes to the drive of this node fail or hang.";
+    notices.unshift(notice("bad", "drive_failing", summary, "Check the drive, or replace it."));
+  }
+  for (const { code, reason } of overview.report?.health?.unready ?? []) {
+    if (!has(code)) notices.push({ ...notice("warn", "not_ready", `Not ready: ${reason}.`), subject: code });
+  }
+  return notices;
+}
+
+/** The notice of an older node has only its text to tell it from others. */
+function completed({ level, text, code, subject, summary = text, remedy = null }: ReportedNotice): Notice {
+  return { code: code ?? "unclassified", level, subject: code ? subject : text, summary, remedy, text };
+}

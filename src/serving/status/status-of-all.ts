@@ -1,0 +1,17 @@
+import type { StatusOfAll } from "../../protocol/status.ts";
+import { assessHealth } from "./health/health.ts";
+import type { ClusterSnapshot } from "./snapshot.ts";
+
+/** The response of `GET /status/?notices`. */
+export function statusOfAll(snapshot: ClusterSnapshot): StatusOfAll {
+  const { notices, outlook, recovering, machines } = assessHealth(snapshot);
+  return {
+    ...snapshot.status,
+    notices: notices.map(({ from, ...notice }) => ({ ...notice, nodes: from.map(({ name }) => name) })),
+    outlook,
+    space: snapshot.space,
+    blobs: snapshot.blobs ?? null,
+    recovering,
+    machines,
+  };
+}

@@ -1,0 +1,21 @@
+import { coverageOf } from "../../../src/serving/status/coverage.ts";
+
+/** At the time 100, it has compared its replicas up to 50, and has seen its last gap at 10. */
+const HOLDER = { askedMs: 100, answeredMs: 100, watermarkAgeMs: 50, gapAgeMs: 90, oneDomainGapAgeMs: 90 };
+const NOW = { atMs: 100, needsComparison: false };
+
+test("a comparison after the last gap is enough for the status, but not for a wait that began later", () => {
+  expect(coverageOf(HOLDER, [HOLDER], NOW).isBehindCutoff).toBe(false);
+  expect(coverageOf(HOLDER, [HOLDER], { atMs: 60, needsComparison: true }).isBehindCutoff).toBe(true);
+});
+
+test("a gap after the cutoff does not hold up a wait, but counts for stopping a machine", () => {
+  const uploader = { ...HOLDER, gapAgeMs: 0, oneDomainGapAgeMs: 0 };
+  const coverage = coverageOf(HOLDER, [HOLDER, uploader], { atMs: 40, needsComparison: true });
+  expect(coverage).toEqual({ isBehindCutoff: false, mayHaveGaps: true, mayHoldOnlyReplicas: true });
+});
+
+test("a slow response can't make a gap look older than the watermark", () => {
+  const uploader = { ...HOLDER, answeredMs: 150 };
+  expect(coverageOf(HOLDER, [HOLDER, uploader], NOW).isBehindCutoff).toBe(true);
+});

@@ -1,0 +1,16 @@
+/** What must happen in a campaign, so that no check passes for lack of a case. */
+export const EVENTS = [
+  "acknowledged with too few replicas",
+  "acknowledged on one machine",
+  "stop allowed",
+  "stop allowed while replicas were missing",
+  "stop refused while it would lose data",
+  "called fully replicated",
+  "not called fully replicated while replicas were missing",
+  "wait returned",
+  "wait returned under uploads beside a slow machine",
+  "slow node named",
+  "machine stopped",
+] as const;
+
+export type Event = (typeof EVENTS)[number];

@@ -1,0 +1,71 @@
+/** The ways in which cask can misjudge its own health. */
+export const HEALTH_MUTANTS = [
+  {
+    name: "wait-trusts-old-comparison",
+    what: "health rests on a comparison from before the uploads",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/serving/status/coverage.ts",
+        from: "watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison)",
+        to: "false",
+      },
+    ],
+  },
+  {
+    name: "late-replicas-unnoticed",
+    what: "the status is healthy while the last replica of an upload is still being sent",
+    hunter: "health",
+    edits: [{ file: "src/repair/replica-gaps.ts", from: "if (domainsCount >= wanted) return;", to: "return;" }],
+  },
+  {
+    name: "missed-once-is-present",
+    what: "a replica counts as present until two comparisons have missed it",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/repair/replication-watermark.ts",
+        from: "untilMs = Math.min(untilMs, sinceMs);",
+        to: "if (before.has(key)) untilMs = Math.min(untilMs, sinceMs);",
+      },
+    ],
+  },
+  {
+    name: "replicas-from-setting",
+    what: "the dashboard shows CASK_REPLICATION as the number of replicas",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/serving/status/health/health.ts",
+        from: "isFullyReplicated: recovering.length === 0 &&",
+        to: "isFullyReplicated: true ||",
+      },
+    ],
+  },
+  {
+    name: "stop-ignores-gaps",
+    what: "a machine may stop although the latest uploads are only on it",
+    hunter: "health",
+    edits: [
+      { file: "src/serving/status/impact.ts", from: "node.isCaughtUp && !node.mayHaveGaps", to: "node.isCaughtUp" },
+    ],
+  },
+  {
+    name: "blobs-in-two-zones",
+    what: "a majority quorum is taken to put blobs stored by hash on two machines",
+    hunter: "health",
+    edits: [{ file: "src/serving/status/coverage.ts", from: "watermarkMs <= oneDomainGapMs", to: "false" }],
+  },
+  {
+    name: "wait-needs-silence",
+    what: "cask wait also waits for later uploads, and so never returns",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/serving/status/coverage.ts",
+        from: "watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison)",
+        to: "mayHaveGaps",
+      },
+    ],
+  },
+] as const;

@@ -1,0 +1,156 @@
+import { BUCKET } from "../names/requests.ts";
+import type { NodeRun } from "../node-run.ts";
+import type { Host } from "../sim-cluster.ts";
+import { Clients } from "./clients.ts";
+import { type GoAhead, Judge } from "./judge.ts";
+import { Site, Violation } from "./site.ts";
+
+const ROUNDS_COUNT = 3;
+const BURST_COUNT = 4;
+const QUESTIONS = ["dashboard", "status", "probe", "wait"] as const;
+const FAULTS = ["slowLink", "slowUplink", "constantUploads", "partition", "crashAfterUploads", "absence"] as const;
+
+/** In each round, a fault leaves uploads short of replicas. An operator asks cask, and stops a machine if it agrees. */
+export async function runHealth(seed: number) {
+  const site = new Site(seed);
+  const rounds = new Rounds(site);
+  let problem: string | null = null;
+  try {
+    await rounds.begin();
+    for (let round = 0; round < ROUNDS_COUNT; round++) {
+      const fault = FAULTS[(seed + round) % FAULTS.length] as (typeof FAULTS)[number];
+      const machine = site.pick(site.machines);
+      site.cluster.say(`== ${fault}`);
+      await rounds[fault](machine);
+      await rounds.askAndStop();
+      await rounds.recover();
+    }
+  } catch (error) {
+    if (!(error instanceof Violation)) throw error;
+    problem = error.message;
+  }
+  return { problem, log: site.cluster.history, events: site.cluster.events };
+}
+
+class Rounds {
+  private readonly site: Site;
+  private readonly clients: Clients;
+  private readonly judge: Judge;
+
+  constructor(site: Site) {
+    this.site = site;
+    this.clients = new Clients(site);
+    this.judge = new Judge(site, this.clients);
+  }
+
+  async begin(): Promise<void> {
+    await this.recover();
+    const run = this.nodeOf(this.site.cluster.hosts);
+    const settings = { createdMs: run.clock.wallMs(), ttlSeconds: null };
+    await this.site.complete("creating the bucket", run.objects.bucketRequests.set(BUCKET, settings));
+  }
+
+  async slowLink(machine: readonly Host[]): Promise<void> {
+    this.slowDown(machine, this.site.pick([4_000, 12_000]));
+    await this.burst(this.site.pick([machine, this.othersThan(machine)]));
+  }
+
+  /** Blobs by hash need no second machine, so the drives of the first, largest machine may acknowledge them alone. */
+  async slowUplink(): Promise<void> {
+    const [machine = []] = this.site.machines;
+    this.slowDown(machine, 15_000);
+    await this.burst(machine, false);
+  }
+
+  /** Each replica takes longer than two comparisons, but the slow machine keeps up. */
+  async constantUploads(machine: readonly Host[]): Promise<void> {
+    const { site } = this;
+    const uploading = new AbortController();
+    this.slowDown(machine, 5_000);
+    void this.clients.keepUploading(this.nodeOf(this.othersThan(machine)), uploading.signal);
+    await site.cluster.pass(20_000);
+    await site.complete("cask wait under constant uploads", this.judge.wait(this.nodeOf(site.cluster.hosts)));
+    site.note("wait returned under uploads beside a slow machine");
+    uploading.abort();
+  }
+
+  async partition(machine: readonly Host[]): Promise<void> {
+    const { network } = this.site.cluster;
+    for (const inside of machine) {
+      for (const outside of this.othersThan(machine)) {
+        network.block(inside.url, outside.url);
+        network.block(outside.url, inside.url);
+      }
+    }
+    await this.burst(this.site.pick([machine, this.othersThan(machine)]));
+    network.healLinks();
+  }
+
+  /** The only node that knows about the missing replicas forgets them. */
+  async crashAfterUploads(machine: readonly Host[]): Promise<void> {
+    const host = this.site.pick(this.site.cluster.hosts);
+    this.slowDown(machine, 8_000);
+    await this.burst([host]);
+    this.site.cluster.kill(host, "crash", 0);
+    await this.site.cluster.pass(500);
+  }
+
+  async absence(machine: readonly Host[]): Promise<void> {
+    this.stop(machine);
+    await this.burst(this.othersThan(machine));
+    this.slowDown(machine, 4_000);
+    for (const host of machine) host.startAtMs = 0;
+    await this.site.cluster.pass(500);
+  }
+
+  async askAndStop(): Promise<void> {
+    const { site, clients } = this;
+    const { machines, uploads } = await this.askUntilAllowed();
+    this.stop(site.pick(machines));
+    site.note("machine stopped");
+    const reads = uploads.map((upload) => clients.read(this.nodeOf(site.cluster.hosts), upload));
+    await site.complete("reading", Promise.all(reads));
+  }
+
+  /** Ends all faults. */
+  async recover(): Promise<void> {
+    const { site } = this;
+    site.cluster.network.replicaMs = () => 0;
+    for (const host of site.cluster.hosts) if (!host.run) host.startAtMs = 0;
+    await site.cluster.pass(4_000);
+    await site.complete("cask wait", this.judge.wait(this.nodeOf(site.cluster.hosts)));
+  }
+
+  private async askUntilAllowed(): Promise<GoAhead> {
+    const { site } = this;
+    for (let attempt = 0; attempt < 100; attempt++) {
+      const question = site.pick(QUESTIONS);
+      const goAhead = await site.complete(question, this.judge[question](this.nodeOf(site.cluster.hosts)));
+      if (goAhead.machines.length > 0 && site.chance(0.6)) return goAhead;
+      await site.cluster.pass(500);
+    }
+    throw new Violation("no machine may ever stop");
+  }
+
+  private async burst(through: readonly Host[], areObjects = this.site.chance(0.5)): Promise<void> {
+    const uploads = Array.from({ length: BURST_COUNT }, () => this.clients.upload(this.nodeOf(through), areObjects));
+    await this.site.complete("an upload", Promise.all(uploads));
+  }
+
+  private slowDown(machine: readonly Host[], replicaMs: number): void {
+    const isInside = (url: string) => machine.some((host) => host.url === url);
+    this.site.cluster.network.replicaMs = (from, to) => (isInside(from) === isInside(to) ? 0 : replicaMs);
+  }
+
+  private stop(machine: readonly Host[]): void {
+    for (const host of machine) this.site.cluster.kill(host, "stopped", Number.POSITIVE_INFINITY);
+  }
+
+  private othersThan(machine: readonly Host[]): Host[] {
+    return this.site.cluster.hosts.filter((host) => !machine.includes(host));
+  }
+
+  private nodeOf(hosts: readonly Host[]): NodeRun {
+    return this.site.pick(hosts.flatMap(({ run }) => (run?.ready ? run : [])));
+  }
+}

@@ -1,0 +1,18 @@
+import { baseContext, type Parts, statusContext } from "../../../../src/node/contexts.ts";
+import { buildLossSearches } from "../../../../src/node/loss-searches.ts";
+import type { NodeParts } from "../../../../src/node/parts.ts";
+import type { StatusContext } from "../../../../src/serving/context.ts";
+
+/** The sources of a simulated node's status. It has no access keys, webhooks or backups, and counts no blobs. */
+export function statusContextOf(built: NodeParts): StatusContext {
+  const parts = {
+    ...buildLossSearches(built),
+    ...built,
+    guards: {},
+    declaredBuckets: { areAwaited: false },
+    continuousBackup: { status: () => null },
+    webhooks: { status: () => ({ queues: [], problems: [] }) },
+    blobCounter: { totals: async () => null },
+  } as unknown as Parts;
+  return statusContext(parts, baseContext(parts));
+}
