@@ -1,5 +1,6 @@
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
+import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
 import type { Config } from "../config/config.ts";
@@ -9,7 +10,6 @@ import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
 import { BlobCache } from "../storage/blob-cache.ts";
-import { GapNotingPut } from "./gap-noting-put.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 
@@ -41,9 +41,9 @@ export function buildBlobs(options: BlobsOptions) {
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
-  const put = new GapNotingPut({
+  const put = new Put({
     ...replication,
-    gaps,
+    onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     needsTwoZones,
     backend,
