@@ -34,7 +34,8 @@ interface Verdict {
 /** Finds the peers that persistently answer much later than the majority. Only speed depends on its verdicts. */
 export class SlowPeers {
   private readonly clock: Clock;
-  private readonly comparing = new Set<RequestKind>();
+  /** When the running comparisons began. */
+  private readonly comparing = new Map<RequestKind, number>();
   /** Only peers that have lagged have an entry. */
   private readonly verdicts = new Map<string, Map<RequestKind, Verdict>>();
 
@@ -43,8 +44,9 @@ export class SlowPeers {
   }
 
   has(uuid: string): boolean {
-    for (const { isSlow, lapsesMs } of this.verdicts.get(uuid)?.values() ?? []) {
-      if (isSlow && this.clock.nowMs() < lapsesMs) return true;
+    for (const [kind, { isSlow, lapsesMs }] of this.verdicts.get(uuid) ?? []) {
+      // A verdict does not lapse during a comparison, which takes minutes for a huge replica.
+      if (isSlow && (this.comparing.get(kind) ?? this.clock.nowMs()) < lapsesMs) return true;
     }
     return false;
   }
@@ -55,7 +57,7 @@ export class SlowPeers {
    */
   compare(kind: RequestKind, self: string, timings: () => ReadonlyArray<Timing | Promise<Timing>>): void {
     if (this.comparing.has(kind)) return;
-    this.comparing.add(kind);
+    this.comparing.set(kind, this.clock.nowMs());
     void Promise.all(timings()).then((all) => {
       this.comparing.delete(kind);
       const majorityMs = timeOfMajority(all);
@@ -71,7 +73,11 @@ export class SlowPeers {
     if (!lags && !this.verdicts.has(node.uuid)) return;
     const nowMs = this.clock.nowMs();
     const verdict = this.verdictOn(node.uuid, kind);
-    if (lags) verdict.lapsesMs = nowMs + tookMs + SLOW_REMEMBERED_MS; // the next comparison may take as long
+    if (nowMs - tookMs >= verdict.lapsesMs) {
+      verdict.isSlow = false;
+      verdict.streakCount = 0;
+    }
+    if (lags) verdict.lapsesMs = nowMs + SLOW_REMEMBERED_MS;
     verdict.streakCount = lags === verdict.isSlow ? 0 : verdict.streakCount + 1;
     if (verdict.streakCount === 1) verdict.streakBegunMs = nowMs - tookMs;
     if (verdict.streakCount < STREAK_COUNT || (lags && nowMs < verdict.streakBegunMs + LAGGING_MIN_MS)) return;

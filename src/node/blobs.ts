@@ -39,7 +39,7 @@ export function buildBlobs(options: BlobsOptions) {
   const onUnderReplicated = (key: Key, replicas: number) => void queue.add(key, replicas - 1);
   const needsTwoZones = config.CASK_NAMES_QUORUM === "majority";
   const slowPeers = new SlowPeers(clock);
-  const lateUploads = new LateUploads(memorySizes().stagedBytes);
+  const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
   const put = new Put({
     ...replication,
@@ -53,5 +53,5 @@ export function buildBlobs(options: BlobsOptions) {
     clock,
   });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
-  return { cache, get, put, vouchServer, slowPeers };
+  return { cache, get, put, vouchServer, slowPeers, lateUploads };
 }

@@ -1,6 +1,6 @@
 import { DEPARTURES_EVERY_MS } from "../cluster/departures.ts";
 import { KnownMembers } from "../cluster/known-members.ts";
-import { withTimeout } from "../core/async/deadlines.ts";
+import { untilAny, withTimeout } from "../core/async/deadlines.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../core/async/worker.ts";
 import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
@@ -32,6 +32,9 @@ const NAMES_LOOK_EVERY_MS = 86_400_000;
 
 /** Time to announce to other nodes that this node is leaving. */
 const LEAVE_TIMEOUT_MS = 1_500;
+
+/** Time for the late replicas of uploads that a stopping node has answered. Repair makes the rest. */
+const LATE_REPLICAS_WAIT_MS = 2_000;
 
 /** A node without its servers. */
 export type NodeParts = Awaited<ReturnType<typeof buildParts>>;
@@ -87,6 +90,7 @@ export async function stopParts(
   await members.gossip?.gossip.leave(LEAVE_TIMEOUT_MS);
   await stopListening();
   await objectLayer.exchange.leave();
+  await untilAny(clock, LATE_REPLICAS_WAIT_MS, [...parts.blobs.lateUploads.running], () => false);
   await members.gossip?.gossip.stop();
   await members.close();
   await bounded("the list of members", parts.knownMembers.close());

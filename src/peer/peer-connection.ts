@@ -1,5 +1,6 @@
 import type { Dispatcher, Pool } from "undici";
 import { type Clock, IdleTimeout } from "../core/async/clock.ts";
+import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { late } from "../core/late.ts";
@@ -33,6 +34,9 @@ export const PEER_QUEUE_MAX_COUNT = 10_000;
 
 /** Concurrent requests to one peer, of each kind: messages, transfers of small blobs, and large uploads. */
 export const PEER_REQUESTS_MAX_COUNT = 64;
+
+/** A message on a broken connection must fail while the write that waits behind it can still succeed. */
+const MESSAGE_LATE_MAX_MS = WAIT_MAX_MS / 2;
 
 export interface PeerConnectionOptions {
   /** Responses that name another node are rejected with WRONG_NODE. Go nodes name none. */
@@ -83,6 +87,7 @@ export abstract class PeerConnection {
   private readonly pool: Pool;
   private readonly prefix: string;
   private readonly timeouts: Clock;
+  private readonly messageTimeouts: Clock;
   private readonly messages: Semaphore;
   private readonly smallTransfers: Semaphore;
   private readonly uploads: Semaphore;
@@ -101,6 +106,7 @@ export abstract class PeerConnection {
     const url = new URL(options.baseUrl);
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.timeouts = lenient(options.clock, () => this.signOfLifeMs);
+    this.messageTimeouts = lenient(options.clock, () => this.signOfLifeMs, MESSAGE_LATE_MAX_MS);
     const gate = (what: string) =>
       new Semaphore(`${what} to ${options.baseUrl}`, PEER_REQUESTS_MAX_COUNT, PEER_QUEUE_MAX_COUNT);
     this.messages = gate("requests");
@@ -129,7 +135,7 @@ export abstract class PeerConnection {
     const { stallMs, signal, sizeBytes } = options;
     const gate = this.gateFor(sizeBytes);
     await this.enter(gate, signal);
-    const stall = this.stallTimer(what, stallMs, signal);
+    const stall = this.stallTimer(what, stallMs, signal, gate === this.messages ? this.messageTimeouts : this.timeouts);
     try {
       return await work(stall);
     } catch (error) {
@@ -316,9 +322,9 @@ export abstract class PeerConnection {
     return new CaskError("PEER_FAILED", `${this.baseUrl}: the response is too long`);
   }
 
-  private stallTimer(what: string, ms: number, signal?: AbortSignal): IdleTimeout {
+  private stallTimer(what: string, ms: number, signal?: AbortSignal, clock = this.timeouts): IdleTimeout {
     const reason = () => new CaskError("PEER_SLOW", `${this.baseUrl} made no progress for ${ms} ms (${what})`);
-    return new IdleTimeout(this.timeouts, ms, reason, signal);
+    return new IdleTimeout(clock, ms, reason, signal);
   }
 }
 

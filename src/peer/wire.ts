@@ -15,7 +15,10 @@ import type { WholeAnswer } from "./whole-response.ts";
 /** A link counts as busy for this time after it has held up a replica. */
 const BUSY_REMEMBERED_MS = 3_000;
 
-/** A replica that has waited this long for its turn was held up by the link. */
+/** It counts as narrow for this time. */
+const NARROW_REMEMBERED_MS = 30_000;
+
+/** A replica that has waited this long for its turn was held up by the link, unless the peer has waited for its disk. */
 const LONG_WAIT_MS = 1_000;
 
 /** A replica gives up its place after this much, so that a few huge ones can't keep all others waiting. */
@@ -39,53 +42,68 @@ export class Wire {
   private readonly small: SendWindow;
   private readonly large: SendWindow;
   private heldUpMs = Number.NEGATIVE_INFINITY;
+  private awaitedDiskMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock, signOfLifeMs: () => number) {
     this.clock = clock;
     this.signOfLifeMs = signOfLifeMs;
     // The wait for a turn is bounded by the timeouts of the few requests ahead.
     this.timeouts = lenient(clock, signOfLifeMs, Number.POSITIVE_INFINITY);
-    this.small = new SendWindow(clock);
-    this.large = new SendWindow(clock);
+    const isNarrow = () => clock.nowMs() < this.heldUpMs + NARROW_REMEMBERED_MS;
+    this.small = new SendWindow(clock, isNarrow);
+    this.large = new SendWindow(clock, isNarrow);
   }
 
   get isBusy(): boolean {
-    return this.clock.nowMs() < this.heldUpMs + BUSY_REMEMBERED_MS;
+    return this.clock.nowMs() < Math.min(this.heldUpMs + BUSY_REMEMBERED_MS, this.signOfLifeMs() + PEER_ASK_TIMEOUT_MS);
   }
 
   /** Pauses `stall` while it waits. Rejects with PEER_SLOW if the peer falls silent meanwhile. */
   async takeTurn(sizeBytes: number, stall: IdleTimeout): Promise<Turn> {
-    if (sizeBytes <= BATCHED_BLOB_MAX_BYTES) return this.turnIn(undefined);
+    if (sizeBytes <= BATCHED_BLOB_MAX_BYTES) return this.beginTurn(undefined);
     const window = sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.large : this.small;
-    if (!window.tryEnter()) await this.waitFor(window, stall);
-    return this.turnIn(window);
+    if (!window.tryEnter(sizeBytes)) await this.waitFor(window, sizeBytes, stall);
+    return this.beginTurn(() => window.leave(sizeBytes));
   }
 
-  private async waitFor(window: SendWindow, stall: IdleTimeout): Promise<void> {
+  private async waitFor(window: SendWindow, sizeBytes: number, stall: IdleTimeout): Promise<void> {
     const begunMs = this.clock.nowMs();
     const silent = () => new CaskError("PEER_SLOW", `nothing has arrived for ${PEER_STALL_TIMEOUT_MS} ms`);
     const timeout = new IdleTimeout(this.timeouts, PEER_STALL_TIMEOUT_MS, silent, stall.signal);
     stall.pause();
-    await window.wait(timeout.signal).finally(() => timeout.stop());
+    await window.wait(sizeBytes, timeout.signal).finally(() => timeout.stop());
     const nowMs = this.clock.nowMs();
     const silentMs = nowMs - Math.max(begunMs, this.signOfLifeMs());
     stall.progress();
     // A place also becomes free when a request times out.
     if (silentMs > PEER_ASK_TIMEOUT_MS) stall.progress(Math.max(0, PEER_STALL_TIMEOUT_MS - silentMs));
-    else if (nowMs > begunMs + LONG_WAIT_MS) this.heldUpMs = nowMs;
+    else if (nowMs > Math.max(begunMs, this.awaitedDiskMs) + LONG_WAIT_MS) this.heldUpMs = nowMs;
   }
 
-  private turnIn(window: SendWindow | undefined): Turn {
-    let hasEnded = false;
+  /** `leave` is undefined for a replica that needs no place. */
+  private beginTurn(leave: (() => void) | undefined): Turn {
+    let hasPlace = leave !== undefined;
     const end = () => {
-      if (!hasEnded) window?.leave();
-      hasEnded = true;
+      if (!hasPlace) return;
+      hasPlace = false;
+      cancelWatch?.();
+      leave?.();
     };
+    // A broken connection must not hold its place for as long as the peer answers on others.
+    const watch = () => (hasPlace ? this.clock.timer(PEER_STALL_TIMEOUT_MS, end) : undefined);
+    let cancelWatch = watch();
     return {
       end,
       onHeaders: (headers) => {
-        if (headers[HEADER.awaitsBytes] === "true") this.heldUpMs = this.clock.nowMs();
-        else end(); // only the peer's disk is left, which gains from having many replicas at once
+        if (headers[HEADER.awaitsBytes] === "true") {
+          this.heldUpMs = this.clock.nowMs();
+          cancelWatch?.();
+          cancelWatch = watch();
+          return;
+        }
+        const isInterim = headers[HEADER.node] === undefined;
+        if (isInterim) this.awaitedDiskMs = this.clock.nowMs();
+        end(); // a disk gains from having many replicas at once
       },
       async *counting(chunks) {
         let sentBytes = 0;

@@ -57,11 +57,11 @@ test("a peer is fast again after four good comparisons of the kind in which it l
   expect(slow()).toEqual([]);
 });
 
-test("a verdict lapses without traffic, and one more late answer renews it", async () => {
+test("a verdict lapses without traffic, and one late answer does not bring it back", async () => {
   const { clock, repeat, slow } = setUp();
   await repeat(4, [0, 1, 100]);
   await clock.advance(30_000);
   expect(slow()).toEqual([]);
   await repeat(1, [0, 1, 100]);
-  expect(slow()).toEqual(["n2"]);
+  expect(slow()).toEqual([]);
 });

@@ -5,7 +5,7 @@ import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { answer, KEY, OtherNode, source, until } from "../support/processes/other-node.ts";
 
 const other = new OtherNode();
-const BULKY = sourceOfBytes(Buffer.alloc(20_000));
+const BULKY = sourceOfBytes(Buffer.alloc(600_000));
 let testCount = 0;
 
 /** A node that answers questions at once, and leaves uploads open. */
@@ -50,6 +50,24 @@ test("all uploads to a silent peer fail after one timeout, also those that wait 
   expect([failedMs, peer.isLinkBusy]).toEqual([Array(20).fill(3_000), false]);
 });
 
+test("a burst of small replicas goes out at once", async () => {
+  const { held, put } = setUp();
+  put(64, sourceOfBytes(Buffer.alloc(32_000)));
+  await until(() => held.length === 64);
+});
+
+test("broken connections give up their places while the peer answers on others", async () => {
+  const { clock, peer, held, failedMs, put } = setUp();
+  put(5);
+  await until(() => held.length === 4);
+  for (let i = 0; i < 3; i++) {
+    await peer.has([KEY]);
+    await clock.advance(1_000);
+  }
+  await until(() => held.length === 5);
+  expect(failedMs).toEqual([]);
+});
+
 test("questions don't queue behind uploads", async () => {
   const { peer, put } = setUp();
   put(100);
@@ -74,16 +92,16 @@ test.each([
   [1, 34],
 ])("if a replica leaves the wire every %i ms, %i are on it after thirty have left", async (gapMs, expected) => {
   const clock = new ManualClock();
-  const window = new SendWindow(clock);
+  const window = new SendWindow(clock, () => true);
   let count = 0;
   for (let i = 0; i < 100; i++) {
-    if (window.tryEnter()) count++;
-    else void window.wait(new AbortController().signal).then(() => count++);
+    if (window.tryEnter(1)) count++;
+    else void window.wait(1, new AbortController().signal).then(() => count++);
   }
   for (let i = 0; i < 30; i++) {
     await clock.advance(gapMs);
     count--;
-    window.leave();
+    window.leave(1);
   }
   await settle();
   expect(count).toBe(expected);
