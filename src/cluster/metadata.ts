@@ -30,6 +30,9 @@ const SHORT_NAMES = {
 
 const NAMES = Object.entries(SHORT_NAMES) as ReadonlyArray<[keyof typeof SHORT_NAMES, string]>;
 
+/** Version 0.6 would take the shortage "metadata" for none, so it is sent as the worst one that it knows, with a flag. */
+const METADATA_SHORTAGE = { g: "rescue", w: 1 };
+
 /** Free space is rounded to this unit, because each change is broadcast. */
 const FREE_STEP_BYTES = 2 ** 30;
 
@@ -48,7 +51,8 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
     free_bytes: free_bytes === null ? null : Math.floor(free_bytes / FREE_STEP_BYTES),
   };
   const short = Object.fromEntries(NAMES.map(([name, letters]) => [letters, told[name]]));
-  const json = { uuid, base_url, writeable, neighbors: null, secret: plainSecret, ...short };
+  const shortage = nodeInfo.shortage === "metadata" ? METADATA_SHORTAGE : {};
+  const json = { uuid, base_url, writeable, neighbors: null, secret: plainSecret, ...short, ...shortage };
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
     // Drop optional fields until it fits. The size check of the settings at the start reserves no room for them.
@@ -70,10 +74,11 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
 export function parseMetadata(bytes: Uint8Array) {
   return unlessMalformed(() => {
     const json = parseJsonObject(Buffer.from(bytes).toString("utf8"));
-    const { uuid, base_url, writeable, secret, f } = json;
+    const { uuid, base_url, writeable, secret, f, g, w } = json;
     const told = Object.fromEntries(NAMES.map(([name, letters]) => [name, json[letters]]));
     const free_bytes = typeof f === "number" ? f * FREE_STEP_BYTES : f;
-    const nodeInfo = parseNodeInfo({ uuid, base_url, writeable, ...told, free_bytes });
+    const shortage = w === METADATA_SHORTAGE.w ? "metadata" : g;
+    const nodeInfo = parseNodeInfo({ uuid, base_url, writeable, ...told, free_bytes, shortage });
     return { nodeInfo, secret: typeof secret === "string" ? secret : undefined };
   });
 }

@@ -17,6 +17,12 @@ test("rounds free space, and keeps unknown free space unknown", () => {
   expect([told(7.9 * GIB), told(0), told(null)]).toEqual([7 * GIB, 0, null]);
 });
 
+test("tells nodes of version 0.6 that a drive without room for metadata is full", () => {
+  const bytes = encodeMetadata(nodeInfoOf("a", { shortage: "metadata" }), undefined);
+  expect(JSON.parse(bytes.toString()).g).toBe("rescue");
+  expect(parseMetadata(bytes)?.nodeInfo.shortage).toBe("metadata");
+});
+
 test("contains the secret only if Go nodes must read it", () => {
   expect(encodeMetadata(nodeInfoOf("a"), undefined).toString()).not.toContain("secret");
   expect(parseMetadata(encodeMetadata(nodeInfoOf("a"), "in clear"))?.secret).toBe("in clear");
