@@ -90,13 +90,13 @@ export async function eachPage(
   node: Pick<Peer, "keysIn">,
   range: KeyRange,
   signal: AbortSignal,
-  take: (keys: readonly Key[]) => boolean,
+  take: (keys: readonly Key[]) => boolean | Promise<boolean>,
 ): Promise<void> {
   let from: Key | undefined = range.from;
   while (from !== undefined) {
     const { keys, more } = await node.keysIn({ from, to: range.to }, signal);
     const last = keys.at(-1);
-    if (!take(keys) || !more || last === undefined) return;
+    if (!(await take(keys)) || !more || last === undefined) return;
     from = keyAfter(last);
   }
 }
@@ -109,17 +109,15 @@ export async function lackingOf(
   signal: AbortSignal,
 ): Promise<Difference> {
   const found: Difference = { missingThere: [], missingHere: 0, truncated: false };
-  const all: Key[] = [];
-  await eachPage(own, range, signal, (keys) => {
-    all.push(...keys);
-    return all.length < RECONCILE_FINDINGS_MAX_COUNT;
+  await eachPage(own, range, signal, async (page) => {
+    for (const keys of inParts(page, HAS_KEYS_MAX_COUNT)) {
+      const statuses = await peer.has(keys, signal);
+      const missing = keys.filter((_, i) => statuses[i]?.state !== "present");
+      note(missing, found);
+    }
+    found.truncated = found.missingThere.length >= RECONCILE_FINDINGS_MAX_COUNT;
+    return !found.truncated;
   });
-  found.truncated = all.length >= RECONCILE_FINDINGS_MAX_COUNT;
-  for (const keys of inParts(all, HAS_KEYS_MAX_COUNT)) {
-    const statuses = await peer.has(keys, signal);
-    const missing = keys.filter((_, i) => statuses[i]?.state !== "present");
-    if (!note(missing, found)) break;
-  }
   return found;
 }
 

@@ -138,6 +138,12 @@ describe("asking a peer for single keys", () => {
     expect(asked).toEqual([HAS_KEYS_MAX_COUNT, HAS_KEYS_MAX_COUNT, 500]);
   });
 
+  test("finds a key behind any number of those that the peer has", async () => {
+    const keys = KEYS.slice(0, RECONCILE_FINDINGS_MAX_COUNT + 1).sort();
+    const found = await lackingOf(ALL, new ListedKeys(keys), holder(new Set(keys.slice(0, -1))), never);
+    expect(found).toMatchObject({ missingThere: keys.slice(-1), truncated: false });
+  });
+
   test("returns a limited number of keys, and says that there are more", async () => {
     const found = await lackingOf(ALL, OWN, holder(new Set()), never);
     expect(found.truncated).toBe(true);
@@ -164,7 +170,7 @@ test("a single key on each side is compared", async () => {
   });
 });
 
-test("a peer is asked for 20,000 keys at most, 1,000 at a time", async () => {
+test("a peer is asked for 1,000 keys at a time, until it lacks 20,000", async () => {
   const has = jest.fn().mockResolvedValue([]);
   const found = await lackingOf(ALL, OWN, { has }, never);
   expect(found.missingHere).toBe(0);
