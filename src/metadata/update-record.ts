@@ -32,7 +32,7 @@ export async function updateRecord<T extends object>(
     if (record.state === "absent") return false;
 
     const rows = records.rowsOf((batch) => batch.put(kind, key, modify(record.value, batch)));
-    await Promise.all(rows.map((row) => metastore.write("begin", row)));
+    await Promise.all(rows.map((row) => metastore.write("beginRecord", row)));
     if (await commit(services, { name, expected, recordIds: rows.map(({ id }) => id) })) return true;
     await Promise.all(rows.map(({ id }) => metastore.write("abandon", id)));
   }

@@ -276,7 +276,7 @@ export class MetadataStore {
     if (await this.freeSpace(ballast)) {
       return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
     }
-    this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes));
+    this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes) + this.backlog.downloadedBytes);
     if (ballast === "all" || call.name === "stepBacklog") this.room.noteRefused(call.name);
     throw error;
   }

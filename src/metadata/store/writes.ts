@@ -70,6 +70,7 @@ function write<Run extends (db: SqliteFile, ...rest: never[]) => unknown>(run: R
 /** Each must run within `SqliteFile.transaction`, unless it `isMaintenance`. */
 export const WRITES = {
   begin: write(changes.begin, ADDS_DATA),
+  beginRecord: write(changes.begin),
   note: write(changes.begin, ADDS_DATA, LOCAL, { isSynced: false, isOfUploads: true }),
   finish: write(changes.finish, ADDS_DATA),
   publish: write(changes.publish, ADDS_DATA, { isOfUploads: true }),

@@ -28,7 +28,8 @@ export function* unreadyConditions(context: StatusContext, port: Port): Generato
 export function* outOfServiceConditions({ cluster, join, writes, replicator }: StatusContext): Generator<Condition> {
   if (!cluster.joined || join?.hasTried === false)
     yield { code: "not_joined", reason: "has not joined its neighbors yet" };
-  if (writes.isMetadataStuck)
+  // A single node stays in service, because no other could serve its downloads.
+  if (writes.isMetadataStuck && cluster.members().length > 0)
     yield { code: "metadata_stuck", reason: "can't write metadata, because its disk is full" };
   if (replicator.catchUp) yield { code: "fetching_metadata", reason: replicator.catchUp };
 }

@@ -1,7 +1,10 @@
 import { KIB, MIB } from "../../../src/core/limits.ts";
 import { silentLogger } from "../../../src/core/log.ts";
+import { collection } from "../../../src/metadata/collection.ts";
+import { BACKLOG_SIZES } from "../../../src/metadata/store/backlog/backlog.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { openTable } from "../../../src/metadata/store/table.ts";
+import { updateRecord } from "../../../src/metadata/update-record.ts";
 import { FullDisk } from "../../../src/objects/gc/full-disk.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -14,13 +17,13 @@ const NO_SPACE = { code: "NO_SPACE" };
 const BALLAST_BYTES = 128 * KIB;
 
 /** A node that has stored one object of its peer, and whose disk has then filled up. */
-async function setUp() {
+async function setUp(backlogSizes = BACKLOG_SIZES) {
   const log = silentLogger();
   const disk = new SimDisk({ totalBytes: 8 * MIB });
   const table = openTable(":memory:", "own");
   chargeForMetadata(table, disk);
   const metastore = new MetadataStore(
-    { path: ":memory:", clock: new ManualClock(), random: new SeededRandom(1), log },
+    { path: ":memory:", clock: new ManualClock(), random: new SeededRandom(1), log, backlogSizes },
     table,
   );
   const ballast = { sizeBytes: BALLAST_BYTES };
@@ -35,9 +38,9 @@ async function setUp() {
   metastore.freeSpace = (share) => fullDisk.freeSpace(share);
 
   const peer = openTable(":memory:", "peer");
-  const upload = (name: string) => {
+  const upload = (name: string, note = "n".repeat(7_000)) => {
     const id = metastore.newId();
-    const details = JSON.stringify({ parts: [], metadata: { note: "n".repeat(7_000) } });
+    const details = JSON.stringify({ parts: [], metadata: { note } });
     peer.publish(id, { id, bucket: "docs", name, expiresMs: null, sizeBytes: 1, details });
     return id;
   };
@@ -89,6 +92,22 @@ test("an answer that does not fit together with its log is stored in steps", asy
   expect(metastore.table.totalsOf("docs").files).toBe(101);
 });
 
+test("the space of a discarded backlog does not count as new room", async () => {
+  const { metastore, disk, fullDisk, upload, pull } = await setUp({ ...BACKLOG_SIZES, stepCount: 100 });
+  const random = new SeededRandom(1);
+  for (let i = 0; i < 3_000; i++) upload(`${i}`, random.hex(200));
+  disk.freeBytes = 2 * MIB;
+  for (let attempt = 0; attempt < 3; attempt++) {
+    await expect(pull()).rejects.toMatchObject(NO_SPACE);
+    await fullDisk.check();
+    expect(metastore.room.isStuck).toBe(true);
+  }
+
+  disk.freeBytes = 6 * MIB;
+  await fullDisk.check();
+  expect(metastore.room.isStuck).toBe(false);
+});
+
 test("a full node catches up if deletions need it for their quorum", async () => {
   const { metastore, upload, pull } = await setUp();
   upload("second");
@@ -98,7 +117,23 @@ test("a full node catches up if deletions need it for their quorum", async () =>
   expect(metastore.room).toMatchObject({ isStuck: false, isFull: true });
 });
 
+test("the update of a record may spend the ballast, so that an access key can be disabled", async () => {
+  const { metastore, disk, fullDisk } = await setUp();
+  const kind = collection("example/", {});
+  disk.freeBytes = MIB;
+  await metastore.records.put(kind, "key", {});
+  await fullDisk.check();
+  disk.freeBytes = 0;
+  expect(await updateRecord(stub({ metastore, replicator: { isAlone: true } }), kind, "key", () => ({}))).toBe(true);
+});
+
+test("a single node that is stuck stays ready, because no other could serve its downloads", () => {
+  const cluster = { joined: true, members: () => [] };
+  const others = { replicator: {}, declaredBuckets: {}, put: { outcomes: {} } };
+  expect(notReadyBecause(stub({ cluster, writes: { isMetadataStuck: true }, ...others }), "s3")).toBeNull();
+});
+
 test("a node that is stuck is not ready", () => {
-  const context = { cluster: { joined: true }, writes: { isMetadataStuck: true } };
+  const context = { cluster: { joined: true, members: () => [{}] }, writes: { isMetadataStuck: true } };
   expect(notReadyBecause(stub(context), "s3")).toMatch(/disk is full/);
 });

@@ -89,6 +89,11 @@ export class Backlog {
     return Math.ceil((1 - appliedShare) * (this.state?.neededBytes ?? 0));
   }
 
+  /** The space that a running download has taken. It is freed if the download fails, but the next one needs it again. */
+  get downloadedBytes(): number {
+    return this.isReceiving && !this.isHalfApplied ? (this.state?.packedBytes ?? 0) : 0;
+  }
+
   /** Only the sender can resume its answer, because other nodes may have the same rows under other numbers. */
   bookmarkFor(sender: string): Bookmark | undefined {
     return this.state?.sender === sender ? this.state.bookmark : undefined;

@@ -18,6 +18,9 @@ const POSTPONED = -2;
 /** A row that ends gets other index entries, of which one has its key. */
 const ENDED_ROW_GROWTH_BYTES = 160;
 
+/** A batch may leave most of its last page unused. */
+const PAGE_BYTES = 4_096;
+
 export interface Download {
   /** The UUID of the peer. */
   readonly sender: string;
@@ -27,6 +30,8 @@ export interface Download {
   readonly rowCount: number;
   /** About how much space the rows need that are new to this node. */
   readonly neededBytes: number;
+  /** The most space that the compressed batches take meanwhile. */
+  readonly packedBytes?: number;
 }
 
 /** Where `application.ts` goes on. */
@@ -70,7 +75,7 @@ export function downloadOf(db: SqliteFile): Download {
 /** Stores the next rows of the answer, if the disk has `roomBytes` to spare. */
 export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[], roomBytes = 0): void {
   if (roomBytes > 0) requireRoom(db, roomBytes);
-  const { sender, bookmark, batchCount, rowCount, neededBytes } = downloadOf(db);
+  const { sender, bookmark, batchCount, rowCount, neededBytes, packedBytes = 0 } = downloadOf(db);
   const seen = expanded(db, versionVector(db));
   const reached = { ...bookmark?.reached };
   let newBytes = 0;
@@ -79,13 +84,14 @@ export function stageBacklog(db: SqliteFile, versions: readonly VersionRecord[],
     reached[series] = number;
     if (number > (seen[series] ?? 0)) newBytes += growthOf(db, version);
   }
-  save(db, BATCHES, batchCount, versions);
+  const batchBytes = save(db, BATCHES, batchCount, versions);
   saveState(db, {
     sender,
     bookmark: bookmark && { ...bookmark, reached },
     batchCount: batchCount + 1,
     rowCount: rowCount + versions.length,
     neededBytes: neededBytes + newBytes,
+    packedBytes: packedBytes + batchBytes + PAGE_BYTES,
   });
 }
 
@@ -126,9 +132,11 @@ function take(db: SqliteFile, kind: number, index: number): VersionRecord[] {
   return versions;
 }
 
-function save(db: SqliteFile, kind: number, index: number, value: unknown): void {
+/** Returns the compressed size. */
+function save(db: SqliteFile, kind: number, index: number, value: unknown): number {
   const packed = deflateSync(JSON.stringify(value), { level: constants.Z_BEST_SPEED });
   db.run("INSERT OR REPLACE INTO staged VALUES (?, ?, ?)", kind, String(index), packed);
+  return packed.length;
 }
 
 function load<T>(db: SqliteFile, kind: number, index: number): T | undefined {

@@ -53,7 +53,9 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
   if (node.metadata_stuck) {
     const summary = "This node can't write metadata, because its disk is full.";
     const remedy =
-      'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
+      members.length === 0
+        ? "Free or add 8 MiB on its volume, and restart it."
+        : 'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
     notices.push(notice("bad", "metadata_stuck", summary, remedy));
   }
   if (drain.state === "draining") notices.push(notice("warn", "draining", `This node is draining: ${drain.text}.`));
