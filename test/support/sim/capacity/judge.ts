@@ -26,6 +26,9 @@ const QUIET_MS = 1.2 * RECONCILE_EVERY_MS;
 /** Record headers, deletion records and state files may cross the limit for uploads by this much. */
 const BOOKKEEPING_BYTES = 8 * KIB;
 
+/** The other nodes must notice within this time that a node has started. */
+const NOTICE_START_MS = 3_000;
+
 /** The events of `NodeRun` that a quiet cluster does not have. */
 const WORK = ["repair whole", "repair repaired", "repair failed", "repair gone", "trimmed", "compacted", "start"];
 
@@ -38,6 +41,7 @@ export class Judge {
    * size of their metadata then. A node must store the rows that it has missed, however full it is.
    */
   private readonly hadRoom = new Map<Host, number>();
+  private readonly startedMs = new Map<Host, number>();
   private wereFull = new Set<Host>();
 
   constructor(site: Site, ledger: Ledger) {
@@ -49,10 +53,12 @@ export class Judge {
   watch({ uuid, localPeer }: NodeRun): void {
     const { site } = this;
     const host = site.members.find((each) => each.uuid === uuid) as Host;
+    this.startedMs.set(host, site.cluster.time.nowMs);
     const put = localPeer.put.bind(localPeer);
     localPeer.put = async (key, source, signal, purpose = "upload") => {
       if (purpose === "upload") return put(key, source, signal, purpose);
-      const isOnOneUnit = site.countUnits(this.holdersOf(key).filter(isRunning)) <= 1;
+      const counts = (holder: Host) => isRunning(holder) && !(purpose === "rescue" && this.isUnnoticed(holder));
+      const isOnOneUnit = site.countUnits(this.holdersOf(key).filter(counts)) <= 1;
       const receipt = await put(key, source, signal, purpose);
       if (isOnOneUnit) this.hadRoom.delete(host);
       site.note(`replica for ${purpose}`);
@@ -65,6 +71,13 @@ export class Judge {
       if (isDeleted) this.judgeTrim(host, key);
       return isDeleted;
     };
+  }
+
+  /** Whether a node has only just started, and another one still takes it to be down. */
+  private isUnnoticed(host: Host): boolean {
+    const { cluster } = this.site;
+    const hasJustStarted = cluster.time.nowMs < (this.startedMs.get(host) ?? 0) + NOTICE_START_MS;
+    return hasJustStarted && cluster.running().some((run) => run.cluster.view().node(host.uuid)?.live === false);
   }
 
   private judgeTrim(host: Host, key: Key): void {
