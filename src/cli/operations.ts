@@ -5,7 +5,7 @@ import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
 import { lacks } from "../peer/capabilities.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { ClusterSpace, ListedMachine, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
+import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const POLL_MS = 1_000;
@@ -13,6 +13,8 @@ const POLL_MS = 1_000;
 const POLLS_PER_NOTE = 10;
 /** Nodes before version 0.4 notice missing replicas only at their next comparison, by default within a minute. */
 const OLDER_NODES_WAIT_MS = 75_000;
+/** These notices mean that replicas may be missing, and that waiting does not bring them back. */
+const LACKING_CODES = ["objects_lost", "blobs_lost", "few_writers"];
 const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
@@ -85,7 +87,9 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
   let noted = "";
   let allRunSinceMs = clock.nowMs();
   for (;;) {
-    const { recovering, members, machines, space } = await askAboutRecovery(cask, clock.nowMs() - begunMs);
+    const status = await askAboutRecovery(cask, clock.nowMs() - begunMs);
+    const { members = [], machines } = status;
+    const recovering = [...status.recovering];
     if (members.length === 0 || members.some(({ state, draining }) => state !== "alive" && !draining)) {
       allRunSinceMs = clock.nowMs();
     }
@@ -96,10 +100,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     const isDone = recovering.length === 0;
     const text = recovering.join("; ");
     if (isDone || clock.nowMs() >= endMs) {
-      await terminal.result(
-        { recovering, machines },
-        isDone ? goAheadFor(machines ?? [], space) : `stop no node: ${text}`,
-      );
+      await terminal.result({ recovering, machines }, isDone ? goAheadFor(status) : `stop no node: ${text}`);
       return isDone;
     }
     if (text !== noted) terminal.note(text);
@@ -116,25 +117,27 @@ export function timeoutMsOf(timeout: string): number {
   return Number(count) * 1_000;
 }
 
-function goAheadFor(machines: readonly ListedMachine[], space: ClusterSpace | undefined): string {
+type Recovery = Partial<StatusOfAll> & { readonly recovering: readonly string[] };
+
+function goAheadFor({ machines = [], notices = [], space }: Recovery): string {
   const needed = machines.filter(({ may_stop }) => !may_stop);
   const warnings = [...Map.groupBy(needed, ({ effect }) => effect)].map(([effect, some]) => {
     return `This cluster can't spare the machine at ${some.map(({ urls }) => urls[0]).join(" or ")}. Without it, ${effect}.`;
   });
-  const replicas = space?.repair_waits
-    ? "but some blobs lack a replica until there is more space"
-    : "and have their replicas";
-  return [`all nodes run, ${replicas}`, ...warnings].join("\n");
+  const causes = notices.filter(({ code }) => code && LACKING_CODES.includes(code)).map(({ text }) => text);
+  let replicas = causes.length > 0 ? "but some blobs may lack replicas" : "and have their replicas";
+  if (space?.repair_waits) replicas = "but some blobs lack a replica until there is more space";
+  return [`all nodes run, ${replicas}`, ...causes, ...warnings].join("\n");
 }
 
-async function askAboutRecovery(cask: Cask, waitedMs: number) {
-  const { recovering, members, machines, space } = await cask.requests
+async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery> {
+  const { recovering, ...status } = await cask.requests
     .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)], members: [], machines: undefined, space: undefined }; // the node may be starting
+      return { recovering: [messageOf(error)] }; // the node may be starting
     });
-  if (recovering) return { recovering: [...recovering], members, machines, space };
+  if (recovering) return { ...status, recovering };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
 

@@ -4,7 +4,7 @@ import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
-import { VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
+import { TRIM_RETRY_MS, VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
 import { handoverBytesOf } from "../core/space-policy.ts";
 import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
@@ -49,6 +49,8 @@ export class Handover {
   private next = FIRST_KEY;
   /** This pass has removed deleted replicas. Compaction waits for its end, or it would copy segments again and again. */
   private needsErasure = false;
+  /** After copies that freed nothing, only replicas that need no further copy are moved until this time. */
+  private copyAgainMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: HandoverOptions) {
     this.options = options;
@@ -95,6 +97,8 @@ export class Handover {
     view: ClusterView,
     signal: AbortSignal,
   ): Promise<boolean> {
+    const { clock, graceMs } = this.options;
+    const mayCopy = clock.nowMs() >= this.copyAgainMs;
     const moved: Surplus[] = [];
     let movedBytes = 0;
     for (const replica of replicas.toSorted((a, b) => b.sizeBytes - a.sizeBytes)) {
@@ -102,14 +106,19 @@ export class Handover {
       const keepers = keepersOf(replica, view);
       if (!keepers) continue;
       const targets = keepers.filter((node) => !replica.holders.includes(node));
+      if (targets.length > 0 && !mayCopy) continue;
       const outcomes = await Promise.all(targets.map((node) => this.offer(replica, node, signal)));
+      // A node refuses to vouch during its own grace period.
+      if (outcomes.includes("stored")) this.copyAgainMs = clock.nowMs() + Math.max(graceMs, TRIM_RETRY_MS);
       if (outcomes.some((outcome) => outcome !== "stored")) continue;
       moved.push({ key: replica.key, holders: keepers });
       movedBytes += replica.sizeBytes;
     }
     const deletedBefore = this.trim.status().deleted;
     if (moved.length > 0) await this.trim.trim(moved, view, signal);
-    return this.trim.status().deleted > deletedBefore;
+    const hasFreed = this.trim.status().deleted > deletedBefore;
+    if (hasFreed) this.copyAgainMs = Number.NEGATIVE_INFINITY;
+    return hasFreed;
   }
 
   /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */

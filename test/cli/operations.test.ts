@@ -149,6 +149,16 @@ test.each([
   expect(sent.at(-1)).toBe(`/status/?notices&waited_ms=${nowMs}`);
 });
 
+test.each([
+  ["healthy", "all nodes run, and have their replicas"],
+  ["objects_lost", "all nodes run, but some blobs may lack replicas\nThe cause."],
+  ["few_writers", "all nodes run, but some blobs may lack replicas\nThe cause."],
+])("with the notice %s, the wait succeeds and prints %j", async (code, expected) => {
+  const { cask, terminal, printed } = setUp([{ recovering: [], members: [], notices: [{ code, text: "The cause." }] }]);
+  expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
+  expect(printed).toEqual([expected]);
+});
+
 test("a command fails if its result can't be written", async () => {
   const node = { uuid: "a", free_bytes: null, version: "", base_url: "" };
   const json = async () => ({

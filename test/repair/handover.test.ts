@@ -1,5 +1,6 @@
 import { CaskError } from "../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import { TRIM_RETRY_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { Handover } from "../../src/repair/handover.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
@@ -29,6 +30,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const remove = async (key: Key) => own.blobs.delete(key);
   const nothing = async () => undefined;
   const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
+  const clock = new ManualClock();
   const handover = new Handover(
     stub({
       view: () => view,
@@ -45,12 +47,12 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
       rate: { take: nothing },
       graceMs,
       onDeleted: nothing,
-      clock: new ManualClock(),
+      clock,
       random: new SeededRandom(1),
       log: silentLogger(),
     }),
   );
-  return { own, b, c, spare, step: () => handover.step(new AbortController().signal) };
+  return { own, b, c, spare, clock, step: () => handover.step(new AbortController().signal) };
 }
 
 function purge(peer: FakePeer): void {
@@ -80,6 +82,27 @@ test("keeps a replica for which the new holder does not vouch", async () => {
   spare.vouch = async () => [];
   await step();
   expect(own.blobs.size).toBe(2);
+});
+
+test("pauses copying after a refused vouch, but trims what it has copied once the holder vouches", async () => {
+  const { own, b, c, spare, clock, step } = setUp();
+  const larger = Buffer.alloc(10);
+  const vouch = jest.spyOn(spare, "vouch").mockResolvedValue([]);
+  await step();
+  for (const peer of [own, b, c]) peer.blobs.set(keyOfBytes(larger), larger);
+  await step();
+  expect(spare.blobs.size).toBe(1);
+
+  await clock.advance(TRIM_RETRY_MS);
+  await step();
+  expect(spare.blobs.size).toBe(2);
+
+  vouch.mockRestore();
+  for (const peer of [own, b, c]) peer.blobs.delete(keyOfBytes(larger));
+  await step();
+  expect(own.blobs.size).toBe(1);
+  await step();
+  expect(own.blobs.size).toBe(0);
 });
 
 describe("a node that can't write metadata", () => {

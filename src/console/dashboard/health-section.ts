@@ -14,9 +14,10 @@ export function healthSection(snapshot: ClusterSnapshot): Html {
   const alive = 1 + members.filter(({ state }) => state === "alive").length;
   const count = 1 + members.filter(({ state }) => state !== "left").length;
   const replicas = formatCount(replication.wanted, "replica");
+  const doubt = `Some blobs may ${replication.wanted === 1 ? "be unavailable" : `not have their ${replicas}`}.`;
   const lead =
     `${alive} of ${formatCount(count, "node")} ${count === 1 ? "is" : "are"} alive. ` +
-    (isFullyReplicated ? `Each blob has ${replicas}.` : `Some blobs may not have their ${replicas}.`);
+    (isFullyReplicated ? `Each blob has ${replicas}.` : doubt);
   const isAlone = isOnlyNode(snapshot.status);
   const shown = isAlone ? notices.filter(({ code }) => code !== "healthy" && code !== "settling") : notices;
   const isSettling = shown[0]?.code === "settling";

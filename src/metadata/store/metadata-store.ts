@@ -277,7 +277,7 @@ export class MetadataStore {
       return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
     }
     this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes) + this.backlog.downloadedBytes);
-    if (ballast === "all" || call.name === "stepBacklog") this.room.noteRefused(call.name);
+    if (ballast === "all" || call.name === "stepBacklog") this.room.noteRefused("write", call.name);
     throw error;
   }
 
@@ -340,10 +340,10 @@ export class MetadataStore {
   ): Promise<void> {
     try {
       await this.applyParts(this.whileCurrent(askedFor, parts), sender);
-      this.room.noteStored(sender);
+      if (sender !== "") this.room.noteCaughtUp(sender);
     } catch (error) {
       // The rows of an announcement have no sender. If they fail, they are fetched.
-      if (sender !== "" && hasCode(error, "NO_SPACE")) this.room.noteRefused(sender);
+      if (sender !== "" && hasCode(error, "NO_SPACE")) this.room.noteRefused("peer", sender);
       throw error;
     }
   }

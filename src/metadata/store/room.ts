@@ -15,6 +15,7 @@ const SMALL_BATCH_SHARE = 1 / 16;
 export class MetadataRoom {
   /** Whether so many voters are full or down that the others form no quorum. */
   isQuorumFull: () => boolean = () => false;
+  isLive: (uuid: string) => boolean = () => true;
   /** Called when the database turns out to be full. */
   onFull: () => void = () => undefined;
   /** A write has found no room, and the disk has not gained enough since. */
@@ -22,7 +23,7 @@ export class MetadataRoom {
   /** The free space that the largest of these writes needs, as far as it is known. */
   wantedBytes = 0;
   /** The UUIDs of the peers whose last answer did not fit, and the names of the own writes that didn't. */
-  private readonly failing = new Set<string>();
+  private readonly failing = new Map<string, "peer" | "write">();
   private readonly hasRow: (id: string) => boolean;
 
   constructor(hasRow: (id: string) => boolean) {
@@ -70,12 +71,19 @@ export class MetadataRoom {
   }
 
   /** `source` is the UUID of a peer whose answer did not fit, or the name of a write that this node can't do without. */
-  noteRefused(source: string): void {
-    this.failing.add(source);
+  noteRefused(kind: "peer" | "write", source: string): void {
+    this.failing.set(source, kind);
   }
 
   noteStored(source: string): void {
     if (this.failing.delete(source)) this.wantedBytes = 0;
+  }
+
+  /** A peer's answer was stored. This also settles the answers of dead peers, which can't be fetched again. */
+  noteCaughtUp(sender: string): void {
+    for (const [source, kind] of this.failing) {
+      if (kind === "peer" && (source === sender || !this.isLive(source))) this.noteStored(source);
+    }
   }
 
   noteFull(neededBytes: number): void {

@@ -44,7 +44,7 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
     peer.publish(id, { id, bucket: "docs", name, expiresMs: null, sizeBytes: 1, details });
     return id;
   };
-  const pull = () => metastore.apply([...peer.answer(table.versionVector(), 0)], table, "peer");
+  const pull = (sender = "peer") => metastore.apply([...peer.answer(table.versionVector(), 0)], table, sender);
   const firstId = upload("first");
   await pull();
   table.truncateLog();
@@ -115,6 +115,18 @@ test("a full node catches up if deletions need it for their quorum", async () =>
   metastore.room.isQuorumFull = () => true;
   await pull();
   expect(metastore.room).toMatchObject({ isStuck: false, isFull: true });
+});
+
+test("an answer that did not fit stops counting once its sender is dead and another peer's is stored", async () => {
+  const { metastore, upload, pull, deleteFirst } = await setUp();
+  upload("second");
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  deleteFirst();
+  await pull("other");
+  metastore.room.isLive = (uuid) => uuid === "other";
+  expect(metastore.room.isStuck).toBe(true);
+  await pull("other");
+  expect(metastore.room.isStuck).toBe(false);
 });
 
 test("the update of a record may spend the ballast, so that an access key can be disabled", async () => {
