@@ -48,15 +48,17 @@ export class SendWindow {
       await abortable(promise, signal);
     } catch (error) {
       const wasAdmitted = !this.waiting.delete(resolve);
-      if (wasAdmitted) this.leave(sizeBytes);
+      if (wasAdmitted) this.leave(sizeBytes, false);
       throw error;
     }
   }
 
-  leave(sentBytes: number): void {
+  /** A replica that has not got through says nothing about the link's rate, so it doesn't widen the window. */
+  leave(sentBytes: number, hasGotThrough = true): void {
     this.sendingCount--;
     this.sendingBytes -= sentBytes;
-    if (this.departuresMs.push(this.clock.nowMs()) > DEPARTURES_MAX_COUNT) this.departuresMs.shift();
+    if (hasGotThrough) this.departuresMs.push(this.clock.nowMs());
+    if (this.departuresMs.length > DEPARTURES_MAX_COUNT) this.departuresMs.shift();
     for (const [admit, sizeBytes] of this.waiting) {
       if (!this.hasRoom()) return;
       this.waiting.delete(admit);

@@ -63,7 +63,7 @@ export class Wire {
     if (sizeBytes <= BATCHED_BLOB_MAX_BYTES) return this.beginTurn(undefined);
     const window = sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.large : this.small;
     if (!window.tryEnter(sizeBytes)) await this.waitFor(window, sizeBytes, stall);
-    return this.beginTurn(() => window.leave(sizeBytes));
+    return this.beginTurn((hasGotThrough) => window.leave(sizeBytes, hasGotThrough));
   }
 
   private async waitFor(window: SendWindow, sizeBytes: number, stall: IdleTimeout): Promise<void> {
@@ -81,16 +81,16 @@ export class Wire {
   }
 
   /** `leave` is undefined for a replica that needs no place. */
-  private beginTurn(leave: (() => void) | undefined): Turn {
+  private beginTurn(leave: ((hasGotThrough: boolean) => void) | undefined): Turn {
     let hasPlace = leave !== undefined;
-    const end = () => {
+    const end = (hasGotThrough = true) => {
       if (!hasPlace) return;
       hasPlace = false;
       cancelWatch?.();
-      leave?.();
+      leave?.(hasGotThrough);
     };
     // A broken connection must not hold its place for as long as the peer answers on others.
-    const watch = () => (hasPlace ? this.clock.timer(PEER_STALL_TIMEOUT_MS, end) : undefined);
+    const watch = () => (hasPlace ? this.clock.timer(PEER_STALL_TIMEOUT_MS, () => end(false)) : undefined);
     let cancelWatch = watch();
     return {
       end,

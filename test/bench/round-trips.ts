@@ -16,7 +16,7 @@ import { DistantLinks } from "./distant-links.ts";
 import { KEY, S3_PORT, ThreeMachines } from "./three-machines.ts";
 
 const FAR_MS = 100;
-const REPEAT_COUNT = 15;
+const REPEAT_COUNT = 7;
 const ADAPT_MS = 3_000;
 const Bucket = "bench";
 

@@ -58,14 +58,15 @@ test("a burst of small replicas goes out at once", async () => {
 
 test("broken connections give up their places while the peer answers on others", async () => {
   const { clock, peer, held, failedMs, put } = setUp();
-  put(5);
+  put(20);
   await until(() => held.length === 4);
   for (let i = 0; i < 3; i++) {
     await peer.has([KEY]);
     await clock.advance(1_000);
   }
-  await until(() => held.length === 5);
-  expect(failedMs).toEqual([]);
+  await until(() => held.length >= 8);
+  await peer.has([KEY]);
+  expect([held.length, failedMs]).toEqual([8, []]);
 });
 
 test("questions don't queue behind uploads", async () => {
