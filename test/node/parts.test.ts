@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
+import { LateUploads } from "../../src/blobs/late-uploads.ts";
 import { loadConfig } from "../../src/config/config.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { Metrics } from "../../src/core/metrics.ts";
@@ -50,6 +51,7 @@ function setUp(hanging = "") {
     index: part("index"),
     antiEntropy: part("scrub"),
     objectLayer: { generationToken: part("token"), exchange: { leave: step("leases") } },
+    blobs: { lateUploads: new LateUploads(1) },
     metastore: part("names"),
     replicas: { backend: part("storage") },
   });
@@ -60,6 +62,16 @@ test("a node listens when it can answer, and gossips when it listens", async () 
   const { clock, begun, parts, servers } = setUp();
   await Promise.all([startParts(parts, servers), clock.advance(10)]);
   expect(begun).toEqual({ cluster: 0, token: 1, servers: 2, gossip: 3, workers: 3 });
+});
+
+test.each([
+  [500, 501],
+  [60_000, 2_007],
+])("if a late replica takes %i ms, a stopping node closes its connections after %i", async (ms, closedMs) => {
+  const { clock, begun, parts, servers } = setUp();
+  parts.blobs.lateUploads.tryAdd(1, clock.sleep(ms));
+  await Promise.all([stopParts(parts, servers), clock.advance(3_000)]);
+  expect(begun["members"]).toBe(closedMs);
 });
 
 test("a node stops each part before those that it uses", async () => {
