@@ -149,7 +149,8 @@ export function isShortOf(use: Shortage, shortage: Shortage | undefined): boolea
 export function admitsReplica(purpose: ReplicaPurpose, sizeBytes: number, volume: VolumeSpace): boolean {
   if (roomFor(purpose, volume) < 0) return false;
   if (purpose === "rebalance") return sizeBytes <= roomFor("history", volume);
-  if (purpose === "repair") return sizeBytes <= roomFor("upload", volume);
+  // With a small CASK_KEEP_FREE, handover begins before uploads stop, and would send the replica away again.
+  if (purpose === "repair") return sizeBytes <= Math.min(roomFor("upload", volume), -handoverBytesOf(volume));
   if (purpose === "rescue") return sizeBytes <= roomFor("reclaim", volume) - ballastBytesOf(volume);
   return true;
 }

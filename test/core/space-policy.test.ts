@@ -2,6 +2,7 @@ import fc from "fast-check";
 import {
   admitsReplica,
   ballastBytesOf,
+  handoverBytesOf,
   isShortOf,
   REPLICA_PURPOSES,
   reserveFor,
@@ -43,6 +44,13 @@ test("no replica of any size lets rebalancing cost history, repair stop uploads,
     if (admitsReplica("repair", sizeBytes, volume)) expect(roomFor("upload", after)).toBeGreaterThan(0);
   });
   fc.assert(property, SEEDED);
+});
+
+test.each(["rebalance", "repair"] as const)("a volume takes no replica for %s that it would hand over", (purpose) => {
+  const volume = { totalBytes: 64 * MIB, keepFreeBytes: MIB, freeBytes: 16 * MIB };
+  const spareBytes = -handoverBytesOf(volume);
+  expect(admitsReplica(purpose, spareBytes / 2, volume)).toBe(true);
+  expect(admitsReplica(purpose, spareBytes + 1, volume)).toBe(false);
 });
 
 test("a volume reports a shortage exactly if it refuses small replicas", () => {
