@@ -211,7 +211,11 @@ export class WriteState {
     if (this.reservedBytes > 0) {
       throw new CaskError("NO_SPACE", "this node needs its free space for the metadata that it is fetching");
     }
-    if (purpose === "upload") throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
+    if (purpose === "upload") {
+      // Peers must learn this at once: each upload that they try in vain leaves a row, which this node must store too.
+      await this.look(0);
+      throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
+    }
     if (purpose === "rebalance" && roomFor(purpose, volume) >= 0) this.tooLargeMs = this.options.clock.nowMs();
     this.updateShortage();
     const problem = `only ${volume.freeBytes} bytes are free, which leaves no room to ${purpose} a blob of ${sizeBytes} bytes`;

@@ -70,6 +70,15 @@ describe("free space", () => {
     await expect(upload()).rejects.toMatchObject({ code: "NO_SPACE" });
   });
 
+  test("a node reports its shortage with the first upload that it refuses", async () => {
+    const { watch, look, disk } = setUp();
+    await look(KEEP + 1);
+    disk.freeBytes = KEEP - 1;
+    await expect(watch.charge(300)).rejects.toMatchObject({ code: "NO_SPACE" });
+    expect(watch.shortage).toBe("upload");
+    expect(watch.isWriteable).toBe(false);
+  });
+
   test("replicas leave the space free that a backlog of metadata is about to take", async () => {
     const backend = { space: async () => ({ freeBytes: KEEP + 1_000, totalBytes: null }) };
     let reserved = 2_000;
