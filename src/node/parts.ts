@@ -113,6 +113,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const { releaseBallast } = opened;
   const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
   metastore.freeSpace = (ballast) => fullDisk.freeSpace(ballast);
+  metastore.room.refresh = () => fullDisk.refresh();
   await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });

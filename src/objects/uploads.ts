@@ -74,6 +74,7 @@ export class Uploads {
     const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
     const needs = expected !== undefined ? "decider" : unconditionalNeeds;
 
+    if (metastore.room.isFull) await metastore.room.refresh();
     metastore.room.assertTakesObjects();
     // Peers are asked for their changes while the bytes are stored.
     const begun = await replicator.begin({ needs, hasBytes: true });

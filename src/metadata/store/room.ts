@@ -18,6 +18,8 @@ export class MetadataRoom {
   isLive: (uuid: string) => boolean = () => true;
   /** Called when the database turns out to be full. */
   onFull: () => void = () => undefined;
+  /** Brings `isFull` up to date if space has been freed since the last periodic check. Never rejects. */
+  refresh: () => Promise<void> = async () => undefined;
   /** A write has found no room, and the disk has not gained enough since. */
   isFull = false;
   /** The free space that the largest of these writes needs, as far as it is known. */

@@ -16,6 +16,7 @@ export interface FullDiskOptions extends Uses<"metastore" | "log"> {
 export class FullDisk {
   private readonly options: FullDiskOptions;
   private logSize: LogSize = "normal";
+  private refreshing: Promise<void> | undefined;
 
   constructor(options: FullDiskOptions) {
     this.options = options;
@@ -38,6 +39,15 @@ export class FullDisk {
     if (isFull || (volume && isExhausted(volume))) await this.resizeLog("small");
     else if (!isLow && this.logSize === "small") await this.resizeLog("normal");
     if (isFull) await this.lookForRoom();
+  }
+
+  /** A node that accepts blobs again must not refuse their metadata until the next `check`. Never rejects. */
+  async refresh(): Promise<void> {
+    if (this.options.writes.isLow) return;
+    this.refreshing ??= this.lookForRoom().finally(() => {
+      this.refreshing = undefined;
+    });
+    await this.refreshing;
   }
 
   private async release(ballast: BallastShare): Promise<boolean> {

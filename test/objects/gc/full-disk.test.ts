@@ -34,7 +34,8 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
     return releasedBytes > 0;
   };
   const volume = { freeBytes: BALLAST_BYTES, totalBytes: 8 * MIB, keepFreeBytes: 2 * BALLAST_BYTES };
-  const fullDisk = new FullDisk({ metastore, writes: { volume, isLow: true }, releaseBallast, log });
+  const writes = { volume, isLow: true };
+  const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
   metastore.freeSpace = (share) => fullDisk.freeSpace(share);
 
   const peer = openTable(":memory:", "peer");
@@ -49,7 +50,7 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
   await pull();
   table.truncateLog();
   disk.freeBytes = 0;
-  return { metastore, disk, ballast, fullDisk, upload, pull, deleteFirst: () => peer.endAll([firstId]) };
+  return { metastore, writes, disk, ballast, fullDisk, upload, pull, deleteFirst: () => peer.endAll([firstId]) };
 }
 
 test("a peer's upload spends no ballast, and the node is stuck until the disk has room", async () => {
@@ -64,6 +65,19 @@ test("a peer's upload spends no ballast, and the node is stuck until the disk ha
   disk.freeBytes = MIB;
   await fullDisk.check();
   expect(metastore.room).toMatchObject({ isStuck: false, isFull: false });
+});
+
+test("a node that accepts blobs again finds room for metadata before the next check", async () => {
+  const { metastore, writes, disk, fullDisk, upload, pull } = await setUp();
+  upload("second");
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  writes.isLow = false;
+  await fullDisk.refresh();
+  expect(metastore.room.isFull).toBe(true);
+
+  disk.freeBytes = MIB;
+  await fullDisk.refresh();
+  expect(metastore.room.isFull).toBe(false);
 });
 
 test("a peer's deletion may spend half of the ballast, also behind an upload", async () => {
