@@ -7,6 +7,9 @@ import { isShortOf, type ReplicaPurpose, type Shortage } from "../core/space-pol
 /** A replica is offered again after this time, or as soon as the node reports another shortage. */
 export const REFUSAL_REMEMBERED_MS = 600_000;
 
+/** A rescue gets an early second try, because a node may lack the room only until its next compaction. */
+const FIRST_RESCUE_REMEMBERED_MS = 30_000;
+
 const REFUSALS_MAX_COUNT = 50_000;
 
 interface Refusal {
@@ -28,7 +31,10 @@ export class Refusals {
   }
 
   note(key: Key, { uuid, shortage }: ViewNode, purpose: ReplicaPurpose): void {
-    this.refusals.set(`${key} ${uuid}`, { purpose, shortage, untilMs: this.clock.nowMs() + REFUSAL_REMEMBERED_MS });
+    const id = `${key} ${uuid}`;
+    const isFirstRescue = purpose === "rescue" && this.refusals.get(id)?.purpose !== "rescue";
+    const untilMs = this.clock.nowMs() + (isFirstRescue ? FIRST_RESCUE_REMEMBERED_MS : REFUSAL_REMEMBERED_MS);
+    this.refusals.set(id, { purpose, shortage, untilMs });
   }
 
   /** Whether the node has refused the blob at any time, so that it is likely to do so again. */

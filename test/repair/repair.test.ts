@@ -240,3 +240,14 @@ describe("a replica that is too large for a nearly full node", () => {
     expect(peers[2].blobs.has(KEY)).toBe(true);
   });
 });
+
+test("a refused rescue is tried again after 30 seconds, but only once", async () => {
+  const { peers, clock } = setUp();
+  const { ownNode } = viewOf({ peers });
+  const refusals = new Refusals(clock);
+  for (const isRemembered of [false, true]) {
+    refusals.note(KEY, ownNode, "rescue");
+    await clock.advance(30_000);
+    expect(refusals.has(KEY, ownNode, "rescue")).toBe(isRemembered);
+  }
+});
