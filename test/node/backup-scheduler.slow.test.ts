@@ -88,7 +88,8 @@ test("a backup that has never succeeded is overdue after 15 intervals, despite a
   restarted.round.mockRejectedValue(new Error("no such bucket"));
   await pass(3_000);
   expect(restarted.status()).toMatchObject({ overdue: true, saved_until: null });
+  const text = "The continuous backup to /backup is not complete yet: no such bucket.";
   expect(aboutBackup(stub({ continuous_backup: restarted.status(), scheduled_backups: [] }))).toEqual([
-    { level: "warn", text: "The continuous backup to /backup is not complete yet: no such bucket." },
+    { level: "warn", code: "backup_late", summary: text, remedy: null, text },
   ]);
 });
