@@ -212,7 +212,7 @@ export class WriteState {
       throw new CaskError("NO_SPACE", "this node needs its free space for the metadata that it is fetching");
     }
     if (purpose === "upload") {
-      // Peers must learn this at once: each upload that they try in vain leaves a row, which this node must store too.
+      // Peers must learn this at once: each failed upload leaves a row, which this node must store too.
       await this.look(0);
       throw new CaskError("NO_SPACE", `${this.lackOfSpace}; ${SPACE_ADVICE}`);
     }
