@@ -11,6 +11,12 @@ import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";
 const SMALL_BATCH_BYTES = 32 * KIB;
 const SMALL_BATCH_SHARE = 1 / 16;
 
+interface Refusal {
+  readonly kind: "peer" | "write";
+  /** The rows did not fit although they could use the ballast. */
+  readonly hadBallast: boolean;
+}
+
 /** Decides which rows of peers may use the last space of the disk, and remembers what has found no room. */
 export class MetadataRoom {
   /** Whether so many voters are full or down that the others form no quorum. */
@@ -25,16 +31,24 @@ export class MetadataRoom {
   /** The free space that the largest of these writes needs, as far as it is known. */
   wantedBytes = 0;
   /** The UUIDs of the peers whose last answer did not fit, and the names of the own writes that didn't. */
-  private readonly failing = new Map<string, "peer" | "write">();
+  private readonly failing = new Map<string, Refusal>();
   private readonly hasRow: (id: string) => boolean;
 
   constructor(hasRow: (id: string) => boolean) {
     this.hasRow = hasRow;
   }
 
-  /** This node lacks changes that it can't store, or can't even record a deletion. */
+  /**
+   * This node lacks changes that it can't store, or can't even record a deletion. Rows that were refused to spare the
+   * ballast don't count while they may use it, or a cluster whose drives fill up together would have no ready node.
+   */
   get isStuck(): boolean {
-    return this.failing.size > 0;
+    if (this.failing.size === 0) return false;
+    return !this.mayAllRowsUseBallast || [...this.failing.values()].some(({ hadBallast }) => hadBallast);
+  }
+
+  private get mayAllRowsUseBallast(): boolean {
+    return this.isFull && this.isQuorumFull();
   }
 
   /**
@@ -43,7 +57,7 @@ export class MetadataRoom {
    * could reach its quorum without the full nodes. Uploads are refused then, so no further ones follow.
    */
   neededBytesFor(versions: readonly VersionRecord[], stagedBytes = 0): number {
-    if (this.isFull && this.isQuorumFull()) return 0;
+    if (this.mayAllRowsUseBallast) return 0;
     // A row that arrives already ended, such as that of a refused upload, takes as much space as any other.
     const isDeletion = ({ id, state }: VersionRecord) => state === "gone" && (!this.isFull || this.hasRow(id));
     const added = versions.filter((version) => isOfObject(version) && !isDeletion(version));
@@ -73,8 +87,8 @@ export class MetadataRoom {
   }
 
   /** `source` is the UUID of a peer whose answer did not fit, or the name of a write that this node can't do without. */
-  noteRefused(kind: "peer" | "write", source: string): void {
-    this.failing.set(source, kind);
+  noteRefused(kind: Refusal["kind"], source: string): void {
+    this.failing.set(source, { kind, hadBallast: kind === "write" || this.mayAllRowsUseBallast });
   }
 
   noteStored(source: string): void {
@@ -83,7 +97,7 @@ export class MetadataRoom {
 
   /** A peer's answer was stored. This also settles the answers of dead peers, which can't be fetched again. */
   noteCaughtUp(sender: string): void {
-    for (const [source, kind] of this.failing) {
+    for (const [source, { kind }] of this.failing) {
       if (kind === "peer" && (source === sender || !this.isLive(source))) this.noteStored(source);
     }
   }

@@ -127,8 +127,18 @@ test("a full node catches up if deletions need it for their quorum", async () =>
   upload("second");
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
   metastore.room.isQuorumFull = () => true;
+  expect(metastore.room.isStuck).toBe(false);
   await pull();
   expect(metastore.room).toMatchObject({ isStuck: false, isFull: true });
+});
+
+test("a node that deletions need is stuck if the rows don't fit into its ballast either", async () => {
+  const { metastore, upload, pull } = await setUp();
+  for (let i = 0; i < 1_000; i++) upload(`${i}`);
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  metastore.room.isQuorumFull = () => true;
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  expect(metastore.room.isStuck).toBe(true);
 });
 
 test("an answer that did not fit stops counting once its sender is dead and another peer's is stored", async () => {

@@ -36,7 +36,7 @@ export const CAPACITY_MUTANTS = [
     edits: [
       {
         file: "src/metadata/store/room.ts",
-        from: "if (this.isFull && this.isQuorumFull()) return 0;",
+        from: "if (this.mayAllRowsUseBallast) return 0;",
         to: "return 0;",
       },
       { file: "src/metadata/store/row-space.ts", from: "growthBytes > 0 && afterBytes < growthBytes", to: "false" },
