@@ -1,3 +1,4 @@
+import { closeMenu, openMenu } from "./menu.js";
 import { formatNumber } from "../../core/format.ts";
 import { showLocalTimes } from "./times.js";
 import { change } from "./update.js";
@@ -64,7 +65,10 @@ export async function refresh() {
   // A row may show another object afterwards.
   const names = new Set(selected().map(({ name }) => name));
   showLocalTimes(newer);
+  const menu = openMenu();
+  const subject = menu && JSON.stringify(entryAt(menu));
   change(list, newer);
+  if (menu && JSON.stringify(entryAt(menu)) !== subject) closeMenu();
   for (const box of boxes()) box.checked = names.has(entryAt(box).name);
   showSelection();
 }

@@ -1,10 +1,11 @@
 import { type BucketAccess, OPERATIONS } from "../../access/effective-access.ts";
 import { BLOCKS, OWNERSHIPS } from "../../buckets/setting-values.ts";
+import { formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { CORS_METHODS, corsInEffect } from "../../http/transfer/cors-rules.ts";
 import { isMarked } from "../../iam/policy/minio.ts";
 import { shownPolicy } from "../../serving/rules/bucket-access.ts";
-import { accessTable } from "../access-table.ts";
+import { accessTable, publicBadges } from "../access-table.ts";
 import { choice, indented, policyEditor, select } from "../controls.ts";
 import { ruleFields } from "./settings-fields.ts";
 import {
@@ -33,7 +34,8 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     topic: "access",
     title: "Public access",
     shownBy: "s3:GetBucketAcl",
-    state: ({ openedBy }) => html`What anyone can do without an access key. ${openedBy && OPENED_BY[openedBy]}`,
+    state: accessState,
+    explanation: ({ openedBy }) => html`What anyone can do without an access key. ${openedBy && OPENED_BY[openedBy]}`,
     details: ({ bucket, anonymous }) => accessTable(new Map([[bucket, anonymous]])),
     editor: (page, fields, save) => save(accessForm(page, fields)),
   },
@@ -41,7 +43,11 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     topic: "policy",
     title: "Bucket policy",
     shownBy: "s3:GetBucketPolicy",
-    state: policyState,
+    state: ({ settings: { policy }, isIntact }) => {
+      if (policy !== null) return "Set";
+      return isIntact ? "None" : "None that can be read";
+    },
+    explanation: explainPolicy,
     details: policyDetails,
     editor: ({ refused }, fields, save) =>
       save(
@@ -52,10 +58,10 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     topic: "block",
     title: "Block public access",
     shownBy: "s3:GetBucketPublicAccessBlock",
-    state: ({ settings, openedBy }) => {
-      const enabled = BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off";
+    state: ({ settings }) => BLOCKS.filter((name) => settings.publicAccessBlock?.[name]).join(", ") || "Off",
+    explanation: ({ openedBy }) => {
       const caveat = openedBy ? " It does not limit what CASK_ACCESS_KEYS leaves open." : "";
-      return `${enabled}.${caveat}`;
+      return `Keeps ACLs and the bucket policy from making objects public.${caveat}`;
     },
     editor: (_page, fields, save) => {
       const boxes = BLOCKS.map((name) =>
@@ -68,8 +74,8 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     topic: "ownership",
     title: "Object ownership",
     shownBy: "s3:GetBucketOwnershipControls",
-    state: ({ settings: { ownership = "Not set" } }) =>
-      `${ownership}. With BucketOwnerEnforced, no ACL makes anything public.`,
+    state: ({ settings }) => settings.ownership ?? "Not set",
+    explanation: () => "With BucketOwnerEnforced, no ACL makes anything public.",
     editor: (_page, fields, save) =>
       save(
         select("Ownership", "ownership", fields, {
@@ -83,6 +89,7 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     title: "CORS",
     shownBy: "s3:GetBucketCORS",
     state: corsState,
+    explanation: explainCors,
     editor: (page, fields, save) => save(corsForm(page, fields)),
   },
 ];
@@ -96,6 +103,13 @@ export function presetOf({ areas }: BucketAccess): Record<string, string> {
   return { public: parts.length > 0 ? "some" : "none", prefixes: parts.map(({ prefix }) => prefix).join("\n") };
 }
 
+function accessState({ anonymous }: SettingsPage): Html | string {
+  const badges = publicBadges(anonymous);
+  if (badges.length > 0) return html`${badges}`;
+  if (presetOf(anonymous)["public"] !== "none" || anonymous.configure !== "no") return "Partly public";
+  return anonymous.objectAcls.includes("public-read") ? "Private, except for objects with a public ACL" : "Private";
+}
+
 function accessForm(page: SettingsPage, fields: URLSearchParams): Html {
   const presets = Object.entries({ none: "Private", all: "Public read", some: "Public read for some prefixes" });
   const prefixes = html`<textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea>`;
@@ -105,11 +119,8 @@ ${presets.map(([value, label]) => choice("radio", fields, { name: "public", valu
 </fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
 }
 
-function policyState({ settings: { policy }, isIntact, openedBy }: SettingsPage): string {
-  if (policy === null)
-    return isIntact
-      ? 'None. Statements need the Principal "*". For one user, attach a policy to their access key.'
-      : "None that can be read.";
+function explainPolicy({ settings: { policy }, openedBy }: SettingsPage): string {
+  if (policy === null) return 'Statements need the Principal "*". For one user, attach a policy to their access key.';
   if (openedBy === "no keys") return "It has no effect, because this server has no access keys.";
   return isMarked(policy)
     ? "It comes from MinIO, so its Deny statements limit only public access. " +
@@ -126,7 +137,13 @@ function policyDetails(page: SettingsPage): Html | false {
   );
 }
 
-function corsState({ settings: { cors }, s3Origins }: SettingsPage): Html {
+function corsState({ settings: { cors }, s3Origins }: SettingsPage): string {
+  if (cors.length > 0) return formatCount(cors.length, "rule");
+  if (s3Origins.length === 0) return "Off";
+  return `${s3Origins.includes("*") ? "Any origin" : s3Origins.join(", ")}, by the server's default`;
+}
+
+function explainCors({ settings: { cors }, s3Origins }: SettingsPage): Html {
   const rules = corsInEffect(cors, s3Origins).flatMap(({ origins, methods }) =>
     origins.length === 0
       ? []

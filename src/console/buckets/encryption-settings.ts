@@ -10,14 +10,16 @@ export const ENCRYPTION_SECTION: SettingsSection = {
   topic: "encryption",
   title: "Default encryption",
   shownBy: "s3:GetEncryptionConfiguration",
-  state({ settings: { isEncrypted, kmsKeyId }, encryptsAll, hasEncryptedDisks }) {
-    if (isEncrypted) {
-      const masterKey = kmsKeyId ? `the master key ${kmsKeyId}` : "the newest master key";
-      const method = kmsKeyId === undefined ? "SSE-S3" : "SSE-KMS";
-      return `New objects are encrypted with ${masterKey} (${method}).`;
-    }
+  state({ settings: { isEncrypted, kmsKeyId }, encryptsAll }) {
+    if (isEncrypted) return kmsKeyId === undefined ? "SSE-S3" : "SSE-KMS";
+    return encryptsAll ? "On for all buckets" : "Off";
+  },
+  explanation({ settings: { isEncrypted, kmsKeyId }, encryptsAll, hasEncryptedDisks }) {
+    const masterKey = kmsKeyId ? `the master key ${kmsKeyId}` : "the newest master key";
+    if (isEncrypted) return `New objects are encrypted with ${masterKey}.`;
     if (encryptsAll) return "This server encrypts the new objects of every bucket.";
-    return hasEncryptedDisks ? "Off. CASK_ENCRYPTED_DISKS declares that the disks are encrypted." : "Off.";
+    if (hasEncryptedDisks) return "CASK_ENCRYPTED_DISKS declares that the disks are encrypted.";
+    return "An object is encrypted only if its upload asks for it.";
   },
   editor(page, fields, save) {
     if (!page.hasMasterKey && !page.settings.isEncrypted)

@@ -19,10 +19,11 @@ export const VERSIONING_SECTION: SettingsSection = {
   topic: "versioning",
   title: "Versioning",
   shownBy: "s3:GetBucketVersioning",
-  state: (page) => {
+  state: versioningState,
+  explanation: (page) => {
     const period = formatSeconds(page.keepMs / 1_000);
     const extension = page.settings.versioning ? ", or as long as versioning keeps them" : "";
-    return `${versioningState(page)} Overwritten and deleted objects can be restored for ${period}${extension}.`;
+    return `Overwritten and deleted objects can be restored for ${period}${extension}.`;
   },
   editor(page) {
     const isOn = page.settings.versioning === "Enabled";
@@ -38,8 +39,8 @@ export const LOCK_SECTION: SettingsSection = {
   topic: "lock",
   title: "Object lock",
   shownBy: "s3:GetBucketObjectLockConfiguration",
-  effect: html`<span class="tag bad">irreversible</span>`,
   state: ({ settings }) => lockState(settings),
+  explanation: () => "Protects versions from deletion. Once object lock is enabled, it can't be turned off.",
   editor(page, fields, save) {
     if (page.settings.versioning !== "Enabled") return html`<p>To use object lock, enable versioning first.</p>`;
     const period = input(
@@ -61,8 +62,8 @@ export const LIFECYCLE_SECTION: SettingsSection = {
   topic: "lifecycle",
   title: "Lifecycle rules",
   shownBy: "s3:GetLifecycleConfiguration",
-  effect: DELETES,
-  state: ({ settings: { lifecycle } }) => `${lifecycle ? formatCount(lifecycle.rules.length, "rule") : "None"}.`,
+  state: ({ settings }) => lifecycleState(settings),
+  explanation: () => "Rules delete objects, noncurrent versions or incomplete uploads when they reach an age.",
   details: (page) => html`${page.settings.lifecycle?.rules.map((rule) => ruleItem(page, rule))}`,
   editor(page, fields) {
     const periods = Object.entries(RULE_PERIODS).map(([name, label]) =>
@@ -88,17 +89,24 @@ function ruleItem(page: SettingsPage, rule: LifecycleRule): Html {
 }
 
 function versioningState({ settings: { versioning }, old, may }: SettingsPage): string {
-  if (!versioning) return "Off.";
+  if (!versioning) return "Off";
   return old && may("s3:ListBucket")
-    ? `${versioning}. ${formatBytes(old.bytes)} in ${formatCount(old.files, "noncurrent version")}.`
-    : `${versioning}.`;
+    ? `${versioning}, with ${formatBytes(old.bytes)} in ${formatCount(old.files, "noncurrent version")}`
+    : versioning;
 }
 
 function lockState({ objectLock }: BucketSettings): string {
-  if (!objectLock?.byDefault) return objectLock ? "On, without a default retention." : "Off.";
+  if (!objectLock?.byDefault) return objectLock ? "On, without a default retention" : "Off";
   const { mode, days = 0, years } = objectLock.byDefault;
   const time = years ? formatCount(years, "year") : formatCount(days, "day");
-  return `On. New versions are locked for ${time}, in ${mode.toLowerCase()} mode.`;
+  return `New versions are locked for ${time}, in ${mode.toLowerCase()} mode`;
+}
+
+function lifecycleState({ lifecycle }: BucketSettings): Html | string {
+  if (!lifecycle) return "None";
+  const enabled = lifecycle.rules.filter(({ isEnabled }) => isEnabled);
+  const deletes = enabled.some(({ days, dateMs, oldDays }) => (days ?? dateMs ?? oldDays) !== undefined);
+  return html`${formatCount(lifecycle.rules.length, "rule")}${enabled.length === 0 && ", disabled"} ${deletes && DELETES}`;
 }
 
 function ruleText(rule: LifecycleRule): Html {

@@ -1,3 +1,4 @@
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { bar } from "../dashboard/nodes-section.ts";
@@ -9,35 +10,38 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     topic: "expiry",
     title: "Expiry",
     shownBy: "s3:GetLifecycleConfiguration",
-    effect: DELETES,
-    state: expiryState,
+    state: ({ settings }) => (settings.ttlSeconds === null ? "Off" : html`After ${lifetimeOf(settings)} ${DELETES}`),
+    explanation: explainExpiry,
     editor: (page, fields, save) => save(expiryForm(fields, faultIn(page, "expiry"))),
   },
   {
     topic: "quota",
     title: "Quota",
     shownBy: "s3:GetLifecycleConfiguration",
-    effect: html`<span class="tag">refuses uploads</span>`,
-    state: quotaState,
+    state: ({ settings: { quotaBytes } }) => (quotaBytes === null ? "None" : formatBytes(quotaBytes)),
+    explanation: explainQuota,
     editor: (page, fields, save) => save(quotaForm(fields, faultIn(page, "quota"))),
   },
   {
     topic: "cache",
     title: "Size as a cache",
     shownBy: "s3:GetLifecycleConfiguration",
-    effect: DELETES,
-    state: cacheState,
+    state: ({ settings: { maxBytes } }) => (maxBytes === null ? "Off" : html`${formatBytes(maxBytes)} ${DELETES}`),
+    explanation: () => "If the bucket grows above this size, the least recently used objects are deleted.",
     editor: (page, fields, save) => save(cacheForm(fields, faultIn(page, "cache"))),
   },
 ];
 
-function expiryState({ settings }: SettingsPage): string {
+function explainExpiry({ settings }: SettingsPage): string {
   if (settings.ttlSeconds === null && settings.lifecycle)
     return "Objects expire only by a lifecycle rule, or at a time that their upload set.";
   if (settings.ttlSeconds === null) return "Objects are kept until they are deleted, unless their upload set a time.";
+  return `Objects are deleted ${lifetimeOf(settings)} after their upload, unless it set another time.`;
+}
+
+function lifetimeOf(settings: BucketSettings): string {
   const fields = fieldsOf(settings);
-  const time = formatCount(Number(fields.get("ttl")), fields.get("ttl_unit")?.slice(0, -1) ?? "");
-  return `Objects are deleted ${time} after their upload, unless it set another time.`;
+  return formatCount(Number(fields.get("ttl")), fields.get("ttl_unit")?.slice(0, -1) ?? "");
 }
 
 function expiryForm(fields: URLSearchParams, fault: Html | false): Html {
@@ -45,8 +49,8 @@ function expiryForm(fields: URLSearchParams, fault: Html | false): Html {
   return amount(fields, { name: "ttl", label: "Delete objects after", empty: "never", hint }, TIME_UNITS, fault);
 }
 
-function quotaState({ settings: { quotaBytes }, files, bytes, old, may }: SettingsPage): Html {
-  if (!may("s3:ListBucket")) return html`${quotaBytes === null ? "None" : formatBytes(quotaBytes)}.`;
+function explainQuota({ settings: { quotaBytes }, files, bytes, old, may }: SettingsPage): Html {
+  if (!may("s3:ListBucket")) return html`Uploads are refused above the quota.`;
   const limit =
     quotaBytes === null
       ? "It has no quota."
@@ -62,11 +66,6 @@ function quotaForm(fields: URLSearchParams, fault: Html | false): Html {
     BYTE_UNITS,
     fault,
   );
-}
-
-function cacheState({ settings: { maxBytes } }: SettingsPage): string {
-  if (maxBytes === null) return "No size is set above which old objects are deleted.";
-  return `Above ${formatBytes(maxBytes)}, the least recently used objects are deleted.`;
 }
 
 function cacheForm(fields: URLSearchParams, fault: Html | false): Html {

@@ -15,7 +15,12 @@ export const NOTIFICATION_SECTION: SettingsSection = {
   topic: "notifications",
   title: "Bucket notifications",
   shownBy: "s3:GetBucketNotification",
-  state: ({ settings: { eventRules } }) => `${eventRules ? formatCount(eventRules.length, "rule") : "None"}.`,
+  state: ({ settings: { eventRules }, webhooks }) => {
+    if (!eventRules) return "None";
+    const hasUnknown = eventRules.some(({ target }) => !webhooks.includes(target));
+    return html`${formatCount(eventRules.length, "rule")} ${hasUnknown && html`<span class="tag bad">unknown webhook</span>`}`;
+  },
+  explanation: () => "Rules tell a webhook when objects are created or removed.",
   details: (page) => html`${page.settings.eventRules?.map((rule, i) => ruleItem(page, rule, i + 1))}`,
   editor(page, fields) {
     if (page.webhooks.length === 0)

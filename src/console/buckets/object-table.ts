@@ -80,7 +80,7 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
     const nameCell = html`<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th>`;
     const sizeButton = html`<button name="size" aria-label="Show size of ${shown}">Show size</button>`;
     const archiveLink = html`<a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>`;
-    const cells = html`${box}${nameCell}<td>${sizeButton}</td><td></td><td>${archiveLink}${change}</td>`;
+    const cells = html`${box}${nameCell}<td>${sizeButton}</td><td></td><td>${menu(shown, [archiveLink, change])}</td>`;
     return html`<tr class="folder" data-name="${encoded}">${cells}</tr>`;
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
@@ -91,6 +91,11 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
   const reading = html`${mayInspect && details}${button("share", "Share")}${download}`;
   const nameCell = html`<th scope="row">${isDeleted ? shown : link}</th>`;
   const attributeCells = html`<td>${formatBytes(object.sizeBytes)}</td><td>${time(object.modifiedMs, "minutes")}</td>`;
-  const actionCell = html`<td>${!isDeleted && reading}${change}</td>`;
+  const actionCell = html`<td>${isDeleted ? change : menu(shown, [reading, change])}</td>`;
   return html`<tr data-name="${encoded}">${box}${nameCell}${attributeCells}${actionCell}</tr>`;
+}
+
+/** It opens without scripts. Because all menus have the same name, browsers keep only one of them open. */
+function menu(subject: string, items: readonly (Html | false)[]): Html {
+  return html`<details class="menu" name="menu"><summary aria-label="Actions for ${subject}"></summary><div>${items}</div></details>`;
 }

@@ -9,37 +9,44 @@ import { LIMIT_SECTIONS } from "./limit-settings.ts";
 import { NOTIFICATION_SECTION } from "./notification-settings.ts";
 import { bucketTabs } from "./objects-page.ts";
 import { fieldsOf } from "./settings-fields.ts";
-import { mayChange, type SettingsPage, type SettingsSection, settingsSection } from "./settings-section.ts";
+import {
+  collapsible,
+  mayChange,
+  type SettingsPage,
+  type SettingsSection,
+  settingsSection,
+} from "./settings-section.ts";
 
 const TAG_SECTION: SettingsSection = {
   topic: "tags",
   title: "Tags",
   shownBy: "s3:GetBucketTagging",
   state: ({ settings }) =>
-    `${
-      Object.entries(settings.tags ?? {})
-        .map((tag) => tag.join("="))
-        .join(", ") || "None"
-    }.`,
+    Object.entries(settings.tags ?? {})
+      .map((tag) => tag.join("="))
+      .join(", ") || "None",
+  explanation: () => `A bucket can have ${BUCKET_TAGS_MAX_COUNT} tags.`,
   editor: (_page, fields, save) =>
     save(html`${tagInputs(tagFields(fields), BUCKET_TAGS_MAX_COUNT)}<small>To remove a tag, clear its key.</small>`),
 };
 
-const SECTIONS = [
-  ...ACCESS_SECTIONS,
-  VERSIONING_SECTION,
-  LOCK_SECTION,
-  ENCRYPTION_SECTION,
-  LIFECYCLE_SECTION,
-  ...LIMIT_SECTIONS,
-  NOTIFICATION_SECTION,
-  TAG_SECTION,
-];
+const GROUPS: Readonly<Record<string, readonly SettingsSection[]>> = {
+  Access: ACCESS_SECTIONS,
+  "Data protection": [VERSIONING_SECTION, LOCK_SECTION, ENCRYPTION_SECTION],
+  "Expiry and size": [LIFECYCLE_SECTION, ...LIMIT_SECTIONS],
+  "Notifications and tags": [NOTIFICATION_SECTION, TAG_SECTION],
+};
+
+const SECTIONS = Object.values(GROUPS).flat();
 
 export function settingsPage(page: SettingsPage): Html {
   const { bucket, may, refused } = page;
   const sections = SECTIONS.filter(({ shownBy }) => may(shownBy));
   const fields = new URLSearchParams([...fieldsOf(page.settings), ...Object.entries(presetOf(page.anonymous))]);
+  const groups = Object.entries(GROUPS).map(([title, members]) => {
+    const lines = members.filter((each) => sections.includes(each)).map((each) => settingsSection(each, page, fields));
+    return lines.length > 0 && html`<section class="setting-group"><h2>${title}</h2>${lines}</section>`;
+  });
   const damageWarning =
     "Some settings of this bucket are damaged on disk. " +
     "Uploads fail, and this page shows the safe substitutes that apply. The log says what to do.";
@@ -48,8 +55,7 @@ export function settingsPage(page: SettingsPage): Html {
 ${bucketTabs(bucket, "", "Settings")}
 ${!page.isIntact && html`<p class="notice" data-level="bad">${damageWarning}</p>`}
 ${!sections.some(({ topic }) => topic === refused?.topic) && problemNotice(refused?.problem)}
-<nav class="contents" aria-label="Sections">${sections.map(({ topic, title }) => html`<a href="#${topic}">${title}</a>`)}</nav>
-${sections.map((section) => settingsSection(section, page, fields))}
+${groups}
 ${may("s3:DeleteBucket") && deleteSection(page)}
 ${SECTIONS.some(({ topic }) => !mayChange(page, topic)) && html`<p><small>This page offers only what your access key may do.</small></p>`}`;
 }
@@ -59,7 +65,8 @@ function deleteSection({ bucket, files, old }: SettingsPage): Html {
   const action =
     files > 0 || old
       ? html`<p><a href="${pathTo("bucket", bucket)}">Delete its objects</a>${old && " and their versions"} first.</p>`
-      : html`<details><summary>Delete…</summary>${form}</details>`;
-  const explanation = html`<p>Only an empty bucket can be deleted. Its settings are lost, except the quota.</p>`;
-  return html`<section class="topic"><div><h2>Delete the bucket</h2>${explanation}</div>${action}</section>`;
+      : form;
+  const content = html`<div class="topic"><div><p>Its settings are lost, except the quota.</p></div>${action}</div>`;
+  const line = collapsible({ title: "Delete the bucket", state: "Only an empty bucket can be deleted", content });
+  return html`<section class="setting-group">${line}</section>`;
 }

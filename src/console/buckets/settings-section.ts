@@ -33,17 +33,17 @@ export interface SettingsSection {
   readonly title: string;
   /** What the viewer needs to see the section. */
   readonly shownBy: Action;
-  /** A badge that warns of the setting's effect, such as "deletes objects". */
-  readonly effect?: Html;
-  /** Describes the current value of the setting. */
+  /** The current value in a few words. It has a warning badge only while the setting has that effect. */
   readonly state: (page: SettingsPage) => Html | string;
-  /** Tables and lists that follow the state. */
+  /** What the setting and its value mean. Like all that follows, it appears when the section is opened. */
+  readonly explanation: (page: SettingsPage) => Html | string;
+  /** Tables and lists that follow the explanation. */
   readonly details?: (page: SettingsPage) => Html | false;
   /** `save` wraps controls in a form with a button. */
   readonly editor: (page: SettingsPage, fields: URLSearchParams, save: (controls: Html) => Html) => Html | false;
 }
 
-export const DELETES = html`<span class="tag bad">deletes objects</span>`;
+export const DELETES = html`<span class="tag warn">deletes objects</span>`;
 
 /** Makes the server ask before an irreversible change. */
 export const ASK_FIRST = html`<input type="hidden" name="confirmed" value="no">`;
@@ -64,12 +64,27 @@ export function settingsForm(page: SettingsPage, topic: SettingsTopic, content: 
 
 /** Renders a section. Its form shows the `stored` values, or the user's input if that was just rejected. */
 export function settingsSection(section: SettingsSection, page: SettingsPage, stored: URLSearchParams): Html {
-  const { topic, title, effect, state, details, editor } = section;
+  const { topic, title, state, explanation, details, editor } = section;
   const refused = page.refused?.topic === topic ? page.refused : undefined;
   const save = (controls: Html) =>
     html`${settingsForm(page, topic, html`${controls}<button class="primary" aria-label="Save ${title}">Save</button>`)}`;
   const form = mayChange(page, topic) && editor(page, refused?.fields ?? stored, save);
   const savedNote = page.saved === topic && html`<p class="good" role="status">Saved.</p>`;
-  return html`<section id="${topic}" class="topic"><div><h2>${title} ${effect}</h2><p>${state(page)}</p>${details?.(page)}</div>
-<div class="stack">${problemNotice(refused?.problem)}${form}${savedNote}</div></section>`;
+  // The id is on the content, because browsers open a closed element if a link points into it.
+  const content = html`<div id="${topic}" class="topic"><div><p>${explanation(page)}</p>${details?.(page)}</div>
+<div class="stack">${problemNotice(refused?.problem)}${form}${savedNote}</div></div>`;
+  return collapsible({ title, state: state(page), content, isOpen: refused !== undefined || page.saved === topic });
+}
+
+interface Collapsible {
+  readonly title: string;
+  readonly state: Html | string;
+  readonly content: Html;
+  readonly isOpen?: boolean;
+}
+
+/** Renders one line, which opens to show the content. */
+export function collapsible({ title, state, content, isOpen }: Collapsible): Html {
+  return html`<details class="setting" ${isOpen && "open"}><summary><b>${title}</b> <span>${state}</span></summary>
+${content}</details>`;
 }

@@ -3,7 +3,14 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { allow, BOSS, forEverybody, type PolicyNode, policy, startPolicyNode } from "../../support/access/policies.ts";
-import { accessibilityProblems, CHROMIUM, launchBrowser, logIn, openPage } from "../../support/processes/browser.ts";
+import {
+  accessibilityProblems,
+  CHROMIUM,
+  launchBrowser,
+  logIn,
+  openPage,
+  settingLine,
+} from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the administration forms: chromium is not installed");
 
@@ -71,23 +78,30 @@ async function open(user: string, width: number, path: string): Promise<void> {
 
     test("sets the policy, public access block, ownership, encryption, notifications and tags", async () => {
       await open(user, width, `/files/${bucket}/?settings`);
+      await settingLine(page, "Bucket policy").click();
       await expectKept("Save Bucket policy", "Policy JSON");
       await field("Policy JSON").fill(forEverybody(allow("GetObject", `${bucket}/${MARKUP}*`)));
       await press("Save Bucket policy");
+      await settingLine(page, "Public access").click();
       await see(`${bucket}/${MARKUP}*`);
+      await settingLine(page, "Block public access").click();
       await field("Ignore existing").check();
       await press("Save Block public access");
+      await settingLine(page, "Object ownership").click();
       await field("Ownership").selectOption("BucketOwnerEnforced");
       await press("Save Object ownership");
+      await settingLine(page, "Default encryption").click();
       await field("Encryption type").selectOption("aws:kms");
       await expectKept("Save Default encryption", "Master key name");
       await field("Master key name").clear();
       await press("Save Default encryption");
+      await settingLine(page, "Bucket notifications").click();
       await page.getByText("New notification").click();
       await expectKept("Add notification", "Key prefix", "Key suffix");
       await expectUsable();
       await field("s3:ObjectCreated").check();
       await press("Add notification");
+      await settingLine(page, "Tags").click();
       await expectKept("Save Tags", "Key of tag 1", "Value of tag 1");
       for (const label of ["Key of tag 1", "Value of tag 1"]) await field(label).fill("team");
       await press("Save Tags");
@@ -99,8 +113,10 @@ async function open(user: string, width: number, path: string): Promise<void> {
         tagging: "<Key>team",
       };
       for (const [name, text] of Object.entries(expected)) expect(await stored(`${bucket}?${name}`)).toContain(text);
+      await settingLine(page, "Bucket notifications").click();
       await press("Remove notification 1");
       expect(await stored(`${bucket}?notification`)).not.toContain("::hook:");
+      await settingLine(page, "Bucket policy").click();
       for (const text of ["injected", "NoSuchBucketPolicy"]) {
         await press("Delete policy");
         expect(await stored(`${bucket}?policy`)).toContain(text);
@@ -109,11 +125,13 @@ async function open(user: string, width: number, path: string): Promise<void> {
 
     test("locks and deletes versions, and is asked first", async () => {
       await open(user, width, `/files/${bucket}/?settings`);
+      await settingLine(page, "Versioning").click();
       await press("Enable versioning");
       expect(await stored(`${bucket}?versioning`)).not.toContain("Enabled");
       await press("Enable versioning");
       const name = encodeURIComponent(MARKUP).replaceAll("%2F", "/");
       for (const body of ["first", "second"]) await node.s3(BOSS, `PUT /${bucket}/${name}`, body);
+      await settingLine(page, "Object lock").click();
       await field("Default retention").selectOption("GOVERNANCE");
       await field("Retention period").fill("3");
       for (const text of ["NotFound", "<Days>3"]) {

@@ -3,7 +3,15 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { accessibilityProblems, CHROMIUM, launchBrowser, openPage, tabTo } from "../../support/processes/browser.ts";
+import {
+  accessibilityProblems,
+  CHROMIUM,
+  launchBrowser,
+  menuOf,
+  openPage,
+  settingLine,
+  tabTo,
+} from "../../support/processes/browser.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the console: chromium is not installed");
@@ -120,6 +128,7 @@ async function hold(url: RegExp) {
         const zip = readFileSync(await saved.path());
         return [saved.suggestedFilename(), ...names.filter((name) => zip.includes(`<${name}>`))];
       };
+      await press(menuOf(page, "f/"));
       expect(await archive(link("Download f/"))).toEqual(["f.zip", "f/1", "f/g/2"]);
       expect(await archive(button("Download selected"))).toEqual([`${bucket}.zip`, "a\r", "b", "f/1", "f/g/2"]);
       await press(button("Delete selected"));
@@ -132,6 +141,7 @@ async function hold(url: RegExp) {
 
     test("deletes a folder, and restores its files later", async () => {
       await openWith(["f/", "f/1"]);
+      await press(menuOf(page, "f/"));
       await press(button("Delete f/"));
       await see("Deleted 2 objects.");
       await follow(link("Deleted objects"));
@@ -154,6 +164,7 @@ async function hold(url: RegExp) {
 
     test("copies a link that works without an access key", async () => {
       await openWith(["report"]);
+      await press(menuOf(page, "report"));
       await press(button("Share report"));
       await see("Everybody with the link");
       await (isMouse ? page.getByLabel("Valid for").selectOption("1d") : page.keyboard.press("ArrowUp"));
@@ -185,6 +196,7 @@ async function hold(url: RegExp) {
     test("stops a deletion, and restores what it has deleted", async () => {
       await openWith([..."123456"].map((name) => `f/${name}`));
       const { reached, release } = await hold(/f%2F\d$/);
+      await press(menuOf(page, "f/"));
       await press(button("Delete f/"));
       await reached;
       await press(button("Stop"));
@@ -200,6 +212,7 @@ async function hold(url: RegExp) {
       await type(field("Search in this folder"), "cat");
       await follow(button("Search"));
       expect(await page.getByRole("rowheader").allTextContents()).toEqual(["f/my-Cat"]);
+      await press(menuOf(page, "f/my-Cat"));
       await follow(link("Details of f/my-Cat"));
       await follow(button("Make public"));
       await expectAccessible();
@@ -210,6 +223,7 @@ async function hold(url: RegExp) {
       expect(await storedNames()).toEqual(["dog", "f/my-Cats", "f/my-Cats2"]);
       await follow(link("f"));
       expect(await page.getByRole("rowheader").allTextContents()).toEqual(["my-Cats public", "my-Cats2"]);
+      await press(menuOf(page, "my-Cats"));
       await follow(link("Details of my-Cats"));
       await follow(button("Make private"));
       expect((await ask("f/my-Cats", { headers: {} })).status).toBe(401);
@@ -217,6 +231,7 @@ async function hold(url: RegExp) {
 
     test("asks before a setting deletes files", async () => {
       await openWith(["a", "b"], "?settings");
+      await press(settingLine(page, "Size as a cache"));
       const maxBytes = async () => ((await (await ask("")).json()) as { max_bytes: number | null }).max_bytes;
       for (const [answer, saved] of [
         [link("Cancel"), null],
@@ -262,6 +277,7 @@ async function hold(url: RegExp) {
       await follow(link("Settings"));
       const anonymous = () =>
         Promise.all(["open/a", "b"].map(async (name) => (await ask(name, { headers: {} })).status));
+      await press(settingLine(page, "Public access"));
       await press(field(isMouse ? "Public read" : "Private"), "ArrowDown");
       await follow(button("Save Public access"));
       expect(await anonymous()).toEqual([200, 200]);
@@ -276,6 +292,7 @@ async function hold(url: RegExp) {
         "Size as a cache": "Delete old objects above",
       };
       for (const [i, [topic, label]] of Object.entries(amounts).entries()) {
+        await press(settingLine(page, topic));
         await type(field(label), `${i + 2}`);
         await follow(button(`Save ${topic}`));
       }
@@ -288,6 +305,7 @@ async function hold(url: RegExp) {
       const asked = { origin: "https://app.example", "access-control-request-method": "PUT" };
       const preflight = async () =>
         (await fetch(`${node.s3Url}/${bucket}/b`, { method: "OPTIONS", headers: asked })).status;
+      await press(settingLine(page, "CORS"));
       await press(page.getByText("Add a rule"));
       await type(page.getByLabel("Allowed origins, separated"), asked.origin);
       await press(field("PUT"), "Space");
@@ -300,7 +318,7 @@ async function hold(url: RegExp) {
 
       for (const name of await storedNames()) await ask(name, { method: "DELETE" });
       await page.reload();
-      await press(page.getByText("Delete…"));
+      await press(settingLine(page, "Delete the bucket"));
       await follow(button(`Delete ${bucket}`));
       expect(page.url()).toBe(`${node.url}/files/`);
       expect(await link(bucket).count()).toBe(0);
@@ -353,12 +371,34 @@ async function hold(url: RegExp) {
   test("keeps the selection and Undo while rows come and go", async () => {
     await openWith(["a", "b", "c"]);
     await field("Select b").check();
+    await menuOf(page, "a").click();
     await button("Delete a").click();
     await see("Deleted a.");
     await choose("d", Buffer.from("new"));
     await see("Uploaded d. Deleted a. Undo");
     expect(await field("Select b").isChecked()).toBe(true);
     expect(await field("Select c").isChecked()).toBe(false);
+  });
+
+  test("closes a menu with Escape or a click elsewhere, and when its row shows another object", async () => {
+    await openWith(["b", "c"]);
+    const upload = () => choose("a", Buffer.from("new")).then(() => see("Uploaded a."));
+    for (const close of [() => page.keyboard.press("Escape"), () => page.mouse.click(1, 1), upload]) {
+      await menuOf(page, "b").click();
+      expect(await button("Delete b").isVisible()).toBe(true);
+      await close();
+      expect(await page.locator(".menu[open]").count()).toBe(0);
+    }
+  });
+
+  test("shows each setting in a line, and warns only of those that are on", async () => {
+    await openWith(["a"], "?settings");
+    expect(await page.locator("main :is(button, .bad, .warn):visible").count()).toBe(0);
+    await settingLine(page, "Expiry").click();
+    await field("Delete objects after").fill("2");
+    await button("Save Expiry").click();
+    await see("Saved.");
+    expect(await settingLine(page, "Expiry").textContent()).toBe("Expiry After 2 days deletes objects");
   });
 
   test("does not show the size of a folder that can't be listed", async () => {
@@ -371,6 +411,7 @@ async function hold(url: RegExp) {
   test("shows settings without forms to those who may only read", async () => {
     await page.setExtraHTTPHeaders({ authorization: "Bearer secret-of-reader" });
     await openWith([], "?settings");
+    await settingLine(page, "Quota").click();
     await see("It has no quota.");
     expect(await page.locator("form").count()).toBe(0);
     await expectAccessible();

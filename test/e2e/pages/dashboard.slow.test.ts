@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { Browser, Page } from "playwright-core";
 import { operations } from "../../../src/console/dashboard/operations.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
-import { accessibilityProblems, CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
+import { accessibilityProblems, CHROMIUM, launchBrowser, menuOf, openPage } from "../../support/processes/browser.ts";
 import { eventually, type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the pages in a browser: chromium is not installed");
@@ -45,14 +45,15 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
       { name: "notes & plans.txt", mimeType: "text/plain", buffer: Buffer.from("Pack the tent") },
       { name: "video.mp4", mimeType: "video/mp4", buffer: video },
     ]);
-    await page.getByRole("link", { name: "Download video.mp4" }).waitFor();
+    await menuOf(page, "video.mp4").waitFor();
     await page.evaluate(`{
       const dataTransfer = new DataTransfer();
       dataTransfer.items.add(new File(["dropped"], "dropped.txt"));
       document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
     }`);
-    await page.getByRole("link", { name: "Download dropped.txt" }).waitFor();
+    await menuOf(page, "dropped.txt").waitFor();
 
+    await menuOf(page, "video.mp4").click();
     const download = page.waitForEvent("download");
     await page.getByRole("link", { name: "Download video.mp4" }).click();
     const saved = await download;
@@ -63,6 +64,7 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
     await page.getByText("Pack the tent").waitFor();
     await page.getByRole("button", { name: "Close" }).click();
 
+    await menuOf(page, "notes & plans.txt").click();
     await page.getByRole("button", { name: "Delete notes & plans.txt" }).click();
     await page.getByText("Deleted notes & plans.txt.").waitFor();
     expect(await text(page, "#files")).not.toContain("notes & plans.txt");
@@ -168,7 +170,7 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
       };
       for (const path of pages) {
         await page.goto(node.url + path);
-        for (const details of await page.locator("summary").all()) await details.click();
+        for (const details of await page.locator("summary").all()) await details.press("Enter");
         await check(path);
       }
       await page.goto(node.url);

@@ -1,6 +1,6 @@
 import type { Browser, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { CHROMIUM, launchBrowser, logIn, openPage } from "../../support/processes/browser.ts";
+import { CHROMIUM, launchBrowser, logIn, menuOf, openPage } from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the files page: chromium is not installed");
 
@@ -63,10 +63,12 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
   test("deletes one file when Enter is pressed again on Delete, and restores all with Undo", async () => {
     await store("letters", ["a", "b", "c", "d"]);
     const page = await openBucket("letters");
+    await menuOf(page, "a").click();
     await page.getByRole("button", { name: "Delete a" }).press("Enter");
     await page.keyboard.press("Enter");
     await page.getByText("Deleted a.").waitFor();
     await page.keyboard.press("Enter");
+    await menuOf(page, "b").click();
     await page.getByRole("button", { name: "Delete b" }).dblclick();
     await page.getByText("Deleted 2 objects.").waitFor();
     expect(await namesIn("letters")).toEqual(["c", "d"]);
@@ -91,7 +93,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await page.goto(`${node.url}/files/many/?limit=1000`);
     expect(await page.locator("#files tbody tr").count()).toBe(1_000);
     await page.getByRole("link", { name: "Next page" }).click();
-    await page.getByRole("link", { name: "Download 999.txt" }).waitFor();
+    await menuOf(page, "999.txt").waitFor();
     expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
   }, 120_000);
 

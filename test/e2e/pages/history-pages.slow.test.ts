@@ -2,7 +2,13 @@ import * as S3 from "@aws-sdk/client-s3";
 import type { Browser, Page } from "playwright-core";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { accessibilityProblems, CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
+import {
+  accessibilityProblems,
+  CHROMIUM,
+  launchBrowser,
+  openPage,
+  settingLine,
+} from "../../support/processes/browser.ts";
 import { s3ClientFor } from "../../support/s3/s3-client.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the history in the console: chromium is not installed");
@@ -131,8 +137,9 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
       .getAttribute("href");
     expect(await (await page.request.get(node.url + path)).text()).toBe("second");
     await page.goto(`${node.url}/files/locked/?settings`);
+    await settingLine(page, "Lifecycle rules").click();
     await see("(prefix tmp/): Noncurrent versions are deleted after 9 days.");
-    await see("On, without a default retention.");
+    await see("On, without a default retention");
     await expectAccessible();
     await cask.bucket("site").put("a", "1234");
     await cask.bucket("site").delete("a");

@@ -58,3 +58,13 @@ export async function logIn(page: Page, name: string): Promise<void> {
   await page.getByLabel("Secret").fill(`secret-of-${name}`);
   await Promise.all([page.waitForEvent("load"), page.getByRole("button", { name: "Log in" }).click()]);
 }
+
+/** The button that opens the menu of a row. */
+export function menuOf(page: Page, name: string): Locator {
+  return page.getByLabel(`Actions for ${name}`, { exact: true });
+}
+
+/** The line that opens one of a bucket's settings. */
+export function settingLine(page: Page, title: string): Locator {
+  return page.locator(".setting > summary", { has: page.getByText(title, { exact: true }) });
+}
