@@ -1,8 +1,8 @@
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { ChunkReader } from "../peer/chunk-reader.ts";
 import { damagedInTransit } from "../peer/frames.ts";
 import type { BlobBody, ByteRange, Peer } from "../peer/peer.ts";
+import { responseReader } from "../peer/response-reader.ts";
 
 /**
  * Like `peer.get`, but the body yields only verified bytes. A node before version 0.6 verifies what it reads, yet sends
@@ -31,10 +31,10 @@ export async function getVerifiedRange(
 }
 
 async function* equalChunks(first: BlobBody, second: BlobBody, key: Key): AsyncGenerator<Uint8Array> {
-  const reader = new ChunkReader(second.chunks);
+  const reader = responseReader(second.chunks);
   try {
     for await (const chunk of first.chunks) {
-      const again = Buffer.concat(await reader.read(chunk.length));
+      const again = Buffer.concat(await reader.takeParts(chunk.length));
       if (!again.equals(chunk)) throw damagedInTransit(key);
       yield chunk;
     }

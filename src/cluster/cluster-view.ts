@@ -97,7 +97,7 @@ export function clusterView({ placement, repairPlacement, ...facts }: ClusterVie
       const owners = spreadReplicas(order(key), (node) => node.writeable, facts.replication).chosen;
       return owners.some((node) => node.uuid === facts.self);
     },
-    /** Like `order`, but with the awaited nodes in their places. */
+    /** Like `order`, but a node that is down keeps its position until CASK_REPAIR_GRACE has passed. */
     repairOrder: (key: Key) => nodesOf(repairPlacement.order(key)),
     repairSegments: () => repairPlacement.segments(),
     node: (uuid: string) => byUuid.get(uuid),

@@ -430,7 +430,10 @@ export class Cluster {
       log.error({ err: error }, `could not save the list of members, will try again: ${messageOf(error)}`),
     );
     await withTimeout(clock, REMEMBER_TIMEOUT_MS, saved, late).catch((error: unknown) =>
-      log.warn({ err: error }, `the disk is slow, and still saves the list of members: ${messageOf(error)}`),
+      log.warn(
+        { err: error },
+        `the disk is slow, so saving the list of members continues in the background: ${messageOf(error)}`,
+      ),
     );
   }
 

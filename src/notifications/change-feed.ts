@@ -27,7 +27,9 @@ export interface FeedQuery {
   readonly limit: number;
   readonly waitMs: number;
   readonly signal: AbortSignal;
-  /** Filters events for the client. Called after each wait, so that it can throw if the access key was removed. */
+  /** Called after each wait. Throws if the client has lost its access meanwhile. */
+  readonly authorize?: () => void;
+  /** Filters events for the client. */
   readonly select: (events: readonly ObjectEvent[]) => readonly ObjectEvent[];
 }
 
@@ -97,7 +99,7 @@ export class ChangeFeed {
     }
   }
 
-  private async search(from: FeedCursor, { limit, waitMs, signal, select }: FeedQuery): Promise<FeedPage> {
+  private async search(from: FeedCursor, { limit, waitMs, signal, authorize, select }: FeedQuery): Promise<FeedPage> {
     const { metastore, reader, clock } = this.options;
     const begunMs = clock.nowMs();
     const restMs = (ms: number) => (signal.aborted || this.isStopped ? 0 : begunMs + ms - clock.nowMs());
@@ -110,7 +112,7 @@ export class ChangeFeed {
       while (!isDue()) {
         if (restMs(waitMs) <= 0) return { events: [], cursor, hasMore: false };
         await reader.changeSignal.next(cursor.bucket, restMs(waitMs) + 1, signal);
-        select([]);
+        authorize?.();
       }
       const { isHeldBack, ...page } = await this.page(cursor, limit);
       const events = select(page.events);

@@ -118,7 +118,7 @@ export class Objects {
   }
 
   /** The cluster time, for expiry and retention. Throws DONT_KNOW if too few members respond, or under clock skew. */
-  certainMs(): number {
+  exactMs(): number {
     return this.options.metastore.clock.exactMs();
   }
 

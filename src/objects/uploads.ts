@@ -114,7 +114,7 @@ export class Uploads {
     const { bucket, name } = object;
     const id = metastore.newId();
     object.onBegin?.(id);
-    this.modifiedMs(bucket);
+    if (this.needsExactTime(bucket)) metastore.clock.assertExact();
     if (typeof name === "string" && object.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
     const mayDeferRow = object.expected === undefined && object.nonce === undefined;
     return { id, object: { ...object, acl: this.aclOf(object) }, mayDeferRow };
@@ -233,9 +233,14 @@ export class Uploads {
 
   /** The time for an object that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */
   modifiedMs(bucket: string): number {
-    const { buckets, metastore } = this.options;
+    const { clock } = this.options.metastore;
+    return this.needsExactTime(bucket) ? clock.exactMs() : clock.wallMs();
+  }
+
+  /** Whether an object's expiry or retention counts from its modification time. */
+  private needsExactTime(bucket: string): boolean {
+    const { buckets } = this.options;
     const { objectLock, lifecycle } = buckets.history(bucket);
-    const isExact = buckets.rule(bucket).ttlSeconds !== null || objectLock?.byDefault || lifecycle;
-    return isExact ? metastore.clock.exactMs() : metastore.clock.wallMs();
+    return buckets.rule(bucket).ttlSeconds !== null || Boolean(objectLock?.byDefault || lifecycle);
   }
 }

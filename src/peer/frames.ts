@@ -9,8 +9,8 @@ import { CaskError } from "../core/errors.ts";
 import { FINGERPRINT_BYTES, fingerprintOfParts } from "../core/hashing/fingerprinter.ts";
 import type { Key } from "../core/key.ts";
 import { KIB } from "../core/limits.ts";
-import { ChunkReader } from "./chunk-reader.ts";
 import type { ByteRange } from "./peer.ts";
+import { responseReader } from "./response-reader.ts";
 
 /** A node asks for frames in `Accept`. Nodes before version 0.6 ignore that, and send plain bytes. */
 export const FRAMES_TYPE = "application/vnd.cask.frames";
@@ -40,15 +40,15 @@ export async function* decodeFrames(
   blob: FramedBlob,
   range: ByteRange,
 ): AsyncGenerator<Uint8Array> {
-  const reader = new ChunkReader(chunks);
+  const reader = responseReader(chunks);
   let position = range.start;
   try {
     do {
-      const header = Buffer.concat(await reader.read(LENGTH_BYTES + FINGERPRINT_BYTES));
+      const header = Buffer.concat(await reader.takeParts(LENGTH_BYTES + FINGERPRINT_BYTES));
       const length = header.readUInt32BE();
       const maxLength = Math.min(FRAME_PAYLOAD_MAX_BYTES, range.end + 1 - position);
       if (length === 0 || length > maxLength) throw damagedInTransit(blob.key);
-      const payload = await reader.read(length);
+      const payload = await reader.takeParts(length);
       if (!header.equals(frameHeader(blob, position, payload))) throw damagedInTransit(blob.key);
       position += length;
       yield* payload;

@@ -1,9 +1,9 @@
 import { Fingerprinter, fingerprintOfParts } from "../core/hashing/fingerprinter.ts";
 import type { Key } from "../core/key.ts";
 import { MIB } from "../core/limits.ts";
-import { ChunkReader } from "./chunk-reader.ts";
 import { damagedInTransit } from "./frames.ts";
 import type { ByteRange } from "./peer.ts";
+import { responseReader } from "./response-reader.ts";
 
 const PIECE_BYTES = MIB;
 
@@ -34,10 +34,10 @@ export class RangeFingerprints {
 
   /** `chunks` are the bytes of the range. Rejects with CORRUPT before it yields one that differs from the first read. */
   async *verify(chunks: AsyncIterable<Uint8Array>, key: Key): AsyncGenerator<Uint8Array> {
-    const reader = new ChunkReader(chunks);
+    const reader = responseReader(chunks);
     try {
       for (const [index, expected] of this.fingerprints.entries()) {
-        const piece = await reader.read(this.startOfPiece(index + 1) - this.startOfPiece(index));
+        const piece = await reader.takeParts(this.startOfPiece(index + 1) - this.startOfPiece(index));
         if (fingerprintOfParts(piece).toString("base64") !== expected) throw damagedInTransit(key);
         yield* piece;
       }

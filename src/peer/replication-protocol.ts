@@ -147,7 +147,7 @@ const CHANGES_END = v.object({
   wallMs: integer,
   lacksNames,
   header,
-  /** What is settled, where that is less than `seen`. */
+  /** The version vector of the settled changes. It has only the entries that are behind `seen`. */
   settled: v.optional(vector),
   /** For each mark that the requester lacks, the series for which it stands. */
   retired: v.optional(mapOf(vector)),
@@ -163,11 +163,11 @@ const ANNOUNCEMENT = v.object({
   /** UUID of the sender. */
   from: text,
   header,
-  /** What the receiver shall confirm. Without it, the receiver fetches all that the sender has. */
+  /** The changes that the receiver must store and confirm. If omitted, it fetches all that the sender has. */
   seen: v.optional(vector),
   /** What is settled, where that is less than `seen`. */
   settled: v.optional(vector),
-  /** What the receiver had last, where that is less than `seen`. Only together with `versions`. */
+  /** The receiver's last known version vector, with only the entries that are behind `seen`. Sent with `versions`. */
   since: v.optional(vector),
   /** The changes after `since`, unless they are many. */
   versions: v.optional(listOf(VERSION_RECORD, CHANGES_PART_COUNT)),

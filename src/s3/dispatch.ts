@@ -63,11 +63,12 @@ export function operationOf(request: S3Request): Operation {
     throw invalidArgument("partNumber needs uploadId");
   }
   const refused = [...query].find((parameter) => isRefused(request, rule, parameter))?.[0];
-  if (refused !== undefined) throw isElsewhere(request, refused) ?? notImplemented(`?${refused} in ${target}`);
+  if (refused !== undefined)
+    throw misplacedSubresourceError(request, refused) ?? notImplemented(`?${refused} in ${target}`);
   if (!rule) throw missing(request, target);
   checkHeaders(request, rule);
   checkExtensions(request, rule.operation.name);
-  checkObjectKey(request, rule);
+  assertIntendedOperation(request, rule);
   return rule.operation;
 }
 
@@ -93,7 +94,7 @@ function isChange(method: string): boolean {
 }
 
 /** Returns S3's error for a bucket subresource used on an object, or the reverse. */
-function isElsewhere({ method, key }: S3Request, parameter: string): S3Error | null {
+function misplacedSubresourceError({ method, key }: S3Request, parameter: string): S3Error | null {
   const others = PREPARED.get(`${method} /${key === "" ? "bucket/key" : "bucket"}`) ?? [];
   if (!others.some((rule) => rule.parameter === parameter)) return null;
   const place = key === "" ? "bucket" : "key";
@@ -119,8 +120,8 @@ function checkHeaders({ method, headers }: S3Request, { headers: read }: Rule): 
   }
 }
 
-/** SDKs name some operations in `x-id`. */
-function checkObjectKey({ method, query }: S3Request, { operation, parameter }: Rule): void {
+/** Throws if the client meant another operation than the rule's: one that it names in `x-id`, or UploadPart. */
+function assertIntendedOperation({ method, query }: S3Request, { operation, parameter }: Rule): void {
   const name = query.get("x-id") ?? operation.name;
   if (name !== operation.name && method !== "HEAD") throw notImplemented(name);
   if (method !== "PUT" || parameter !== "uploadId" || query.has("partNumber")) return;

@@ -26,20 +26,14 @@ export interface Watching {
 export class Watcher {
   private readonly watching: Watching;
 
-  /** Throws as `visible` does. */
+  /** Throws as `authorize` does. */
   constructor(watching: Watching) {
     this.watching = watching;
-    this.visible([]);
+    this.authorize();
   }
 
-  /**
-   * Returns the events that the caller may see. Throws if it may see no object, for example because its access key was
-   * removed.
-   *
-   * A client that `isResumed` may know the objects of a deleted bucket, so it gets CURSOR_EXPIRED rather than silently
-   * missing their events.
-   */
-  visible(events: readonly ObjectEvent[], isResumed = false): ObjectEvent[] {
+  /** Returns the caller and what it may list now. Throws if that is nothing, for example because its key was removed. */
+  authorize() {
     const { access, req, bucket, prefix, action } = this.watching;
     const caller = withConditions(this.watching.caller(), { prefix, delimiter: undefined });
     const views = [action, "s3:ListBucket" as const].map((each) => {
@@ -49,6 +43,18 @@ export class Watcher {
       if (names.overlaps(prefix)) return names;
       throw new CaskError("FORBIDDEN", `this request may list only ${names.prefixes.join(", ")}`);
     });
+    return { caller, views };
+  }
+
+  /**
+   * Returns the events that the caller may see. Throws as `authorize` does.
+   *
+   * A client that `isResumed` may know the objects of a deleted bucket, so it gets CURSOR_EXPIRED rather than silently
+   * missing their events.
+   */
+  visible(events: readonly ObjectEvent[], isResumed = false): ObjectEvent[] {
+    const { access, prefix } = this.watching;
+    const { caller, views } = this.authorize();
     const isShown = (name: string) => views.every((names) => names.isAll || (names.has(name) && isBelow("", name)));
     const isHidden = access.history.hiddenFrom(caller);
     if (isResumed && events.some(({ version }) => isHidden(version)))

@@ -1,7 +1,7 @@
 /** Reads the bytes of a version: verifies each block, decrypts, and decompresses. */
 import { buffer } from "node:stream/consumers";
+import { ByteReader } from "../core/byte-reader.ts";
 import { MIB } from "../core/limits.ts";
-import { ByteReader } from "./format/byte-reader.ts";
 import { decrypted, hmac, plainSize } from "./format/encryption.ts";
 import { decompressed } from "./format/s2.ts";
 import { readXlMeta, type XlPart, type XlVersion } from "./format/xl-meta.ts";

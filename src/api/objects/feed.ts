@@ -36,7 +36,7 @@ export async function answerFeed({ context, req, res }: ObjectExchange, bucket: 
   const isOnlyCursor = from === "now" && asked.waitMs === 0;
   const page = isOnlyCursor
     ? { events: [], cursor: opened, hasMore: false }
-    : await feed.next(opened, { ...asked, select });
+    : await feed.next(opened, { ...asked, select, authorize: () => watcher.authorize() });
   const answer: ChangesAnswer = {
     events: page.events.map(eventJson),
     cursor: textOfCursor(page.cursor),

@@ -248,13 +248,10 @@ function metadataIn({ headers }: IncomingMessage): Record<string, string> {
 }
 
 /** `X-Cask-Expires`: a date, or the number of seconds from now. */
-function expiryIn(
-  { headers }: IncomingMessage,
-  objects: Pick<ObjectApiContext["objects"], "certainMs">,
-): number | null {
+function expiryIn({ headers }: IncomingMessage, objects: Pick<ObjectApiContext["objects"], "exactMs">): number | null {
   const text = headers["x-cask-expires"]?.toString();
   if (text === undefined) return null;
-  const nowMs = objects.certainMs();
+  const nowMs = objects.exactMs();
   const atMs = /^\d+$/.test(text) ? nowMs + Number(text) * 1_000 : parseDate(text);
   if (atMs > nowMs && atMs <= EXPIRY_MAX_MS) return atMs;
   throw new CaskError("BAD_REQUEST", "X-Cask-Expires: expected a date in the future, or a number of seconds");

@@ -109,7 +109,10 @@ function memberElsewhere({ members, drives }: LayoutInput, node: string): KnownM
   return members.find(({ uuid, baseUrl }) => uuid === node && !drives.some(({ url }) => url === baseUrl));
 }
 
-/** A machine without a record of its own takes the place of the nodes that the cluster knows at its addresses. */
+/**
+ * Returns the slots for a machine whose drives have no `layout.json` of their own, such as a replacement. Its drives take
+ * over the UUIDs of the members that had their URLs.
+ */
 function slotsKnownToCluster({ members, drives, address }: LayoutInput, recorded: Layout | undefined): Slot[] {
   const known = members.flatMap(({ uuid, baseUrl, store, mountDepth = 0 }) => {
     const folder = drives.find(({ url }) => url === baseUrl)?.folder;

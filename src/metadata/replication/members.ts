@@ -52,7 +52,13 @@ export interface RoundStart {
   readonly seats: Seats;
 }
 
-/** Who the members are, their quorums, and the greatest ballot. These travel in the header of each message. */
+/**
+ * Who the members are, their quorums, and the greatest ballot. These travel in the header of each message.
+ *
+ * `quorum` follows from the settings: it is `writeQuorum`, raised to `majority` if CASK_NAMES_QUORUM asks for that. Two more
+ * values keep reads and writes overlapping while nodes differ in it. Writes wait for `toldQuorum`, which stays high until all
+ * members know of a lower quorum. Reads allow for `leastQuorum`, the lowest with which a change may have been acknowledged.
+ */
 export class Members {
   /** Distinguishes this start of the node from all others. */
   readonly incarnation: string;
@@ -115,7 +121,7 @@ export class Members {
   }
 
   get isLearner(): boolean {
-    return this.seat % 2 === 1;
+    return this.learns(this.options.view().self);
   }
 
   learns(uuid: string): boolean {

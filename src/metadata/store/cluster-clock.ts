@@ -5,7 +5,7 @@ import { CaskError } from "../../core/errors.ts";
 /** A clock that was compared longer ago does not count. */
 const COMPARED_WITHIN_MS = 60_000;
 
-/** How long a larger sample of clocks is preferred to a newer, smaller one. */
+/** When members stop responding, their last known clock offsets still count for this long. */
 const KEPT_MS = 3_600_000;
 
 /** If the clock of this node changes by more, the others are compared again. */
@@ -97,6 +97,11 @@ export class ClusterClock {
       .map(({ minMs }) => Math.round(this.own.nowMs() + minMs))
       .filter((ms) => ms > earlierMs + DIFFERENCE_MAX_MS && ms < laterMs - DIFFERENCE_MAX_MS);
     return [earlierMs, ...between.sort((a, b) => a - b), laterMs];
+  }
+
+  /** Throws DONT_KNOW unless `exactMs` has an answer. */
+  assertExact(): void {
+    this.exactMs();
   }
 
   /**

@@ -164,7 +164,10 @@ export class Records {
     }
   }
 
-  /** The corrupt rows. All records are verified at the first use, and after each change while one is corrupt. */
+  /**
+   * The records whose rows are corrupt. The first call verifies all records. If it finds damage, they are verified again
+   * whenever a record has changed, because that may have repaired it.
+   */
   get corrupt(): readonly Entry[] {
     const { damage, store } = this;
     if (damage === null || damage?.asOf === store.recordChanges) return damage?.corrupt ?? [];

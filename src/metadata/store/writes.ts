@@ -38,7 +38,7 @@ interface Needs {
   readonly isShared: boolean;
   /** Whether the write renews the generation token, which detects an older copy of the database. */
   readonly renewsToken: boolean;
-  /** Whether the write is part of each upload, and leaves valid what `MetadataStore` caches for uploads. */
+  /** Whether ordinary uploads make this write. Any other write clears the cache `MetadataStore.known`. */
   readonly isOfUploads: boolean;
   /**
    * When it may change records. `system`: if its first argument is the system bucket. `conditions`: if one of the

@@ -94,7 +94,10 @@ export class GarbageCollector {
     }
   }
 
-  /** Collects the leftovers (see `beginLeftoverRemoval`) of at least this age. Returns false if it can't tell them now. */
+  /**
+   * Removes data of at least this age that no rollback can bring back, such as unused parts (see `beginLeftoverRemoval`).
+   * Returns false if too few peers respond to decide that safely.
+   */
   async removeLeftovers(ageMs: number): Promise<boolean> {
     const { metastore, replicator } = this.options;
     const nowMs = (await this.catchUp()) ? metastore.clock.certainMs() : null;

@@ -181,7 +181,7 @@ export class History {
   purgeDeleted(): Promise<number> {
     const { metastore, replicator, onRemoval } = this.options;
     const store = async () => {
-      metastore.clock.exactMs();
+      metastore.clock.assertExact();
       await metastore.write("correctPast", "operator");
       await metastore.records.put(LAST_PURGE, "", {});
       onRemoval();

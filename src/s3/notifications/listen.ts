@@ -53,10 +53,11 @@ export const listen: Answer = async (exchange) => {
     "x-accel-buffering": "no",
   });
   response.flushHeaders();
+  const query = { limit: PAGE_COUNT, waitMs, signal, select, authorize: () => watcher.authorize() };
   for (let failedCount = 0; !signal.aborted && !feed.isStopped; ) {
-    const page = await feed.next(cursor, { limit: PAGE_COUNT, waitMs, signal, select }).catch((error: unknown) => {
+    const page = await feed.next(cursor, query).catch((error: unknown) => {
       if (!hasCode(error, "DONT_KNOW") || ++failedCount > RETRIES_MAX_COUNT) throw error;
-      select([]);
+      watcher.authorize();
       return context.clock.sleep(RETRY_MS, signal).catch(() => undefined);
     });
     if (page) {

@@ -28,6 +28,6 @@ export function retentionOf(context: BaseContext, given: unknown, until: string,
   if (!mode) throw wrong("Unknown wormMode directive");
   const untilMs = /^\d{4}-\d\d-\d\dT.+$/.test(until) ? parseDate(until) : Number.NaN;
   if (!(untilMs <= EXPIRY_MAX_MS)) throw wrong("The retain until date must be provided in ISO 8601 format");
-  if (untilMs > context.objects.certainMs()) return { mode, untilMs };
+  if (untilMs > context.objects.exactMs()) return { mode, untilMs };
   throw invalidArgument("The retain until date must be in the future!");
 }

@@ -56,8 +56,8 @@ export class Segments {
   readonly set: SegmentSet;
   readonly hasLost: boolean;
   /**
-   * This start could not read some segment. Until one can, no segment is deleted, which could
-   * remove deletions of records in there, and no checkpoint is written.
+   * A segment was unreadable at startup. Until a later start reads it, no checkpoint is written and no segment is deleted,
+   * because the others may record the deletion of blobs in the unreadable one.
    */
   readonly hasUnread: boolean;
   private readonly options: Required<SegmentsOptions>;

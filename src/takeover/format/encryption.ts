@@ -1,10 +1,10 @@
 /** Decrypts what MinIO has encrypted with its static master key. `../README.md` describes the chain of keys. */
 import { createDecipheriv, createHmac } from "node:crypto";
 import * as v from "valibot";
+import { ByteReader } from "../../core/byte-reader.ts";
 import { mapOf, text } from "../../core/json.ts";
 import { openFragments } from "../../protocol/envelope.ts";
 import { Blocker, jsonParser } from "../problems.ts";
-import { ByteReader } from "./byte-reader.ts";
 import { Cursor } from "./cursor.ts";
 import type { XlVersion } from "./xl-meta.ts";
 

@@ -1,6 +1,7 @@
 /** Decompresses S2 streams: Snappy's framing and blocks, with larger blocks and repeated offsets. */
+
+import { ByteReader } from "../../core/byte-reader.ts";
 import { MIB } from "../../core/limits.ts";
-import { ByteReader } from "./byte-reader.ts";
 import { Cursor } from "./cursor.ts";
 import type { Hashes } from "./hashes.ts";
 

@@ -55,7 +55,7 @@ export function etagOfParts(parts: readonly Buffer[]): string {
 }
 
 export async function putFile(run: NodeRun, { name, bytes, expected, expiresAfterMs }: FileToPut): Promise<string> {
-  const expiresMs = expiresAfterMs === undefined ? null : run.objects.certainMs() + expiresAfterMs;
+  const expiresMs = expiresAfterMs === undefined ? null : run.objects.exactMs() + expiresAfterMs;
   const file = { bucket: BUCKET, name, type: null, headers: {}, metadata: {}, expiresMs, expected };
   return etagOf((await run.objects.put(file, bodyOf(bytes))).version);
 }
