@@ -56,7 +56,7 @@ export interface RoundStart {
  * Who the members are, their quorums, and the greatest ballot. These travel in the header of each message.
  *
  * `quorum` follows from the settings: it is `writeQuorum`, raised to `majority` if CASK_NAMES_QUORUM asks for that. Two more
- * values keep reads and writes overlapping while nodes differ in it. Writes wait for `toldQuorum`, which stays high until all
+ * values keep reads and writes overlapping while nodes differ in it. Strict writes wait for `toldQuorum`, which stays high until all
  * members know of a lower quorum. Reads allow for `leastQuorum`, the lowest with which a change may have been acknowledged.
  */
 export class Members {

@@ -51,7 +51,10 @@ export interface Published {
  */
 export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Published | null {
   const isNew = deferred && isUnclaimed(rowOf(db, id));
-  const upload = isNew ? mayPublish(db, deferred.bucket, deferred.name, deferred) && deferred : publishable(db, id);
+  const upload = isNew
+    ? mayPublish(db, deferred.bucket, deferred.name, { size: deferred.sizeBytes, details: deferred.details }) &&
+      deferred
+    : publishable(db, id);
   if (!upload) return null;
   const { bucket, name } = upload;
   const earlier = lastRows(db, bucket, name);
@@ -85,8 +88,7 @@ function isUnclaimed(row: VersionRow | undefined): boolean {
 export function publishable(db: SqliteFile, id: string): NewVersion | null {
   const row = rowOf(db, id);
   if (row?.state !== OPEN || kindOfSize(row.size) === "unfinishedUpload") return null;
-  const isAllowed = isMarkerRow(row) || mayPublish(db, row.bucket, row.name, row);
-  return isAllowed ? newVersionOf(row) : null;
+  return mayPublish(db, row.bucket, row.name, row) ? newVersionOf(row) : null;
 }
 
 /** Publishes a row that has its order already. */
@@ -96,7 +98,8 @@ export function publishOrdered(db: SqliteFile, row: NewVersion): void {
 }
 
 /** In the Cockatiel bucket, a deletion wins against any upload that did not know of it. */
-function mayPublish(db: SqliteFile, bucket: string, name: string, row: Pick<NewVersion, "details">): boolean {
+function mayPublish(db: SqliteFile, bucket: string, name: string, row: Pick<VersionRow, "size" | "details">): boolean {
+  if (isMarkerRow(row)) return true;
   const known = knownDeletion(db, bucket, name);
   return known === undefined || known === decodeDetails(row.details).deletion;
 }
@@ -146,8 +149,7 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
  * the marker ends when all members have it.
  */
 export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
-  begin(db, markerOf({ id, bucket, name }, by));
-  publish(db, id);
+  publish(db, id, markerOf({ id, bucket, name }, by));
 }
 
 /** Publishes records or their delete markers, and drops the corrupt rows that they replace. */
@@ -233,7 +235,7 @@ export function keepLatest(db: SqliteFile, bucket: string, name: string): void {
   }
   const rows = live.length > 1 ? live.filter((row) => isIntact({ ...row, bucket, name })) : live;
   const latest = rows
-    .filter((row) => isMarkerRow(row) || mayPublish(db, bucket, name, row))
+    .filter((row) => mayPublish(db, bucket, name, row))
     .toSorted((a, b) => compareOrders(publishedIn(a), publishedIn(b)))
     .at(-1);
   for (const row of rows) if (row !== latest) end(db, row.id, "replaced");
