@@ -67,3 +67,13 @@ describe.each(RELEASES)("release %s", (release) => {
     expect(await observe(server)).toMatchObject(data.observed);
   });
 });
+
+test.each(RELEASES.filter((release) => release !== "0.5.0"))(
+  "the continuous backup of %s restores what only its change files have",
+  async (release) => {
+    const { env, continuousBackup, observed } = dataOf(release);
+    const server = await Server.start(CASK, await folders.make(), env);
+    await server.cask("restore", await unpacked(continuousBackup!), "--keys");
+    expect(await observe(server)).toMatchObject(observed);
+  },
+);

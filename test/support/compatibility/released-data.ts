@@ -10,6 +10,8 @@ export interface ReleasedData {
   readonly env: Record<string, string>;
   readonly drive: PackedFolder;
   readonly backup: PackedFolder;
+  /** A target of CASK_BACKUP, in which only change files have what cask itself stored. From 0.6.0 on. */
+  readonly continuousBackup?: PackedFolder;
   /** What `observe` returned for the released server. */
   readonly observed: Record<string, unknown>;
 }
