@@ -26,3 +26,8 @@ document.addEventListener("keydown", ({ key }) => {
 document.addEventListener("focusin", ({ target }) => {
   if (target instanceof Node && !openMenu()?.contains(target)) closeMenu();
 });
+
+// The menu of a row at the bottom of the window would be out of sight.
+document.addEventListener("toggle", () => openMenu()?.lastElementChild?.scrollIntoView({ block: "nearest" }), {
+  capture: true,
+});
