@@ -16,11 +16,10 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
+import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { type Terminal, table } from "./terminal.ts";
 import { timeIn } from "./times.ts";
-
-const MB = 1e6;
 
 /** Time to remove unfinished uploads and the lock after Ctrl-C. */
 const CLEAN_UP_MS = 10_000;
@@ -309,14 +308,14 @@ function notesTo(terminal: Terminal) {
 function intervalIn({ every }: BackupCommandOptions): number | null | undefined {
   if (every === undefined) return undefined;
   if (every === "never") return null;
-  const [, count, unit] = /^([1-9]\d{0,3})([hd])$/.exec(every) ?? [];
-  if (count !== undefined) return Number(count) * (unit === "h" ? 3_600 : 86_400);
-  throw new CaskError("BAD_REQUEST", `--every ${every}: expected hours or days, such as 6h or 1d, or never`);
+  const seconds = Math.round(parseDuration(every) / 1_000);
+  if (seconds >= 60 && Number.isSafeInteger(seconds)) return seconds;
+  throw new CaskError("BAD_REQUEST", `--every ${every}: expected a minute or more, such as 6h or 1d, or never`);
 }
 
 function rateIn({ rate }: Options): number {
-  const megabytes = Number(rate);
-  if (megabytes > 0) return megabytes * MB;
+  const bytesPerSecond = parseMegabyteRate(rate);
+  if (bytesPerSecond > 0) return bytesPerSecond;
   throw new CaskError("BAD_REQUEST", `--rate ${rate}: expected a number of megabytes per second`);
 }
 

@@ -2,6 +2,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
+import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
@@ -110,11 +111,9 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
 }
 
 export function timeoutMsOf(timeout: string): number {
-  const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
-  if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
-  if (unit === "h") return Number(count) * 3_600_000;
-  if (unit === "m") return Number(count) * 60_000;
-  return Number(count) * 1_000;
+  const ms = parseDuration(timeout, "s");
+  if (ms >= 0) return ms;
+  throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
 }
 
 type Recovery = Partial<StatusOfAll> & { readonly recovering: readonly string[] };

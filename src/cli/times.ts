@@ -1,18 +1,32 @@
 import { CaskError } from "../core/errors.ts";
+import { parseDuration } from "../core/quantities.ts";
 
-const UNITS_MS = { second: 1_000, minute: 60_000, hour: 3_600_000, day: 86_400_000, week: 604_800_000 };
+/** A snapshot is named by its time in UTC, with dashes in place of the colons. */
+const SNAPSHOT_TIME = /t(\d\d)-(\d\d)-(\d\d(?:\.\d+)?z)$/;
+
+/** A zone as the console shows it: UTC, UTC-8 or UTC+5:30. */
+const NAMED_ZONE = / ?(?:utc|gmt)(?:([+-])(\d\d?)(?::?(\d\d))?)?$/;
+
+/** Rewrites the other forms in which cask prints a date and a time to ISO 8601. */
+function withIsoSpelling(text: string): string {
+  return text
+    .replaceAll("/", "-")
+    .replace(SNAPSHOT_TIME, "t$1:$2:$3")
+    .replace(
+      NAMED_ZONE,
+      (_zone, sign = "+", hours = "0", minutes = "00") => `${sign}${hours.padStart(2, "0")}:${minutes}`,
+    );
+}
 
 /** Returns NaN for a text that is no time, or that people would read in different ways, such as 12/11/2026. */
 function msIn(text: string, nowMs: number): number {
   if (text === "now") return nowMs;
-  if (text === "yesterday") return nowMs - UNITS_MS.day;
-  const [, count, unit = "?"] = /^(\d+(?:\.\d+)?) ?([a-z]+?)s? ago$/.exec(text) ?? [];
-  const [, unitMs] = Object.entries(UNITS_MS).find(([name]) => name.startsWith(unit)) ?? [];
-  if (unitMs) return nowMs - Number(count) * unitMs;
+  if (text === "yesterday") return nowMs - parseDuration("1d");
+  if (text.endsWith(" ago")) return nowMs - parseDuration(text.replace(/ ago$/, ""));
   const ofHttp = new Date(text);
   if (ofHttp.toUTCString().toLowerCase() === text) return ofHttp.getTime();
   const dated = /^\d\d:\d\d(:\d\d)?$/.test(text) ? `${localTime(new Date(nowMs)).slice(0, 10)} ${text}` : text;
-  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[t ](\d\d:\d\d.*))?$/.exec(dated.replaceAll("/", "-")) ?? [];
+  const [, day, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?:[t ](\d\d:\d\d.*))?$/.exec(withIsoSpelling(dated)) ?? [];
   const isDay = day !== undefined && new Date(day).toJSON()?.startsWith(day);
   return isDay ? Date.parse(`${day}T${time.replace(" ", "").toUpperCase()}`) : Number.NaN;
 }

@@ -1,9 +1,10 @@
 import { resolve } from "node:path";
 import { CaskError } from "../core/errors.ts";
+import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
 
 const DEFAULTS = { every: "1m", keep: "7d,4w,12m", rate: "50" };
 const OPTION_NAMES = ["endpoint", ...Object.keys(DEFAULTS)];
-const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const EVERY_MIN_MS = 1_000;
 const EVERY_MAX_MS = 86_400_000;
 
 /** CASK_BACKUP. */
@@ -92,14 +93,13 @@ function checkEndpoint(endpoint: string, target: string): void {
 }
 
 function readInterval(text: string): number {
-  const [, count, unit = ""] = /^([1-9]\d*)([smhd])$/.exec(text) ?? [];
-  const ms = Number(count) * (UNITS_MS[unit] ?? Number.NaN);
-  if (ms <= EVERY_MAX_MS) return ms;
+  const ms = parseDuration(text);
+  if (ms >= EVERY_MIN_MS && ms <= EVERY_MAX_MS) return ms;
   throw new Error(`every=${text}: expected a time from 1s to 1d, such as 30s or 5m`);
 }
 
 function readRate(text: string): number {
-  const megabytes = Number(text);
-  if (megabytes > 0 && Number.isFinite(megabytes)) return megabytes * 1e6;
+  const rate = parseMegabyteRate(text);
+  if (rate > 0 && Number.isFinite(rate)) return rate;
   throw new Error(`rate=${text}: expected a number of megabytes per second`);
 }

@@ -4,6 +4,7 @@ import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
 import { inNetworks } from "../core/networks.ts";
+import { isBitRate, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
@@ -82,44 +83,14 @@ export const replicasOrAll = validator((text) =>
   text.trim().toLowerCase() === "all" ? ALL_NODES : readWhole(1, ALL_NODES)(text),
 );
 
-/** Returns NaN for anything but a number, perhaps with a unit. */
-function amountIn(text: string, units: ReadonlyMap<string, number>): number {
-  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text.trim()) ?? [];
-  return Number(amount) * (units.get(unit.toLowerCase()) ?? Number.NaN);
-}
-
-/** `factors`: by the spellings of each unit, separated by spaces. */
-function unitsOf(factors: Readonly<Record<string, number>>): ReadonlyMap<string, number> {
-  const entries = Object.entries(factors);
-  return new Map(entries.flatMap(([names, factor]) => names.split(" ").map((name) => [name, factor] as const)));
-}
-
 /** Eleven days: a timer of more than 24 days would fire at once. */
 const TIMER_MAX_SECONDS = 1_000_000;
 const YEAR_SECONDS = 365 * 86_400;
 
-const TIME_UNITS = unitsOf({
-  "": 1,
-  ms: 0.001,
-  "s sec secs second seconds": 1,
-  "m min mins minute minutes": 60,
-  "h hr hrs hour hours": 3_600,
-  "d day days": 86_400,
-  "w week weeks": 7 * 86_400,
-  "y year years": YEAR_SECONDS,
-});
-
-/** Adds up terms such as "1h30m". Each of them needs a unit: "1h30" is unclear. */
-function secondsIn(text: string): number {
-  const terms = text.trim().split(/(?<=[a-z])\s*(?=\d)/i);
-  if (terms.length > 1 && /\d$/.test(text.trim())) return Number.NaN;
-  return terms.reduce((sum, term) => sum + amountIn(term, TIME_UNITS), 0);
-}
-
 function readSeconds(min: number, max: number, shownMax: string) {
   return (text: string) => {
-    const value = secondsIn(text);
-    if (value >= min && value <= max) return Math.round(value * 1000);
+    const ms = parseDuration(text.toLowerCase(), "s");
+    if (ms >= min * 1_000 && ms <= max * 1_000) return ms;
     throw new Error(`expected seconds, or a time such as 10m or 1h30m, from ${min} seconds to ${shownMax}`);
   };
 }
@@ -130,14 +101,9 @@ export const seconds = (min: number) => validator(readSeconds(min, TIMER_MAX_SEC
 /** Like `seconds`, for times that are only compared with a clock. */
 export const period = validator(readSeconds(0, 100 * YEAR_SECONDS, "100 years"));
 
-/** Units are as in Kubernetes: G is decimal, and Gi is binary. */
-const DECIMAL_UNITS = { "": 1, b: 1, "k kb": 1e3, "m mb": 1e6, "g gb": 1e9, "t tb": 1e12 };
-const BINARY_UNITS = { "ki kib": 2 ** 10, "mi mib": 2 ** 20, "gi gib": 2 ** 30, "ti tib": 2 ** 40 };
-const BYTE_UNITS = unitsOf({ ...DECIMAL_UNITS, ...BINARY_UNITS });
-
-function readBytes(min: number, max: number) {
+function readBytes(min: number, max: number, parse = parseSize) {
   return (text: string) => {
-    const value = Math.round(amountIn(text, BYTE_UNITS));
+    const value = parse(text);
     if (value >= min && value <= max) return value;
     const least = min > 0 ? `, at least ${min}` : "";
     const most = max < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : "";
@@ -150,9 +116,8 @@ export const bytes = (min: number, max = Number.MAX_SAFE_INTEGER) => validator(r
 
 /** Bytes for each second: "20MB" or "20MB/s". */
 export const rate = validator((text) => {
-  if (/[KMGT]i?b\s*\/|bit|bps/.test(text))
-    throw new Error("expected bytes instead of bits for each second, such as 20MB/s");
-  return readBytes(1, Number.MAX_SAFE_INTEGER)(text.replace(/\/\s*s(ec)?\s*$/i, ""));
+  if (isBitRate(text)) throw new Error("expected bytes instead of bits for each second, such as 20MB/s");
+  return readBytes(1, Number.MAX_SAFE_INTEGER, parseRate)(text);
 });
 
 export const flag = validator(readFlag);

@@ -2,6 +2,7 @@ import { noteVerdict } from "../../access/caller.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
+import { parseDuration } from "../../core/quantities.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { damagedPolicy } from "../../iam/stored-keys.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
@@ -9,7 +10,6 @@ import type { SharedLink } from "../../protocol/files.ts";
 import { pathOfFile } from "../../protocol/routes.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 
-const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
 const LINK_MAX_DAYS = 365;
 
 /** `GET /files/<bucket>/?share=<name>&for=7d`. The access key of the request signs the URL, so nothing is stored. */
@@ -63,8 +63,7 @@ function signedText({ bucket, name }: ObjectLocation, until: string): string {
 
 /** Reads the parameter `for`. Throws BAD_REQUEST. */
 export function secondsIn(text: string, maxDays: number): number {
-  const [, amount, unit = ""] = /^(\d+)([smhd])$/.exec(text) ?? [];
-  const seconds = Number(amount) * (UNIT_SECONDS[unit] ?? 0);
+  const seconds = Math.floor(parseDuration(text) / 1_000);
   if (seconds > 0 && seconds <= maxDays * 86_400) return seconds;
   throw new CaskError("BAD_REQUEST", `for: expected a time such as 30m, 12h or 7d, and at most ${maxDays}d`);
 }

@@ -2,9 +2,8 @@ import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { textOf } from "../../config/text-file.ts";
+import { parseDuration } from "../../core/quantities.ts";
 import type { Call } from "./call.ts";
-
-const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 
 /** /dev/stdin can't be opened if it is a socket or another user's pipe. */
 export async function readText(call: Call, file: string): Promise<string> {
@@ -26,11 +25,9 @@ export async function completeCredentials(call: Call, given: readonly string[]) 
 export function durationMsOf(call: Call, flag: string): number | undefined {
   const given = call.value(flag);
   if (given === undefined) return undefined;
-  if (!/^(\d+[smhdw])+$/.test(given)) throw new Error(`--${flag} ${given}: expected a duration such as 7d10h`);
-  return [...given.matchAll(/(\d+)(\D)/g)].reduce(
-    (ms, [, count, unit]) => ms + Number(count) * UNITS_MS[unit as "s"],
-    0,
-  );
+  const ms = parseDuration(given);
+  if (ms >= 0) return ms;
+  throw new Error(`--${flag} ${given}: expected a duration such as 7d10h`);
 }
 
 export function dateOf(call: Call, flag: string): Date | undefined {
