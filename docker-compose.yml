@@ -1,7 +1,10 @@
 # Three nodes on this machine. The secret is in the file .env, so that later commands such as docker compose ps work too:
 #   echo "CASK_CLUSTER_SECRET=$(openssl rand -hex 24)" > .env
+#   echo CASK_COMPOSE_SETTINGS=.env >> .env
 #   docker compose up -d --build --wait
 #   curl -F file=@README.md http://127.0.0.1:8080/
+# With the second line, the nodes get all settings in .env, except those that have a fixed value below. Without it, they get
+# only those that this file names.
 # Only this machine reaches the nodes: Docker's ports bypass the firewall of the host. For other machines, set
 # CASK_ACCESS_KEYS and CASK_PUBLISH=0.0.0.0 in .env.
 # --profile s3 (with CASK_S3_SECRET_KEY in .env) adds an S3 server, and a fourth node that stores its blobs there.
@@ -11,6 +14,8 @@ x-node: &node
   image: cask
   restart: unless-stopped
   stop_grace_period: 30s
+
+x-more-settings: &more-settings ${CASK_COMPOSE_SETTINGS:-env/compose}
 
 x-settings: &settings # The same on all nodes, in place of those in env/. Set secrets in .env, not here.
   CASK_CLUSTER_SECRET: ${CASK_CLUSTER_SECRET:?write CASK_CLUSTER_SECRET=… into the file .env, with 8 characters or more}
@@ -35,7 +40,7 @@ services:
   node0:
     <<: *node
     build: .
-    env_file: env/node0
+    env_file: [env/node0, *more-settings]
     environment:
       <<: *settings
       CASK_UUID: node0
@@ -46,7 +51,7 @@ services:
 
   node1:
     <<: *node
-    env_file: env/node1
+    env_file: [env/node1, *more-settings]
     environment:
       <<: *settings
       CASK_UUID: node1
@@ -57,7 +62,7 @@ services:
 
   node2:
     <<: *node
-    env_file: env/node2
+    env_file: [env/node2, *more-settings]
     environment:
       <<: *settings
       CASK_UUID: node2
@@ -71,6 +76,7 @@ services:
     profiles: [s3]
     # Creates the bucket for this example. Usually the operator of the S3 server does this.
     command: ["sh", "-c", "node /app/deploy/make-bucket.mjs && exec node /app/dist/main.js"]
+    env_file: [*more-settings]
     environment:
       <<: *settings
       CASK_UUID: node3

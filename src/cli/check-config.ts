@@ -1,29 +1,96 @@
-import { type Environment, loadConfig } from "../config/config.ts";
-import { loadEnvFile } from "../config/env-file.ts";
+import type { Config, Environment } from "../config/config.ts";
+import { type EnvFile, loadEnvFile } from "../config/env-file.ts";
+import { budgetWarnings } from "../config/memory-setting.ts";
+import type { ResolvedSettings } from "../config/resolve.ts";
+import { DEFAULT_ROOT } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
+import { impliedCommand, previewStart } from "../launch/preview.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const NO_KEYS = "no access keys: everybody who reaches the node may read and write (CASK_ACCESS_KEYS)";
 const QUOTED =
   '"docker run --env-file" keeps the quotes in the value. For that command, remove them. Compose and systemd read them correctly';
 
+export interface CheckOptions {
+  readonly file?: string | undefined;
+  /** See `previewStart`. */
+  readonly as?: string;
+  /** Also list the settings that have the default of docs/settings.md. */
+  readonly all?: boolean;
+}
+
+interface Row {
+  readonly name: string;
+  readonly value: string;
+  readonly source: string;
+}
+
 /** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
-export async function checkConfig(terminal: Terminal, path: string | undefined, shell: Environment): Promise<void> {
-  const ofShell = { env: shell, verbatim: shell, warnings: [], foreignLines: [], quotedLines: [] };
-  const file = path === undefined ? ofShell : loadEnvFile(path);
-  const foreign = file.foreignLines.map((number) => `line ${number}: is not a setting of cask; those begin with CASK_`);
-  const ofLines = [...file.warnings, ...foreign, ...file.quotedLines.map((number) => `line ${number}: ${QUOTED}`)];
+export async function checkConfig(terminal: Terminal, options: CheckOptions, shell: Environment): Promise<void> {
+  const file = options.file === undefined ? undefined : loadEnvFile(options.file);
+  const ofLines = file ? lineWarnings(file) : [];
   for (const warning of ofLines) terminal.note(`warning: ${warning}`); // also if a setting is invalid
-  const { config, warnings: others } = loadConfig(file.env);
-  const keysCount = config.CASK_ACCESS_KEYS.length;
-  if (file.warnings.length > 0 && loadConfig(file.verbatim).config.CASK_ACCESS_KEYS.length === 0 && keysCount > 0) {
+  const given = file?.env ?? shell;
+  const command = options.as ?? impliedCommand(given);
+  // A server looks for certificates in the home folder.
+  const preview = (env: Environment) => previewStart(command, { HOME: shell["HOME"], ...env });
+  const resolved = await preview(given);
+  if (file?.warnings.length && !isProtected((await preview(file.verbatim)).config) && isProtected(resolved.config)) {
     throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
   }
+  const others = [...resolved.warnings, ...budgetWarnings(resolved.config)];
   for (const warning of others) terminal.note(`warning: ${warning}`);
-  const warnings = [...ofLines, ...others];
-  const set = config.shown.filter(({ value }) => !value.endsWith("(default)"));
-  const rows = set.map(({ name, value }) => [name, value]);
-  const valid = rows.length === 0 ? "valid: all settings have their defaults" : `${table(rows)}\nvalid`;
-  const result = { valid: true, warnings, access_keys: keysCount, settings: Object.fromEntries(rows) };
-  await terminal.result(result, keysCount === 0 ? `${valid}\n${NO_KEYS}` : valid);
+
+  const way = command.trim().split(/\s/)[0] as string;
+  const all = rowsOf(resolved, given, { operator: file ? "file" : "environment", command: `cask ${way}` });
+  const rows = all.filter(({ source }) => options.all || source !== "default");
+  const keysCount = resolved.config.CASK_ACCESS_KEYS.length;
+  const result = {
+    valid: true,
+    checked_as: way,
+    warnings: [...ofLines, ...others],
+    access_keys: keysCount,
+    settings: Object.fromEntries(rows.map(({ name, value }) => [name, value])),
+    sources: Object.fromEntries(rows.map(({ name, source }) => [name, source])),
+  };
+  const lines = [report(rows, way)];
+  if (way === "server" && !options.as) lines.push("a plain node ignores MINIO_… variables: check that with --as node");
+  if (keysCount === 0) lines.push(NO_KEYS);
+  await terminal.result(result, lines.join("\n"));
+}
+
+function lineWarnings({ warnings, foreignLines, quotedLines }: EnvFile): string[] {
+  return [
+    ...warnings,
+    ...foreignLines.map((number) => `line ${number}: is not a setting of cask; those begin with CASK_ or MINIO_`),
+    ...quotedLines.map((number) => `line ${number}: ${QUOTED}`),
+  ];
+}
+
+function isProtected({ CASK_ACCESS_KEYS: keys }: Config): boolean {
+  return keys.length > 0 && !keys.some(({ name, secret }) => `${name}:${secret}` === DEFAULT_ROOT);
+}
+
+/** `labels`: the sources of what the operator has set, and of what the command has added. */
+function rowsOf(
+  { config, env, origins = {} }: ResolvedSettings,
+  given: Environment,
+  labels: Record<"operator" | "command", string>,
+): Row[] {
+  const sourceOf = (name: string) => {
+    if (given[`${name}_FILE`]?.trim()) return `${name}_FILE`;
+    if (!env[name]?.trim()) return "default";
+    return given[name] === env[name] ? labels.operator : origins[name] || labels.command;
+  };
+  return config.shown.map(({ name, value }) => ({
+    name,
+    value: value.replace(/ \(default\)$/, ""),
+    source: sourceOf(name),
+  }));
+}
+
+function report(rows: readonly Row[], way: string): string {
+  if (rows.length === 0) return "valid: all settings have their defaults";
+  const settings = table(rows.map(({ name, value, source }) => [name, value, `(${source})`]));
+  return `${settings}\n${way === "node" ? "valid" : `valid for \`cask ${way}\``}`;
 }

@@ -34,5 +34,5 @@ export async function encrypt(cask: Cask, terminal: Terminal, place = ""): Promi
 
 function textOf({ key, checked, encrypted, bytes, problems }: EncryptionProgress): string {
   const failed = problems > 0 ? `, ${problems} failed` : "";
-  return `checked ${formatCount(checked, "file")}, encrypted ${encrypted} (${formatBytes(bytes)}) with the key ${key}${failed}`;
+  return `checked ${formatCount(checked, "object")}, encrypted ${encrypted} (${formatBytes(bytes)}) with the key ${key}${failed}`;
 }

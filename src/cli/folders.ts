@@ -218,5 +218,5 @@ function sizeOf(items: readonly Item[]): number {
 }
 
 function amountOf(items: readonly Item[]): string {
-  return `${formatCount(items.length, "file")} with ${formatBytes(sizeOf(items))}`;
+  return `${formatCount(items.length, "object")} with ${formatBytes(sizeOf(items))}`;
 }

@@ -14,7 +14,7 @@ export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
     await terminal.result(loss, `${loss.state.padEnd("unavailable".length)}  ${name}`);
   }
   if (files.lost > 0) {
-    terminal.note(`no node has the bytes of ${formatCount(files.lost, "file")}: "cask restore" restores them`);
+    terminal.note(`no node has the bytes of ${formatCount(files.lost, "object")}: "cask restore" restores them`);
     terminal.note('before you delete anything, try "cask verify --recover"');
   }
   if (blobs.lost > 0) {
@@ -25,6 +25,6 @@ export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
   for (const [unit, { unavailable }] of Object.entries({ file: files, blob: blobs })) {
     if (unavailable > 0) terminal.note(`only nodes that do not respond may have ${formatCount(unavailable, unit)}`);
   }
-  if (files.lost + files.unavailable + blobs.lost + blobs.unavailable === 0) terminal.note("no file is lost");
+  if (files.lost + files.unavailable + blobs.lost + blobs.unavailable === 0) terminal.note("no object is lost");
   else process.exitCode = 1;
 }

@@ -8,6 +8,7 @@ import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
+import { withServerHint } from "./usual-node.ts";
 
 const POLL_MS = 1_000;
 /** `cask drain --wait` prints every ten seconds what it waits for, if that has changed. */
@@ -35,8 +36,8 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
   const keys = (status.names?.encryption_keys ?? []).map(({ id, versions, for_new_files }) => {
-    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no file";
-    return `encryption key ${id}: ${for_new_files ? "for new files, " : ""}${need}`;
+    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no object";
+    return `encryption key ${id}: ${for_new_files ? "for new objects, " : ""}${need}`;
   });
   const text = [
     table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]),
@@ -134,7 +135,7 @@ async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery>
     .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)] }; // the node may be starting
+      return { recovering: [withServerHint(messageOf(error))] }; // the node may be starting
     });
   if (recovering) return { ...status, recovering };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");

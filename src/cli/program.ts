@@ -6,10 +6,10 @@ import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
-import { checkConfig } from "./check-config.ts";
 import { completion } from "./completion.ts";
 import { addEventCommands, type CommandContext } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
+import { groupCommands } from "./help.ts";
 import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
@@ -18,8 +18,7 @@ import { share } from "./share.ts";
 import { start } from "./start.ts";
 import { Terminal } from "./terminal.ts";
 import { get, list, listBlobs, putBlobs, remove, undelete } from "./transfers.ts";
-
-export const USUAL_NODE = "http://127.0.0.1:8080";
+import { USUAL_NODE } from "./usual-node.ts";
 
 interface GlobalOptions {
   readonly node: string;
@@ -52,14 +51,14 @@ export function program(env: Environment = environment()): Command {
   addMaintenance(cask, { terminal, client, admin });
   cask
     .command("start [folders...]")
-    .description("start nodes on this machine, one for each folder, disk, or file with settings")
+    .description("try cask on this machine, with a node for each folder or file with settings")
     .option("--nodes <number>", "how many, without folders", wholeNumber)
     .option("--sample", "store a sample and fetch it from another node")
     .action((folders, options) => start(terminal(), folders, options, withSecrets(env)));
   // Only for the help and the completion: cask.ts starts these two without loading the other commands.
   cask
     .command("server <folder>")
-    .description("start a server with MinIO's command line and variables")
+    .description("run a server for production, with MinIO's command line and variables")
     .action(() => cask.error("cask: write `server` before all options"));
   cask
     .command("mc [command...]")
@@ -69,15 +68,23 @@ export function program(env: Environment = environment()): Command {
     .command("secret <folder>")
     .description("print the cluster secret that `cask server` stores on a drive (CASK_ENCRYPTION_KEYS)")
     .action(async (folder) => (await import("./secret.ts")).showSecret(terminal(), folder, env));
-  const config = cask.command("config").description("settings of nodes");
+  const config = cask.command("config").description("check settings before a start");
   config
     .command("check [file]")
-    .description("check the CASK_… variables of this shell, or of a file with one on each line")
-    .action((file) => checkConfig(terminal(), file, env));
+    .description("check the variables of this shell or of a file, and show each setting with its source")
+    .option(
+      "--as <command>",
+      "node, 'start FOLDER…' or 'server ARGUMENTS'; by default server if there are MINIO_… variables",
+    )
+    .option("--all", "also show the settings that have their default")
+    .action(async (file, options) =>
+      (await import("./check-config.ts")).checkConfig(terminal(), { ...options, file }, env),
+    );
   cask
     .command("completion <shell>")
     .description("print the completion for bash, zsh or fish")
     .action((shell) => terminal().result({ shell }, completion(cask, shell)));
+  groupCommands(cask);
   return cask;
 }
 

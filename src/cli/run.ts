@@ -3,7 +3,8 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
 import { exitWhenOutputFails } from "./output.ts";
-import { program, USUAL_NODE } from "./program.ts";
+import { program } from "./program.ts";
+import { withServerHint } from "./usual-node.ts";
 
 export async function run(argv: readonly string[]): Promise<void> {
   keepYoungGenerationSmall();
@@ -21,15 +22,13 @@ export async function run(argv: readonly string[]): Promise<void> {
 
 /** Returns the error's message with advice on CASK_URL and CASK_TOKEN, of which the server knows nothing. */
 function explained({ code, message }: CaskError, hasToken: boolean): string {
-  if (message.startsWith(`${USUAL_NODE} did not respond`))
-    return `${message}. CASK_URL names another node, such as http://127.0.0.1:9001 for \`cask server\``;
   if (code === "UNAUTHORIZED" && hasToken)
     return "the node knows no access key with the secret in CASK_TOKEN or --token";
   if (code === "UNAUTHORIZED")
     return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
   // No access key may delete the data of an object by its hash.
   const mayNeedToken = code === "FORBIDDEN" && !message.startsWith("sha1:");
-  return mayNeedToken && !hasToken ? `${message}; CASK_TOKEN is not set` : message;
+  return mayNeedToken && !hasToken ? `${message}; CASK_TOKEN is not set` : withServerHint(message);
 }
 
 function stackOf(error: unknown): string | undefined {

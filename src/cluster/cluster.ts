@@ -430,7 +430,7 @@ export class Cluster {
       log.error({ err: error }, `could not save the list of members, will try again: ${messageOf(error)}`),
     );
     await withTimeout(clock, REMEMBER_TIMEOUT_MS, saved, late).catch((error: unknown) =>
-      log.warn({ err: error }, `the disk is slow, and still saves the list of members: ${messageOf(error)}`),
+      log.warn({ err: error }, `the member list is not saved yet, because the disk is slow: ${messageOf(error)}`),
     );
   }
 

@@ -25,6 +25,8 @@ export interface GivenSettings {
   readonly env: Environment;
   /** For each translated setting, the variables that the operator has set. */
   readonly origins?: Environment;
+  /** Whether they are those of `cask server`, which inspects its drives itself. */
+  readonly isServer?: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -65,9 +67,14 @@ function withOrigins(problem: string, origins: Environment): string {
   return problem.replaceAll(/\bCASK_\w+/g, (name) => (origins[name] ? `${origins[name]} (${name})` : name));
 }
 
+/** A refused URL may hold a secret, which can itself contain slashes and at signs. */
+function withoutCredentials(problem: string): string {
+  return problem.replaceAll(/:\/\/(?!USER:PASSWORD@)\S+@/g, "://***@");
+}
+
 function report(problems: readonly string[]): void {
   if (problems.length === 0) return;
-  const list = [...problems].sort().map((problem) => `  ${problem}`);
+  const list = [...problems].sort().map((problem) => `  ${withoutCredentials(problem)}`);
   throw new CaskError("BAD_CONFIG", `cask cannot start, because its settings are invalid:\n${list.join("\n")}`);
 }
 

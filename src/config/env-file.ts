@@ -9,8 +9,10 @@ type Variables = Record<string, string>;
 const BLANK = String.raw`[\s\u200B\u2060]*`;
 const BLANKS_AROUND = new RegExp(`^${BLANK}|${BLANK}$`, "g");
 const ASSIGNMENT = new RegExp(String.raw`^(?:export\s+)?([A-Za-z_][\w.-]*)${BLANK}=${BLANK}(.*)$`, "s");
+/** The settings of a node or a server, and the credentials of its backup. */
+const SETTING = /^(CASK|MINIO|AWS)_/;
 /** Node.js and the libraries of a node read these. */
-const RUNTIME_VARIABLES = /^(NODE_|UV_|AWS_|PG|TZ$)/;
+const RUNTIME_VARIABLES = /^(NODE_|UV_|PG|TZ$)/;
 const COMMENT = /^([#;]|$)/;
 
 /** What `node --env-file`, Docker Compose and systemd read as the same value. */
@@ -61,23 +63,27 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
       const twice = `line ${number}: ${name} is already set in line ${numbers.get(name)}`;
       if (name === "CASK_ACCESS_KEYS" && read !== env[name]) {
         problems.push(`  ${twice}; write all keys on one line, separated by commas`);
-      } else if (name.startsWith("CASK_")) warnings.push(`${twice}; the later line counts`);
+      } else if (SETTING.test(name)) warnings.push(`${twice}; the later line counts`);
     }
     numbers.set(name, number);
     env[name] = read;
-    if (!name.startsWith("CASK_")) {
+    if (!SETTING.test(name)) {
       if (!RUNTIME_VARIABLES.test(name)) foreignLines.push(number);
       continue;
     }
     if (/^['"]/.test(value)) quotedLines.push(number);
-    const how = seen.get(name);
+    const how = seen.get(name.toUpperCase());
     if (how !== undefined) verbatim[name] = PORTABLE.test(value) ? read : (value.split("\n")[0] as string);
     if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);
     else if (how === "exported" || !PORTABLE.test(value)) warnings.push(`line ${number}: ${different(name)}`);
+    else if (name === "CASK_BACKUP" && /^[^'"]\S*\s/.test(value)) warnings.push(`line ${number}: ${UNQUOTED_OPTIONS}`);
   }
   if (problems.length === 0) return { env, verbatim, warnings, foreignLines, quotedLines };
   throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
 }
+
+const UNQUOTED_OPTIONS =
+  "a shell that reads this file would drop the options of CASK_BACKUP. Put quotes around the whole value";
 
 const ignored = (name: string) =>
   `systemd would ignore ${name}. Save the file as UTF-8 without a byte order mark, and type the line again. ` +

@@ -1,6 +1,6 @@
 import { formatBytes } from "../core/format.ts";
 import type { Logger } from "../core/log.ts";
-import { BACKUP_BYTES, machineBudget } from "../core/memory/budget.ts";
+import { BACKUP_BYTES, machineBudget, SMALLEST_BYTES } from "../core/memory/budget.ts";
 import type { Values } from "./settings.ts";
 
 type MemorySettings = Pick<Values, "CASK_MEMORY" | "CASK_BACKUP">;
@@ -13,6 +13,17 @@ export function budgetOf(config: MemorySettings): number {
 export function logBudget(config: MemorySettings, log: Logger): void {
   const { bytes, source } = machineBudget(config.CASK_MEMORY);
   log.info({ budgetBytes: bytes }, `the memory budget is ${formatBytes(bytes)}, from ${source}`);
+  for (const warning of budgetWarnings(config)) log.warn({}, warning);
+}
+
+export function* budgetWarnings({ CASK_MEMORY: bytes }: MemorySettings): Iterable<string> {
+  if (bytes === undefined) return;
+  const given = `CASK_MEMORY is ${formatBytes(bytes)}`;
+  const limit = machineBudget(undefined);
+  if (bytes < SMALLEST_BYTES)
+    yield `${given}, but a node needs ${formatBytes(SMALLEST_BYTES)} or more, and will exceed it. Check the unit`;
+  if (bytes > limit.bytes)
+    yield `${given}, but ${limit.source} is ${formatBytes(limit.bytes)}. Lower or remove it, or the node may be killed`;
 }
 
 /**

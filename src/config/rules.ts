@@ -1,4 +1,4 @@
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIPv4, isIPv6 } from "node:net";
 import { SystemClock } from "../core/async/clock.ts";
@@ -14,8 +14,8 @@ export const GOSSIP_METADATA_REST_BYTES = 280;
 
 const LOW_RATE_BYTES = 10_000;
 
-/** For the command line, not for nodes. */
-const CLIENT_VARIABLES = ["CASK_URL", "CASK_TOKEN"];
+/** For the CLI and docker-compose.yml, not for nodes. */
+const CLIENT_VARIABLES = ["CASK_URL", "CASK_TOKEN", "CASK_PUBLISH", "CASK_COMPOSE_SETTINGS"];
 
 /** What makes valid settings invalid together. Settings that are invalid themselves are undefined. */
 export function* conflicts(values: Partial<Values>): Iterable<string> {
@@ -94,6 +94,9 @@ export function readCertificate({
   if (cert === undefined || key === undefined) return undefined;
   const pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
   process.getBuiltinModule("node:tls").createSecureContext(pair); // an import would read all root certificates
+  // OpenSSL compares the two only if they use the same algorithm.
+  if (!new X509Certificate(pair.cert).checkPrivateKey(createPrivateKey(pair.key)))
+    throw new Error("the key does not belong to the certificate");
   return pair;
 }
 
@@ -119,6 +122,8 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   if (certFile === undefined && url?.startsWith("https://")) {
     yield "CASK_BASE_URL is https, but this node serves http (no CASK_SSL_CERT): a proxy in front of it must terminate TLS";
   }
+  if (values.CASK_SSL_CERTS_DIR && !certFile)
+    yield "CASK_SSL_CERTS_DIR is set, but has no effect without CASK_SSL_CERT";
   const { CASK_HOST: host, CASK_GOSSIP_ADVERTISE: advertise } = values;
   if (isIPv4(host) && isIPv6(advertise?.host ?? "")) {
     yield `CASK_GOSSIP_ADVERTISE is an IPv6 address, but this node listens only on IPv4: set CASK_HOST=:: for both`;

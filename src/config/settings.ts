@@ -158,6 +158,10 @@ export const SETTINGS = {
     desc: "Private key (PEM) of the certificate; required with CASK_SSL_CERT",
     requiredWhen: (values) => values["CASK_SSL_CERT"] !== undefined,
   }),
+  CASK_SSL_CERTS_DIR: v.text({
+    example: "/etc/cask/certs",
+    desc: "Its subfolders hold `public.crt` and `private.key` for further host names (SNI)",
+  }),
   CASK_SSL_CA: v.certificates({
     example: "/etc/cask/ca.pem",
     desc: "CA certificates (PEM file or folder) to trust for nodes and webhooks, besides the usual ones",

@@ -22,6 +22,8 @@ interface SecretSources {
   readonly layout: Pick<MachineLayout, "own" | "drives">;
   readonly random: Random;
   readonly isDistributedLine: boolean;
+  /** Nothing may be written to the drives. */
+  readonly isPreview?: boolean;
 }
 
 interface ChosenSecrets {
@@ -63,7 +65,7 @@ export async function chooseSecrets(sources: SecretSources): Promise<ChosenSecre
     current = await generateSecret(sources, copies);
     stored.generated = current;
     // Save the secret now: the operator must copy it to the machines for which this one is about to wait.
-    if (isSet(start.env, "CASK_NEIGHBORS")) await save(start.folders[0]);
+    if (isSet(start.env, "CASK_NEIGHBORS") && !sources.isPreview) await save(start.folders[0]);
   }
 
   const known = new Set([...stored.variants, ...stored.derived, ...secretsOfFormerReadings(start)]);
@@ -97,7 +99,7 @@ function assertNoneLocked(copies: readonly DriveCopy[]): void {
 }
 
 async function generateSecret(
-  { start, random, isDistributedLine }: SecretSources,
+  { start, random, isDistributedLine, isPreview }: SecretSources,
   copies: readonly DriveCopy[],
 ): Promise<string> {
   const damaged = copies.find(({ isDamaged }) => isDamaged);
@@ -106,7 +108,7 @@ async function generateSecret(
   if (needsSharedSecret) throw cannotStart("set the same CASK_CLUSTER_SECRET on all machines");
   for (const { folder, files } of copies) {
     const [lostKeyId] = files.generated.lockedBy;
-    if (lostKeyId) await setAside(folder, lostKeyId);
+    if (lostKeyId && !isPreview) await setAside(folder, lostKeyId);
   }
   return random.hex(24);
 }

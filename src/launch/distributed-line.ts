@@ -1,15 +1,17 @@
 /** MinIO's distributed command line, such as `http://host{1...4}/data{1...2}`, which is the same on each machine. */
+
 import { networkInterfaces } from "node:os";
 import type { Environment } from "../config/config.ts";
 import { expanded } from "../config/minio/folder.ts";
 import { isSet, type ServerCommand, settingOf } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
+import { withDefaults } from "../config/resolve.ts";
 import { FIRST_PORTS } from "../config/start-defaults.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { addrOf, hostOf } from "../gossip/wire/endpoint.ts";
-import { parsePort, withDefaults } from "./planner.ts";
+import { parsePort } from "./planner.ts";
 
 /** The name of a new container or pod may take a while to resolve. */
 const RESOLVE_WITHIN_MS = 120_000;
@@ -28,6 +30,8 @@ interface Host {
 
 export interface Network extends Services {
   readonly signal: AbortSignal;
+  /** True for `cask config check`, which must neither wait nor write, and may run beside the server. */
+  readonly isPreview?: boolean;
   /** Returns the IP addresses of a host, or none. */
   readonly resolve?: (name: string) => Promise<readonly string[]>;
   readonly ownAddresses?: readonly string[];
@@ -122,7 +126,7 @@ async function findSelf(line: ServerCommand, hosts: readonly Host[], network: Ne
       return own.host;
     }
     const unresolved = resolved.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host.name);
-    if (local.length > 0 || unresolved.length === 0 || clock.nowMs() > endMs) {
+    if (local.length > 0 || unresolved.length === 0 || network.isPreview || clock.nowMs() > endMs) {
       const all = hosts.map((host) => `${host.name}:${host.port}`).join(", ");
       throw cannotStart(
         `exactly one of ${all} must be this machine. Correct the line, or name it with --address HOST:PORT`,

@@ -1,11 +1,12 @@
 import path from "node:path";
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { nameOf } from "../cluster/join.ts";
-import { type Config, type Environment, loadConfig } from "../config/config.ts";
+import type { Config, Environment } from "../config/config.ts";
 import { flagArgs } from "../config/minio/command-line.ts";
 import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { isSet, type LocalCommand, readLine, readStart, serverSettings } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
+import { type ResolvedSettings, resolveSettings, withDefaults } from "../config/resolve.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
 import type { Random } from "../core/random.ts";
 import type { DriveAttributes } from "../node/own-drive.ts";
@@ -15,11 +16,11 @@ import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
 import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
 import type { Founder } from "./founding/survey.ts";
-import { foreignDriveMessage } from "./layout/arrange.ts";
+import { type DriveVerdict, foreignDriveMessage } from "./layout/arrange.ts";
 import type { Drive, DriveLocation } from "./layout/drive.ts";
 import { MachineLayout } from "./layout/machine-layout.ts";
+import type { Layout } from "./layout/record.ts";
 import { MinioVolumes } from "./minio-volumes.ts";
-import { withDefaults } from "./planner.ts";
 import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
 
 export interface LaunchServices extends Network {
@@ -53,6 +54,11 @@ interface InspectedMachine extends LaunchServices {
   /** See `Layout`. */
   readonly address: string;
   readonly layout: MachineLayout;
+  /** The operator's variables, and those of each drive's node. */
+  readonly env: Environment;
+  readonly nodes: readonly Environment[];
+  /** See `chooseSecrets`. */
+  readonly isDistributedLine: boolean;
 }
 
 /**
@@ -65,16 +71,12 @@ export async function openMachine(
   env: Environment,
   services: LaunchServices,
 ): Promise<OpenMachine> {
-  const line = readLine(args, env);
-  const ownPart = isDistributed(line) ? await ownPartOf(line, services) : null;
-  const start = ownPart ? readStart([...flagArgs(line.flags), ...ownPart.folders], ownPart.env) : readStart(args, env);
-  const nodes = await planAddresses(start);
-  const inspected = { ...services, start, ...(await inspectMachine(start, nodes, services)) };
+  const inspected = await inspect(args, env, services);
   const volumes = new MinioVolumes(services);
   try {
     const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config);
     if (mustCopy) await inspected.layout.inspect(); // an outdated copy may have been discarded
-    const machine = await enroll(inspected, { env, nodes, isDistributedLine: ownPart !== null });
+    const machine = await enroll(inspected);
     if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.args, only.env));
     return machine;
   } finally {
@@ -82,21 +84,60 @@ export async function openMachine(
   }
 }
 
-interface EnrollOptions {
-  /** The operator's variables, and those of each drive's node. */
-  readonly env: Environment;
-  readonly nodes: readonly Environment[];
-  /** See `chooseSecrets`. */
-  readonly isDistributedLine: boolean;
+/**
+ * Takes the steps of `openMachine` that only read this machine, and rejects as they do. Returns the settings of the first
+ * node that would start.
+ */
+export async function previewMachine(
+  args: readonly string[],
+  env: Environment,
+  services: LaunchServices,
+): Promise<ResolvedSettings> {
+  const inspected = await inspect(args, env, { ...services, isPreview: true });
+  const { secrets, enrollment } = await planEnrollment(inspected);
+  const { verdicts, layout } = inspected.layout.preview(enrollment);
+  assertAnyUsable(verdicts);
+  const first = nodeCommand(
+    inspected,
+    verdicts.findIndex(({ problem }) => !problem),
+    layout,
+    secrets.current,
+  );
+  const resolved = resolveSettings(serverSettings(first.args, first.env));
+  const takeovers = inspected.layout.drives
+    .filter(({ takeover }) => takeover)
+    .map(({ folder }) => `${folder} is a MinIO volume: check its takeover with \`cask server --dry-run\``);
+  return {
+    ...resolved,
+    warnings: [...resolved.warnings, ...verdicts.flatMap(({ problem }) => problem ?? []), ...takeovers],
+  };
 }
 
-async function enroll(
-  inspected: InspectedMachine,
-  { env, nodes, isDistributedLine }: EnrollOptions,
-): Promise<OpenMachine> {
-  const { start, layout } = inspected;
-  const { folders } = start;
-  const secrets = await chooseSecrets({ ...inspected, isDistributedLine });
+async function inspect(args: readonly string[], env: Environment, services: LaunchServices): Promise<InspectedMachine> {
+  const line = readLine(args, env);
+  const ownPart = isDistributed(line) ? await ownPartOf(line, services) : null;
+  const start = ownPart ? readStart([...flagArgs(line.flags), ...ownPart.folders], ownPart.env) : readStart(args, env);
+  const nodes = await planAddresses(start);
+  const found = await inspectMachine(start, nodes, services);
+  return { ...services, ...found, start, env, nodes, isDistributedLine: ownPart !== null };
+}
+
+function assertAnyUsable(verdicts: readonly DriveVerdict[]): void {
+  if (verdicts.every(({ problem }) => problem)) throw cannotStart(verdicts.map(({ problem }) => problem).join("\n"));
+}
+
+/** The arguments and variables of one drive's node. */
+function nodeCommand({ start, nodes }: InspectedMachine, index: number, layout: Layout, secret: string) {
+  const defaults = { ...replicationDefaults(layout, start.folders.length), CASK_CLUSTER_SECRET: secret };
+  return {
+    args: [...flagArgs(start.flags), start.folders[index] as string],
+    env: withDefaults(nodes[index] as Environment, defaults),
+  };
+}
+
+async function planEnrollment(inspected: InspectedMachine) {
+  const { start, env } = inspected;
+  const secrets = await chooseSecrets(inspected);
   const config = { ...inspected.config, CASK_CLUSTER_SECRET: secrets.current };
   const machineState = { ...inspected, config };
   const { founder, newName } = generateIdentities(machineState);
@@ -107,9 +148,19 @@ async function enroll(
     quorums: found?.quorums ?? "majority",
     isSecretGiven: isSet(env, "CASK_CLUSTER_SECRET"),
   };
-  const fixedName = folders.length === 1 ? config.CASK_UUID : undefined;
-  const verdicts = await layout.enroll({ fresh, newName, fixedName, cluster: found?.known, saveSecrets: secrets.save });
-  if (verdicts.every(({ problem }) => problem)) throw cannotStart(verdicts.map(({ problem }) => problem).join("\n"));
+  const fixedName = start.folders.length === 1 ? config.CASK_UUID : undefined;
+  return {
+    config,
+    secrets,
+    enrollment: { fresh, newName, fixedName, cluster: found?.known, saveSecrets: secrets.save },
+  };
+}
+
+async function enroll(inspected: InspectedMachine): Promise<OpenMachine> {
+  const { start, layout, env } = inspected;
+  const { folders } = start;
+  const { config, secrets, enrollment } = await planEnrollment(inspected);
+  assertAnyUsable(await layout.enroll(enrollment));
   return {
     folders,
     config,
@@ -127,11 +178,11 @@ async function enroll(
       if (layout.drives[index]?.takeover === "due" && (folders.length > 1 || config.CASK_NEIGHBORS.length > 0))
         throw cannotStart(`a MinIO volume was mounted at ${folders[index]}. Start cask on that folder alone`);
       const { machine, cluster, quorums } = recorded;
-      const defaults = { ...replicationDefaults(recorded, folders.length), CASK_CLUSTER_SECRET: secrets.current };
+      const command = nodeCommand(inspected, index, recorded, secrets.current);
       const announced = { cluster, quorums, may_merge: isSet(env, "CASK_NEIGHBORS") };
       return {
-        args: [...flagArgs(start.flags), folders[index] as string],
-        env: { ...withDefaults(nodes[index] as Environment, defaults), CASK_UUID: node },
+        args: command.args,
+        env: { ...command.env, CASK_UUID: node },
         drive: {
           machine,
           mountDepth,
@@ -154,7 +205,7 @@ async function inspectMachine(start: LocalCommand, nodes: readonly Environment[]
   };
   const configAt = (folder: string) => {
     const given = serverSettings([...flagArgs(flags), folder], withDefaults(nodes[0] as Environment, defaults));
-    return loadConfig(given.env, given.origins).config;
+    return resolveSettings(given).config;
   };
   const only = folders.length === 1 ? configAt(folders[0]) : null;
   const locations = folders.map(
@@ -166,7 +217,7 @@ async function inspectMachine(start: LocalCommand, nodes: readonly Environment[]
   );
   const layout = new MachineLayout(locations, address, services);
   await layout.inspect();
-  await layout.assertUnused();
+  if (!services.isPreview) await layout.assertUnused();
   const { drives, own } = layout;
   // The other drives of a copied machine may have been let in, because their originals were down.
   const duplicate = own.find(({ isDuplicate, node }) => isDuplicate && (only?.CASK_UUID ?? node) === node);
@@ -206,6 +257,7 @@ async function findCluster(machineState: InspectedMachine, founder: Founder): Pr
   const { start, address, layout } = machineState;
   const isForced = start.flags["new-cluster"] === true;
   const hasPeers = founder.neighbors.length > 0;
+  if (hasPeers && machineState.isPreview) return null;
   if (layout.own.length > 0) {
     const hasChanged = layout.drives.some(({ record }) => record?.layout.address !== address);
     // Only other machines can tell a single drive that its name is taken.

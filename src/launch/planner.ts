@@ -44,17 +44,6 @@ export async function planNodes(request: PlanRequest): Promise<Environment[]> {
   }));
 }
 
-/** Adds the defaults that `settings` leaves unset or empty. */
-export function withDefaults(settings: Environment, defaults: Environment): Environment {
-  const missing = Object.entries(defaults).filter(
-    ([name]) => !settings[name]?.trim() && !settings[`${name}_FILE`]?.trim(),
-  );
-  const result = { ...settings, ...Object.fromEntries(missing) };
-  // A default quorum of 2 would be invalid with one replica.
-  const isQuorumTooHigh = result["CASK_REPLICATION"] === "1" && !settings["CASK_WRITE_QUORUM"];
-  return isQuorumTooHigh ? { ...result, CASK_WRITE_QUORUM: "1" } : result;
-}
-
 /** The host in a URL with which this machine reaches a server that listens at `bound`. */
 export function localHost(bound = ""): string {
   const host = bound.trim().replace(/^(::|0\.0\.0\.0|)$/, "127.0.0.1");

@@ -4,10 +4,11 @@ import path from "node:path";
 import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
 import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
+import { resolveSettings, withDefaults } from "../config/resolve.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
 import { nodeBudgets } from "../core/memory/budget.ts";
-import { localHost, planNodes, withDefaults } from "./planner.ts";
+import { localHost, planNodes } from "./planner.ts";
 
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];
 
@@ -44,13 +45,16 @@ export async function planLocalNodes(places: readonly string[], env: Environment
   }));
   const hasTls = nodes.every((node: Environment) => node["CASK_SSL_KEY"]);
   const host = base?.hostname ?? localHost(env["CASK_HOST"]);
-  return planNodes({
+  const planned = await planNodes({
     nodes: nodes.map((node) => withDefaults(node, defaults)),
     ports: ["CASK_PORT", "CASK_S3_API_PORT", "CASK_GOSSIP_PORT"],
     isFixed: (name) => env[name] !== undefined,
     urlOf: (port) => `${base?.protocol ?? (hasTls ? "https:" : "http:")}//${host}:${port}`,
     neighborsOf: (siblings) => [...(env["CASK_NEIGHBORS"]?.split(",") ?? []), ...siblings],
   });
+  // No node starts unless all can.
+  for (const node of planned) resolveSettings({ env: node, warnings: [] });
+  return planned;
 }
 
 /** `cask start` connects the nodes itself, and each clone of the repository has a secret of its own. */

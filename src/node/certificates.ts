@@ -1,28 +1,169 @@
+import { X509Certificate } from "node:crypto";
+import { existsSync, readdirSync } from "node:fs";
+import path from "node:path";
+import type { SecureContext } from "node:tls";
 import { authoritiesIn } from "../config/authorities.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
 import { messageOf } from "../core/errors.ts";
-import type { Logger } from "../core/log.ts";
+import type { Services } from "../core/services.ts";
+import type { HttpServer, ServerOptions } from "../http/server/server.ts";
+import { watchFiles } from "./watch-files.ts";
 
-export interface Renewed {
-  readonly config: Pick<Config, "CASK_SSL_CERT" | "CASK_SSL_KEY" | "CASK_SSL_CA">;
+const CERT_FILE = "public.crt";
+const KEY_FILE = "private.key";
+
+type Servers = readonly Pick<HttpServer, "renew">[];
+
+export interface CertificatesOptions extends Services {
+  readonly config: Pick<Config, "CASK_SSL_CERT" | "CASK_SSL_KEY" | "CASK_SSL_CA" | "CASK_SSL_CERTS_DIR">;
   /** The trusted certificate authorities. The list is updated in place, because new connections to nodes read it. */
-  readonly authorities: string[] | undefined;
-  readonly servers: ReadonlyArray<{ renew(tls: { readonly cert: string; readonly key: string }): void }>;
-  readonly log: Logger;
+  readonly authorities?: string[] | undefined;
 }
 
-/** Reads the files of CASK_SSL_* again. If one is invalid, logs that and keeps the former ones. */
-export async function renewCertificates({ config, authorities, servers, log }: Renewed): Promise<void> {
-  try {
-    const pair = readCertificate(config);
-    if (pair) for (const server of servers) server.renew(pair);
-    const read = await readAuthorities(config.CASK_SSL_CA);
-    if (read && authorities) authorities.splice(0, authorities.length, ...read);
-    log.info({}, pair || read ? "reloaded the certificates" : "no certificates are configured: nothing to reload");
-  } catch (error) {
-    log.error({ err: error }, `could not reload the certificates, and keeps the former ones: ${messageOf(error)}`);
+interface Pair {
+  readonly pem: NonNullable<ServerOptions["tls"]>;
+  readonly certificate: X509Certificate;
+  readonly context: SecureContext;
+}
+
+/** The certificates of CASK_SSL_*. Each stays in use until its files hold a valid successor. */
+export class Certificates {
+  private readonly options: CertificatesOptions;
+  private main: Pair | undefined;
+  private readonly bySubfolder = new Map<string, Pair>();
+  private loggedProblems: readonly string[];
+  private stopWatching: (() => void) | undefined;
+
+  /** Throws if the main certificate is invalid. */
+  constructor(options: CertificatesOptions) {
+    this.options = options;
+    this.main = readPair(options.config.CASK_SSL_CERT, options.config.CASK_SSL_KEY);
+    this.loggedProblems = this.loadSubfolders();
+    for (const problem of this.loggedProblems) options.log.error({}, `a certificate is not served. Correct ${problem}`);
   }
+
+  get serverOptions(): Pick<ServerOptions, "tls" | "contextFor"> {
+    return { tls: this.main?.pem, contextFor: (name) => this.pairFor(name)?.context };
+  }
+
+  /** Renews the servers' certificates whenever the files have changed, until `stop`. */
+  watch(servers: Servers): void {
+    const { config, clock, log } = this.options;
+    if (!this.main && !config.CASK_SSL_CA) return;
+    const paths = [config.CASK_SSL_CERT, config.CASK_SSL_KEY, config.CASK_SSL_CA, config.CASK_SSL_CERTS_DIR];
+    this.stopWatching = watchFiles(
+      paths.filter((each) => each !== undefined),
+      clock,
+      async () => {
+        const before = this.contents();
+        const isValid = await this.load(servers);
+        if (this.contents() !== before)
+          log.info({}, "the certificate files have changed, and new connections use them");
+        return isValid;
+      },
+    );
+  }
+
+  stop(): void {
+    this.stopWatching?.();
+  }
+
+  /** Reads the files at once, and always logs the outcome, because an operator has asked for it. */
+  async reload(servers: Servers): Promise<void> {
+    const { config, log } = this.options;
+    this.loggedProblems = [];
+    if (!this.main && !config.CASK_SSL_CA) log.info({}, "no certificates are configured: nothing to reload");
+    else if (await this.load(servers)) log.info({}, "reloaded the certificates");
+  }
+
+  /** Returns undefined for the main certificate. It comes first, so that an old copy in a subfolder can't replace it. */
+  private pairFor(name: string): Pair | undefined {
+    // `checkHost` throws for some characters, and the client chooses the name.
+    if (!/^[\w.-]+$/.test(name) || this.main?.certificate.checkHost(name)) return undefined;
+    const expiryOf = ({ certificate }: Pair) => certificate.validToDate.getTime();
+    const matching = [...this.bySubfolder.values()].filter(({ certificate }) => certificate.checkHost(name));
+    return matching.sort((a, b) => expiryOf(b) - expiryOf(a))[0];
+  }
+
+  /** Returns whether all files are valid. */
+  private async load(servers: Servers): Promise<boolean> {
+    const problems = [...this.loadMain(servers), ...this.loadSubfolders(), ...(await this.loadAuthorities())];
+    this.logProblems(problems);
+    return problems.length === 0;
+  }
+
+  private loadMain(servers: Servers): string[] {
+    const { CASK_SSL_CERT: certFile, CASK_SSL_KEY: keyFile } = this.options.config;
+    try {
+      const pair = readPair(certFile, keyFile);
+      if (pair && pair.pem.cert !== this.main?.pem.cert) for (const server of servers) server.renew(pair.pem);
+      this.main = pair;
+      return [];
+    } catch (error) {
+      return [`${certFile} and ${keyFile}: ${messageOf(error)}`];
+    }
+  }
+
+  private loadSubfolders(): string[] {
+    const { CASK_SSL_CERTS_DIR: root } = this.options.config;
+    if (!root || !this.main) return [];
+    try {
+      const folders = subfoldersOf(root);
+      for (const known of this.bySubfolder.keys()) if (!folders.includes(known)) this.bySubfolder.delete(known);
+      return folders.flatMap((folder) => this.loadSubfolder(folder));
+    } catch (error) {
+      return [`${root}: ${messageOf(error)}`];
+    }
+  }
+
+  private loadSubfolder(folder: string): string[] {
+    const certFile = path.join(folder, CERT_FILE);
+    const keyFile = path.join(folder, KEY_FILE);
+    if (!this.bySubfolder.has(folder) && !existsSync(certFile) && !existsSync(keyFile)) return [];
+    try {
+      this.bySubfolder.set(folder, readPair(certFile, keyFile) as Pair);
+      return [];
+    } catch (error) {
+      return [`${folder}: ${messageOf(error)}`];
+    }
+  }
+
+  private async loadAuthorities(): Promise<string[]> {
+    const { config, authorities } = this.options;
+    try {
+      const read = await readAuthorities(config.CASK_SSL_CA);
+      if (read) authorities?.splice(0, authorities.length, ...read);
+      return [];
+    } catch (error) {
+      return [`${config.CASK_SSL_CA}: ${messageOf(error)}`];
+    }
+  }
+
+  private logProblems(problems: readonly string[]): void {
+    for (const problem of problems.filter((each) => !this.loggedProblems.includes(each))) {
+      this.options.log.error({}, `could not reload the certificates, and keeps the former ones. Correct ${problem}`);
+    }
+    this.loggedProblems = problems;
+  }
+
+  private contents(): string {
+    const served = [this.main, ...this.bySubfolder.values()].map((pair) => pair?.pem.cert);
+    return [...served, ...(this.options.authorities ?? [])].join();
+  }
+}
+
+function readPair(certFile: string | undefined, keyFile: string | undefined): Pair | undefined {
+  const pem = readCertificate({ CASK_SSL_CERT: certFile, CASK_SSL_KEY: keyFile });
+  if (!pem) return undefined;
+  const context = process.getBuiltinModule("node:tls").createSecureContext(pem);
+  return { pem, certificate: new X509Certificate(pem.cert), context };
+}
+
+/** Kubernetes keeps the versions of a mounted secret in hidden folders. */
+function subfoldersOf(root: string): string[] {
+  const names = readdirSync(root).filter((name) => !name.startsWith(".") && name !== "CAs");
+  return names.map((name) => path.join(root, name));
 }
 
 /** The certificate authorities for other nodes: the usual ones, and those of CASK_SSL_CA. */

@@ -86,6 +86,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
+    isLocalhostListed: config.CASK_ALLOWED_HOSTS.includes("localhost"),
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
     get minioCompat() {
       return effectiveCompat(config.CASK_MINIO_COMPAT, base.objects.buckets.minioOrigin);

@@ -6,7 +6,7 @@ import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
 import { budgetOf } from "../config/memory-setting.ts";
 import { readTakeover, TAKEOVER_FILE } from "../config/minio/takeover-state.ts";
-import { readCertificate } from "../config/rules.ts";
+import { summaryOf } from "../config/summary.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
@@ -21,13 +21,14 @@ import { batched } from "../http/server/batched.ts";
 import { HttpServer } from "../http/server/server.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { s3Handler } from "../s3/handler.ts";
+import { withS3Answers } from "../s3/main-port.ts";
 import { audited } from "../serving/audit/audit.ts";
 import type { BaseContext, StatusContext } from "../serving/context.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
 import { openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { buildContinuousBackup } from "./backup/continuous-backup.ts";
-import { renewCertificates } from "./certificates.ts";
+import { Certificates } from "./certificates.ts";
 import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -185,10 +186,11 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
     },
     async renew(read) {
       parts.auditFile?.reopen();
-      await renewCertificates({ ...built, servers: listening(servers) });
+      await servers.certificates.reload(listening(servers));
       if (read) renewSettings(read);
     },
     async stop() {
+      servers.certificates.stop();
       await parts.continuousBackup.stop();
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
@@ -219,7 +221,8 @@ function conditionOf(status: StatusContext): Condition {
   };
 }
 
-async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
+async function start(parts: Parts, servers: Servers) {
+  const { main, s3, cockatiel } = servers;
   const { config, log, replicas, declaredBuckets } = parts;
   const { cluster, gossip } = parts.members;
   await parts.auditFile?.start();
@@ -237,10 +240,12 @@ async function start(parts: Parts, { main, s3, cockatiel }: Servers) {
     return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
   });
   parts.bound.port = port;
+  servers.certificates.watch(listening(servers));
   parts.webhooks.start();
   const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
   const ports = { port: config.CASK_PORT || port, s3ApiPort: config.CASK_S3_API_PORT || s3ApiPort };
+  log.info({}, summaryOf(config, cluster.view()));
   log.info({ uuid: cluster.uuid, ...ports, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
   return { port, s3ApiPort };
 }
@@ -276,7 +281,8 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   addGauges(parts.metrics, status);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
-  const listening = { headTimeoutMs, host, tls: readCertificate(config), clock };
+  const certificates = new Certificates(parts);
+  const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock };
   const wrapped = (port: string, handler: RequestListener) =>
     auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
@@ -287,15 +293,17 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   };
   const mainHandler = builtAtFirstUse(async () => (await loadMainApi()).createRequestHandler(contexts));
   const cockatielHandler = builtAtFirstUse(async () => (await loadCockatielApi()).cockatielHandler(contexts.files));
-  const handler = wrapped("main", mainHandler);
+  const forS3 = s3Context(parts, base, status);
+  const handler = wrapped("main", withS3Answers(forS3, config.CASK_S3_API_PORT, mainHandler));
   const fastPath = base.access.isPublic && !auditFile ? (await loadMainApi()).fastPathOf(contexts.blobs) : undefined;
   const s3Release = Promise.withResolvers<void>();
-  const s3Api = s3Handler(s3Context(parts, base, status));
+  const s3Api = s3Handler(forS3);
   const heldS3Api = builtAtFirstUse(() => s3Release.promise.then(() => s3Api));
   const s3 = wrapped("s3", heldS3Api);
   const onStop = () => dashboard.stop();
   return {
     dashboard,
+    certificates,
     contexts,
     releaseS3: s3Release.resolve,
     main: new HttpServer({

@@ -1,6 +1,7 @@
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { logBudget } from "../config/memory-setting.ts";
+import { resolveSettings } from "../config/resolve.ts";
 import { hasSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
@@ -26,9 +27,7 @@ const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: []
 
 function loadOrExit(read: () => GivenSettings) {
   try {
-    const given = read();
-    const { config, warnings } = loadConfig(given.env, given.origins);
-    return { env: given.env, config, warnings: [...given.warnings, ...warnings] };
+    return resolveSettings(read());
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
     console.error(error.message);

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { loadConfig } from "../config/config.ts";
+import { resolveSettings } from "../config/resolve.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { type Logger, LogRing, silentLogger } from "../core/log.ts";
@@ -40,7 +40,8 @@ export async function startNode(
   const removeFolder = () => rm(folder, { recursive: true, force: true });
   const defaults = { ...START_DEFAULTS.embedded, CASK_STATE_DIR: folder };
   try {
-    const { config, warnings } = loadConfig({ ...defaults, ...(buckets && { CASK_S3_API_PORT: "0" }), ...settings });
+    const env = { ...defaults, ...(buckets && { CASK_S3_API_PORT: "0" }), ...settings };
+    const { config, warnings } = resolveSettings({ env, warnings: [] });
     for (const warning of warnings) log.warn({}, warning);
     const onFatal = (error: Error) => log.fatal({ err: error }, error.message);
     const node = await createNode({ config, log, logRing: new LogRing(), clock, onFatal });

@@ -127,7 +127,7 @@ function notANode(baseUrl: string, what: string, cause?: unknown): CaskError {
 
 const UNKNOWN_AUTHORITY = "; its certificate was issued by an unknown authority: set CASK_SSL_CA";
 const ADVICE: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: "; renew the certificate there (CASK_SSL_CERT), then send SIGHUP",
+  CERT_HAS_EXPIRED: "; renew the certificate there (CASK_SSL_CERT)",
   CERT_NOT_YET_VALID: "; check the clocks of both machines",
   ERR_TLS_CERT_ALTNAME_INVALID: "; its certificate must contain the host name of its CASK_BASE_URL",
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,

@@ -24,6 +24,7 @@ import { admitDeletions } from "./delete-objects.ts";
 import { operationOf } from "./dispatch.ts";
 import { asS3Error, S3Error, subjectOf } from "./errors.ts";
 import { beginResponse } from "./header-spelling.ts";
+import { adviceForEndpoint, disambiguate, isAmbiguous, parseWithKnownBuckets } from "./localhost.ts";
 import { withEffectiveAcl, withObjectKey } from "./minio/compat.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
@@ -66,7 +67,8 @@ function refusalLog({ log }: S3Context): (reason: string) => void {
 
 async function answer(context: S3Context, http: IncomingMessage, response: ServerResponse): Promise<void> {
   checkHeaders(http);
-  const request = withObjectKey(context, parseRequest(http, context));
+  const parsed = parseRequest(http, context);
+  const request = withObjectKey(context, isAmbiguous(context, parsed) ? await disambiguate(context, parsed) : parsed);
   if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
   if (redirectToConsole(context, request, response)) return;
   // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
@@ -174,8 +176,8 @@ function checkOwner({ headers }: S3Request, owner: string): void {
   if (other !== undefined) throw new S3Error(403, "AccessDenied", `${other} is not the name of the access key`);
 }
 
-function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
-  const { status, code, message, elements } = asS3Error(thrown);
+export function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerResponse, thrown: unknown): void {
+  const { status, code, message, elements } = withAdvice(context, req, asS3Error(thrown));
   noteForAudit(req, { error: code });
   if (status === 500)
     context.log.error({ err: thrown }, `S3 API: ${req.method} ${pathOf(req).slice(0, 200)}: ${message}`);
@@ -196,9 +198,19 @@ function sendS3Error(context: S3Context, req: IncomingMessage, res: ServerRespon
   res.end(req.method === "HEAD" ? undefined : body);
 }
 
+function withAdvice(context: S3Context, req: IncomingMessage, error: S3Error): S3Error {
+  if (error.code !== "NoSuchBucket") return error;
+  try {
+    const request = parseWithKnownBuckets(context, req);
+    return isAmbiguous(context, request) ? new S3Error(404, error.code, adviceForEndpoint(request), error.more) : error;
+  } catch (_metadataUnreadable) {
+    return error;
+  }
+}
+
 function subjectIn(context: S3Context, req: IncomingMessage): S3Error["more"] {
   try {
-    const { bucket, key } = withObjectKey(context, parseRequest(req, context));
+    const { bucket, key } = withObjectKey(context, parseWithKnownBuckets(context, req));
     return subjectOf(bucket, key);
   } catch (_malformed) {
     return {};

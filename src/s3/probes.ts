@@ -1,8 +1,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { pathOf } from "../protocol/routes.ts";
+import { methodsOf, pathOf, routeAt } from "../protocol/routes.ts";
 import type { Check, S3Context } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
-import { parseRequest, type S3Request } from "./request.ts";
+import { parseWithKnownBuckets } from "./localhost.ts";
+import type { S3Request } from "./request.ts";
 
 /** For each path, what must work for an answer of 200. */
 const PROBES = new Map<string, Check>([
@@ -25,14 +26,37 @@ const SIGNATURE_IN_URL = /[?&](X-Amz-)?Signature=/;
 export function answerProbe(context: S3Context, req: IncomingMessage, res: ServerResponse): boolean {
   const path = pathOf(req);
   const probe =
-    PROBES.get(path) ?? (path.startsWith(context.s3ApiPath) && PROBES.get(path.slice(context.s3ApiPath.length)));
-  if (!probe || (req.method !== "GET" && req.method !== "HEAD") || isForBucketOrObject(context, req)) return false;
+    probeOf(req, path) ?? (path.startsWith(context.s3ApiPath) && probeOf(req, path.slice(context.s3ApiPath.length)));
+  if (!probe || isForBucketOrObject(context, req)) return false;
+  // Kubernetes has one probe for all ports of a pod.
+  const isForMainPort = probe === "node" && /[?&]port=main\b/.test(req.url as string);
+  sendHealth(context, req, res, isForMainPort ? "main port" : probe);
+  return true;
+}
+
+/** Like `answerProbe`, for the health checks that no route of the main port answers. */
+export function answerMainPortProbe(context: S3Context, req: IncomingMessage, res: ServerResponse): boolean {
+  if (req.method !== "OPTIONS" && !req.url?.startsWith("/minio/")) return false;
+  const probe = probeOf(req, pathOf(req));
+  if (!probe) return false;
+  const route = routeAt(pathOf(req));
+  if (route) res.setHeader("allow", methodsOf(route));
+  sendHealth(context, req, res, probe === "node" ? "main port" : probe);
+  return true;
+}
+
+/** HAProxy checks with OPTIONS, by default at `/`. Unlike a CORS preflight, such a request has no Origin. */
+function probeOf({ method, headers }: IncomingMessage, path: string): Check | undefined {
+  if (method === "GET" || method === "HEAD") return PROBES.get(path);
+  if (method !== "OPTIONS" || headers.origin !== undefined) return undefined;
+  return path === "/" ? "node" : PROBES.get(path);
+}
+
+function sendHealth(context: S3Context, req: IncomingMessage, res: ServerResponse, check: Check): void {
   measure(context, "health", req, res);
   // MinIO's way to ask whether the machine may be stopped.
   const isStopping = /[?&]maintenance=true\b/.test(req.url as string);
-  // Kubernetes has one probe for all ports of a pod.
-  const isForMainPort = probe === "node" && /[?&]port=main\b/.test(req.url as string);
-  void context.checkHealth(isForMainPort ? "main port" : probe, isStopping).then(({ status, text }) => {
+  void context.checkHealth(check, isStopping).then(({ status, text }) => {
     const headers = {
       "content-type": "text/plain",
       "content-length": Buffer.byteLength(text) + 1,
@@ -40,7 +64,6 @@ export function answerProbe(context: S3Context, req: IncomingMessage, res: Serve
     };
     res.writeHead(status, headers).end(`${text}\n`);
   });
-  return true;
 }
 
 /** Whether the request is for one of MinIO's Prometheus paths. A bucket named `minio` takes precedence. */
@@ -53,7 +76,8 @@ function isForBucketOrObject(context: S3Context, req: IncomingMessage): boolean 
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
   const { objects, log } = context;
   try {
-    const { bucket, key, isInHost } = parseRequest(req, context);
+    const { bucket, key, isInHost } = parseWithKnownBuckets(context, req);
+    if (bucket === "") return false;
     return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.current(bucket, key) !== null);
   } catch (error) {
     log.debug({ err: error }, "S3 API: cannot tell whether an object has the path of a health check");

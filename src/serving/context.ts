@@ -115,6 +115,8 @@ export interface S3Context extends BaseContext {
   readonly sendMetrics: MetricsHandler;
   /** Host names of this node, for virtual-hosted style requests. */
   readonly hosts: readonly string[];
+  /** Whether the operator has named `localhost` as such a host, so that every name below it is a bucket. */
+  readonly isLocalhostListed: boolean;
   /** What CASK_MINIO_COMPAT means at the moment. */
   readonly minioCompat: boolean | "hint" | "unknown";
   /** Whether the operator declares the disks encrypted (CASK_ENCRYPTED_DISKS). */

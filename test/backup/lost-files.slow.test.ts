@@ -68,13 +68,13 @@ test("the cluster reports a lost file by itself, and a restore brings it back", 
   );
   expect(await (await fetch(`${node.url}/metrics`)).text()).toContain("\ncask_files_lost 1\n");
   expect(await cask("lost")).toMatch(
-    /^lost +docs\/a\nno node has the bytes of 1 file: .*\n.*"cask verify --recover"\nexit 1$/,
+    /^lost +docs\/a\nno node has the bytes of 1 object: .*\n.*"cask verify --recover"\nexit 1$/,
   );
   expect(await cask("backup TARGET")).toMatch(/^WARNING: the cluster can't read 1 object.*\n.*saved 3 files/);
   expect(await cask("restore TARGET")).toMatch(/: restored 1, 2 were there already$/);
   expect(await hashOf("a")).toBe(hash("sha1", large("a")));
   expect((await client.bucket("docs").get("a"))?.headers.get("x-cask-meta-owner")).toBe("Ann");
-  expect(await cask("lost")).toBe("no file is lost");
+  expect(await cask("lost")).toBe("no object is lost");
   expect(await cask("status")).not.toContain("Lost objects");
 });
 
@@ -166,5 +166,5 @@ test("lost versions keep their ids and places, also old ones and those in parts"
   expect(await versions()).toEqual(before);
   for (const [i, { version_id: version }] of before.entries())
     expect((await (await docs.get("a", { version }))?.text()) === texts[i]).toBe(true);
-  expect(await cask("lost")).toBe("no file is lost");
+  expect(await cask("lost")).toBe("no object is lost");
 });

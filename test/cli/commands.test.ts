@@ -202,7 +202,7 @@ describe("in a folder", () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_PORT=81\nCASK_ZOME=a\n");
     expect(await cask(`config check ${file}`)).toMatch(
-      /^warning: .*did you mean CASK_ZONE\?\nCASK_PORT +81\nvalid\nno access keys: .*$/,
+      /^warning: .*did you mean CASK_ZONE\?\nCASK_PORT +81 +\(file\)\nvalid\nno access keys: .*$/,
     );
     expect(jest.mocked(Terminal.prototype.result).mock.lastCall?.[0]).toMatchObject({
       valid: true,
@@ -220,7 +220,7 @@ describe("in a folder", () => {
   test("a check of settings fails if systemd would not see the access keys", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_ACCESS_KEYS=a:secret-of-a:admin\n");
-    expect(await cask(`config check ${file}`)).toBe("CASK_ACCESS_KEYS  set\nvalid");
+    expect(await cask(`config check ${file}`)).toBe("CASK_ACCESS_KEYS  set  (file)\nvalid");
     writeFileSync(file, "\uFEFFCASK_ACCESS_KEYS=a:secret-of-a:admin\n");
     await expect(cask(`config check ${file}`)).rejects.toThrow("the node would have no access keys");
     await expect(cask(`config check ${file}.none`)).rejects.toMatchObject({ code: "BAD_CONFIG" });

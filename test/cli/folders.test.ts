@@ -34,14 +34,14 @@ test("stores and fetches a folder with one bar, and names a new bucket once", as
   const advance = jest.fn();
   const bar = jest.spyOn(Terminal.prototype, "progress").mockImplementation((_name, _total, work) => work(advance));
   expect(await cask("put ROOT/trip/ photos/a/")).toEqual([
-    "photos/a/trip/  stored 3 files with 8 bytes",
+    "photos/a/trip/  stored 3 objects with 8 bytes",
     "made the new bucket photos",
   ]);
   expect(bar.mock.calls).toEqual([["photos/a/trip/", 8, expect.any(Function)]]);
   expect(advance.mock.lastCall).toEqual([8]);
   expect(await cask("put ROOT/trip/day/. ROOT/trip/map photos/b/")).toHaveLength(2);
   expect(await namesIn("photos/b/")).toEqual(["b/map", "b/ü#?"]);
-  expect(await cask("get photos/a/trip/ ROOT/copy")).toEqual(["photos/a/trip/  fetched 3 files with 8 bytes"]);
+  expect(await cask("get photos/a/trip/ ROOT/copy")).toEqual(["photos/a/trip/  fetched 3 objects with 8 bytes"]);
   expect(readFileSync(`${root}/copy/trip/day/ü#?`, "utf8")).toBe("first");
   expect(await cask("--json get photos/a/trip/day/ ROOT/copy")).toEqual(['{"file":"ROOT/copy/day/ü#?","size":5}']);
 });
@@ -74,15 +74,15 @@ test("deletes a folder only after a yes, and restores it", async () => {
     answer(text);
     await expect(cask("rm -r old/a")).rejects.toThrow("nothing was deleted");
   }
-  expect(asked).toHaveBeenCalledWith("delete 2 files with 2 bytes in old/a/? [y/N] ");
+  expect(asked).toHaveBeenCalledWith("delete 2 objects with 2 bytes in old/a/? [y/N] ");
   answer("y\n");
   expect(await cask("rm -r old/a")).toEqual([
-    "old/a/  deleted 2 files with 2 bytes",
+    "old/a/  deleted 2 objects with 2 bytes",
     "cask undelete old/a/ restores them",
   ]);
   expect(await namesIn("old")).toEqual(["ab"]);
   await cask("rm -r --yes old");
-  expect(await cask("undelete old/a/")).toEqual(["old/a/  restored 2 files with 2 bytes"]);
+  expect(await cask("undelete old/a/")).toEqual(["old/a/  restored 2 objects with 2 bytes"]);
   expect(await namesIn("old")).toEqual(["a/1", "a/b/2"]);
 });
 

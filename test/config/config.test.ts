@@ -29,7 +29,7 @@ function refusal(env: Environment): string {
 }
 
 /** Their examples name files. They have separate tests below. */
-const TLS_ROWS = ["CASK_SSL_CERT", "CASK_SSL_CERTIFICATE", "CASK_SSL_KEY", "CASK_SSL_CA"];
+const TLS_ROWS = ["CASK_SSL_CERT", "CASK_SSL_CERTIFICATE", "CASK_SSL_KEY", "CASK_SSL_CERTS_DIR", "CASK_SSL_CA"];
 
 test.each(Object.keys(SETTINGS).filter((name) => !TLS_ROWS.includes(name)) as Array<keyof typeof SETTINGS>)(
   "the example of %s is valid, and differs from the default",

@@ -209,14 +209,14 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
   expect(before[2]?.ObjectParts?.Parts?.[1]?.ChecksumSHA256).toBe(hash("sha256", Body, "base64"));
   await expect(start(NEW)).rejects.toThrow(`encrypted with the key ${OLD_ID}`);
   await start(`${NEW},${OLD}`);
-  expect(await cask("encrypt", "docs/pl")).toMatch(/^checked 1 file, encrypted 1 /);
-  expect(await cask("encrypt")).toMatch(/^checked 4 files, encrypted 2 /);
-  expect(await cask("encrypt")).toMatch(/^checked 4 files, encrypted 0 /);
+  expect(await cask("encrypt", "docs/pl")).toMatch(/^checked 1 object, encrypted 1 /);
+  expect(await cask("encrypt")).toMatch(/^checked 4 objects, encrypted 2 /);
+  expect(await cask("encrypt")).toMatch(/^checked 4 objects, encrypted 0 /);
   expect(await cask("status")).toContain(
-    `${NEW_ID}: for new files, needed by 3 versions\nencryption key ${OLD_ID}: needed by 2 versions`,
+    `${NEW_ID}: for new objects, needed by 3 versions\nencryption key ${OLD_ID}: needed by 2 versions`,
   );
   await cask("purge");
-  await until("the key is free", async () => (await cask("status")).includes(`${OLD_ID}: needed by no file`));
+  await until("the key is free", async () => (await cask("status")).includes(`${OLD_ID}: needed by no object`));
   await start(NEW);
   expect(await seen()).toEqual(before);
   expect((await s3.getObjectTagging(at("plain"))).TagSet).toEqual([{ Key: "a", Value: "b" }]);

@@ -6,7 +6,7 @@ import { loadConfig } from "../../src/config/config.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { Metrics } from "../../src/core/metrics.ts";
 import { MetadataRoom } from "../../src/metadata/store/room.ts";
-import { renewCertificates } from "../../src/node/certificates.ts";
+import { Certificates } from "../../src/node/certificates.ts";
 import type { NodeDependencies } from "../../src/node/dependencies.ts";
 import { addGauges } from "../../src/node/gauges.ts";
 import { thisMachine } from "../../src/node/machine.ts";
@@ -111,7 +111,7 @@ test("authorities are replaced in place, unless their file is invalid", async ()
   const log = spyLog();
   const renew = (text: string) => {
     writeFileSync(file, text);
-    return renewCertificates({ config: stub({ CASK_SSL_CA: file }), authorities, servers: [], log });
+    return new Certificates({ config: stub({ CASK_SSL_CA: file }), authorities, clock: stub({}), log }).reload([]);
   };
   await renew("no certificate");
   expect(authorities).toEqual(["former"]);

@@ -213,3 +213,17 @@ it.each([
   const fields = { key: "raw", AWSAccessKeyId: "app", policy, signature };
   expect(await send(`${node.s3Url}/docs`, fields, new Blob(["x"]))).toMatchObject({ status });
 });
+
+test.each([
+  ["scan.pdf", "", "application/pdf"],
+  ["scan", "", "binary/octet-stream"],
+  ["page.html", "Content-Type: text/plain\r\n", "text/plain"],
+])("the file %s with the part header %j is served as %s", async (Key, header, type) => {
+  const { url, fields } = await createPresignedPost(client, { Bucket, Key });
+  const part = (name: string, value: string, more: string) =>
+    `--cut\r\nContent-Disposition: form-data; name="${name}"\r\n${more}\r\n${value}\r\n`;
+  const before = Object.entries(fields).map(([name, value]) => part(name, value, "Content-Type: text/plain\r\n"));
+  const body = `${before.join("")}${part("file", "content", header)}--cut--\r\n`;
+  await fetch(url, { method: "POST", body, headers: { "content-type": "multipart/form-data; boundary=cut" } });
+  expect((await read(Key)).ContentType).toBe(type);
+});

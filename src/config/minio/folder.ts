@@ -41,7 +41,44 @@ export function expanded(pattern: string, maxCount: number): string[] {
 export function dataFolderIn(folder: string): string {
   const other = ["", ...namesIn(folder)].map((name) => path.join(folder, name)).find(isDataFolder);
   if (other === undefined) return path.join(folder, OWN_FOLDER);
-  throw cannotStart(`${other} is the data folder of a node. To serve its objects, set CASK_DISK_BACKEND_ROOT=${other}`);
+  const own = path.join(folder, OWN_FOLDER);
+  const ofServer = isServerDrive(folder) ? `. To serve those of this server, set CASK_DISK_BACKEND_ROOT=${own}` : "";
+  throw cannotStart(
+    `${other} is the data folder of a node. To serve its objects, set CASK_DISK_BACKEND_ROOT=${other}${ofServer}`,
+  );
+}
+
+/**
+ * Throws BAD_CONFIG if a plain node would begin an empty store where data was stored in another way. That data would
+ * seem lost, and a server would refuse its drive afterwards.
+ */
+export function assertOwnFolder(root: string): void {
+  if (isDataFolder(root)) return;
+  const folders = isBucket(path.basename(root)) ? [root, path.dirname(root)] : [root];
+  const drive = folders.find(isServerDrive) ?? (fs.existsSync(path.join(root, MINIO_FOLDER)) && root);
+  if (drive)
+    throw cannotStart(
+      `${drive} holds the data of a server. Start it with \`cask server ${drive}\`, or choose another folder`,
+    );
+  const inner = innerDataFolder(root);
+  if (inner)
+    throw cannotStart(`${inner} is the data folder of a node. Name that folder in place of ${root}, or an empty one`);
+}
+
+function isServerDrive(folder: string): boolean {
+  return ["cask.json", "layout.json", "data-location"].some((name) =>
+    fs.existsSync(path.join(folder, OWN_FOLDER, name)),
+  );
+}
+
+function innerDataFolder(folder: string): string | undefined {
+  try {
+    return namesIn(folder)
+      .map((name) => path.join(folder, name))
+      .find(isDataFolder);
+  } catch (_reportedWhenTheNodeOpensIt) {
+    return undefined;
+  }
 }
 
 /** The folders that stand for buckets. */

@@ -5,12 +5,15 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
+import { DEFAULT_ROOT, START_DEFAULTS } from "../start-defaults.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
 import { bucketsIn, dataFolderIn, diskOf, foldersIn, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
 import { webhooksIn } from "./webhooks.ts";
 
 type Name = keyof typeof SETTINGS;
+
+const DEFAULTS = START_DEFAULTS.server;
 
 /** What `cask server` was started with. */
 export type ServerCommand = ReturnType<typeof readLine>;
@@ -41,12 +44,14 @@ const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | u
       : minio.get("MINIO_BROWSER_REDIRECT_URL"),
   CASK_SSL_CERT: (start) => (isSet(start.env, "CASK_SSL_CERTIFICATE") ? undefined : tlsFile(start, "public.crt")),
   CASK_SSL_KEY: (start) => tlsFile(start, "private.key"),
+  CASK_SSL_CERTS_DIR: (start) => (isSet(start.env, "CASK_SSL_KEY") ? undefined : tlsFile(start, ".")),
   CASK_SSL_CA: authoritiesFolder,
-  CASK_ALLOWED_HOSTS: ({ minio }) => ["*", ...listIn(minio.get("MINIO_DOMAIN"))].join().replaceAll(/:\d+/g, ""),
-  CASK_S3_API_ORIGINS: ({ minio }) => minio.get("MINIO_API_CORS_ALLOW_ORIGIN") ?? "*",
+  CASK_ALLOWED_HOSTS: ({ minio }) =>
+    [DEFAULTS.CASK_ALLOWED_HOSTS, ...listIn(minio.get("MINIO_DOMAIN"))].join().replaceAll(/:\d+/g, ""),
+  CASK_S3_API_ORIGINS: ({ minio }) => minio.get("MINIO_API_CORS_ALLOW_ORIGIN") ?? DEFAULTS.CASK_S3_API_ORIGINS,
   CASK_S3_API_REGION: ({ minio }) => minio.get("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME"),
   CASK_PUBLIC_METRICS: ({ minio }) =>
-    /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : "none",
+    /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : DEFAULTS.CASK_PUBLIC_METRICS,
   CASK_BUCKETS: ({ minio }) =>
     defaultBuckets(minio)
       .map((entry) => entry.split(":")[0])
@@ -66,8 +71,8 @@ const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | u
     minio.get("MINIO_KMS_AUTO_ENCRYPTION") && String(!minio.isOff("MINIO_KMS_AUTO_ENCRYPTION")),
   CASK_WEBHOOKS: ({ minio }) => webhooksIn(minio),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
-  CASK_MINIO_COMPAT: () => "hint",
-  CASK_HISTORY_GIVES_WAY: () => "true",
+  CASK_MINIO_COMPAT: () => DEFAULTS.CASK_MINIO_COMPAT,
+  CASK_HISTORY_GIVES_WAY: () => DEFAULTS.CASK_HISTORY_GIVES_WAY,
   // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
   CASK_KEEP_FREE: ({ env, folder }) =>
     String(
@@ -143,9 +148,11 @@ export function serverSettings(args: readonly string[], env: Environment): Given
   }
   const warnings = new Set(configFileWarnings(minio));
   const { made, origins } = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
-  const ignored = minio.unread();
+  // A systemd unit puts MINIO_OPTS into the command line.
+  const hasFlags = Object.keys(start.flags).length > 0;
+  const ignored = minio.unread().filter((name) => name !== "MINIO_OPTS" || !hasFlags);
   if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
-  return { env: { ...env, ...made }, origins, warnings: [...warnings] };
+  return { env: { ...env, ...made }, origins, warnings: [...warnings], isServer: true };
 }
 
 function* configFileWarnings({ ambiguous, foreign }: MinioVariables): Iterable<string> {
@@ -159,9 +166,10 @@ function apply(start: TranslationInput): Record<"made" | "origins", Environment>
   try {
     const rows = Object.entries(TABLE).filter(([name]) => !isSet(start.env, name as Name));
     const traced = rows.map(([name, translate]) => ({ name, ...start.minio.traced(() => translate(start)) }));
+    const flagOrigins = originsInCommandLine(start);
     return {
       made: Object.fromEntries(traced.map(({ name, result }) => [name, result])),
-      origins: Object.fromEntries(traced.map(({ name, names }) => [name, names.join(", ")])),
+      origins: Object.fromEntries(traced.map(({ name, names }) => [name, flagOrigins[name] || names.join(", ")])),
     };
   } catch (error) {
     if (error instanceof CaskError || systemCode(error) === undefined) throw error;
@@ -169,6 +177,22 @@ function apply(start: TranslationInput): Record<"made" | "origins", Environment>
       `${messageOf(error)}. Let the user ${process.getuid?.()} use this path, or run cask as its owner`,
     );
   }
+}
+
+/** The flags that have decided settings, and the variables that stand for flags. */
+function originsInCommandLine({ flags, minio }: TranslationInput): Environment {
+  const firstGiven = (flag: keyof Flags, ...variables: string[]) =>
+    flags[flag] ? `--${flag}` : variables.find((name) => minio.get(name));
+  const certs = firstGiven("certs-dir");
+  return {
+    CASK_S3_API_PORT: firstGiven("address", "MINIO_ADDRESS", "MINIO_API_PORT_NUMBER"),
+    CASK_PORT: firstGiven("console-address", "MINIO_CONSOLE_ADDRESS", "MINIO_CONSOLE_PORT_NUMBER"),
+    CASK_SSL_CERT: certs,
+    CASK_SSL_KEY: certs,
+    CASK_SSL_CERTS_DIR: certs,
+    CASK_SSL_CA: certs,
+    CASK_LOG_LEVEL: firstGiven("quiet"),
+  };
 }
 
 function gossipPort({ env, folder }: TranslationInput): string | undefined {
@@ -218,19 +242,22 @@ function adminKey({ env, minio, warn }: TranslationInput): string | undefined {
   }
   if (isSet(env, "CASK_ACCESS_KEYS")) return undefined;
   warn("EVERYBODY KNOWS THE ADMIN KEY minioadmin:minioadmin. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD");
-  return "minioadmin:minioadmin";
+  return DEFAULT_ROOT;
 }
 
 /** The variables with `NUMBER` are those of Bitnami's image. */
 function addressesOf(flags: Flags, minio: MinioVariables) {
-  const ofS3 = flags.address ?? minio.get("MINIO_ADDRESS") ?? `:${minio.get("MINIO_API_PORT_NUMBER") ?? 9000}`;
+  const ofS3 =
+    flags.address ??
+    minio.get("MINIO_ADDRESS") ??
+    `:${minio.get("MINIO_API_PORT_NUMBER") ?? DEFAULTS.CASK_S3_API_PORT}`;
   const s3 = readAddress(ofS3, s3AddressSource(flags, minio));
   const ofPages = flags["console-address"] ?? minio.get("MINIO_CONSOLE_ADDRESS");
   const origin = flags["console-address"] ? "--console-address" : "MINIO_CONSOLE_ADDRESS";
   if (ofPages !== undefined) return { s3, pages: readAddress(ofPages, origin), isConsolePortSet: true };
   const given = minio.get("MINIO_CONSOLE_PORT_NUMBER");
   // Another port for S3 often means several servers on one machine.
-  const port = given ?? (s3.port === "9000" ? "9001" : "0");
+  const port = given ?? (s3.port === DEFAULTS.CASK_S3_API_PORT ? DEFAULTS.CASK_PORT : "0");
   return {
     s3,
     pages: { ...readAddress(`:${port}`, "MINIO_CONSOLE_PORT_NUMBER"), host: s3.host },

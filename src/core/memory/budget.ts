@@ -15,7 +15,7 @@ const SUPERVISOR_BYTES = 32 * MIB;
 export const BACKUP_BYTES = 128 * MIB;
 
 /** The least budget of a node that has no clients of its own. */
-const SMALLEST_BYTES = 128 * MIB;
+export const SMALLEST_BYTES = 128 * MIB;
 
 /** A busy node needs this much with the smallest sizes. They grow from here, and are the largest from AMPLE_BYTES on. */
 const BUSY_BYTES = 176 * MIB;

@@ -3,6 +3,7 @@ import type { IncomingMessage, RequestListener, Server, ServerResponse } from "n
 import { createServer as createTlsServer, Server as TlsServer } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { SecureContext } from "node:tls";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../core/limits.ts";
@@ -23,6 +24,8 @@ export interface ServerOptions {
   /** Where the port was set, for error messages. */
   readonly portSetting?: string;
   readonly tls: { readonly cert: string; readonly key: string } | undefined;
+  /** Returns the certificate for a host name that a client asks for (SNI), or undefined for that of `tls`. */
+  readonly contextFor?: (name: string) => SecureContext | undefined;
   /** The timeout for request headers. A body's timeout is applied where it is read. */
   readonly headTimeoutMs: number;
   /** Set to answer GET requests for small blobs at the socket. */
@@ -67,7 +70,10 @@ export class HttpServer {
       turns.handle(request, response);
     };
     this.server = options.tls
-      ? createTlsServer({ ...settings, ...options.tls }, handler)
+      ? createTlsServer(
+          { ...settings, ...options.tls, SNICallback: (name, done) => done(null, options.contextFor?.(name)) },
+          handler,
+        )
       : createServer(settings, handler);
     this.server.on("checkContinue", (request, response) => {
       continueWhenRead(request, response);

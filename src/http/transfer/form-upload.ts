@@ -1,3 +1,4 @@
+import type { EventEmitter } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
@@ -48,7 +49,7 @@ export async function formUpload(req: IncomingMessage, timing: ReadTiming): Prom
 export interface Form {
   readonly fields: ReadonlyMap<string, string>;
   readonly filename: string;
-  /** The file's content type, as the client declared it. */
+  /** The file's content type, as the client declared it. Empty if it declared none. */
   readonly type: string;
   readonly upload: Upload;
   /** Releases the form, and must be called even if the file was not read. Resolves when the rest can be discarded. */
@@ -129,10 +130,11 @@ async function streamedFile(
   const part = Promise.withResolvers<ObjectPart>();
   const onFile = (found: ObjectPart) => {
     parser.removeAllListeners("field");
-    if (!parser.destroyed) part.resolve(found);
+    if (!parser.destroyed) part.resolve({ ...found, type: hasType() ? found.type : "" });
   };
   // For S3 only the name counts: clients send fields with a file name, and files without one.
   const parser = openParser(headers, onFile, onField && ((name) => name === "file"));
+  const hasType = watchPartTypes(parser);
   parser.on("field", (name: string | undefined, value: string, _isNameCut: boolean, isCut: boolean) => {
     if (!onField) return;
     if (name === undefined) parser.destroy(new CaskError("BAD_REQUEST", "a field of the form has no name"));
@@ -152,6 +154,21 @@ async function streamedFile(
     await parsed.catch(() => undefined);
   };
   return { filename, type, chunks: withErrors(file), complete: () => parsed.then(() => undefined), close };
+}
+
+/**
+ * Returns a function that says whether the current part declares a content type. Busboy reports a missing one as
+ * text/plain, and only its inner parser shows the difference. A file that is declared as text must stay text, whatever
+ * its extension.
+ */
+function watchPartTypes(parser: BusboyInstance & { _parser?: { parser?: EventEmitter } }): () => boolean {
+  let hasType = true;
+  parser._parser?.parser?.on("part", (part: EventEmitter) => {
+    part.prependListener("header", (headers: Record<string, string[] | undefined>) => {
+      hasType = Boolean(headers["content-type"]?.[0]);
+    });
+  });
+  return () => hasType;
 }
 
 /** The parser ends a part that has no end with an error of its own. */

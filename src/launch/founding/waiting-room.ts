@@ -1,11 +1,12 @@
 import type { RequestListener } from "node:http";
 import { SecretCheck } from "../../access/secret-check.ts";
 import type { Config } from "../../config/config.ts";
-import { readCertificate } from "../../config/rules.ts";
 import type { Clock } from "../../core/async/clock.ts";
+import { silentLogger } from "../../core/log.ts";
 import { escapeHtml } from "../../http/html.ts";
 import { HttpServer } from "../../http/server/server.ts";
 import { RETRY_AFTER_SECONDS, sendJson } from "../../http/transfer/responses.ts";
+import { Certificates } from "../../node/certificates.ts";
 import { secretsOf } from "../../node/members.ts";
 import { HEADER } from "../../peer/protocol.ts";
 import { pathOf } from "../../protocol/routes.ts";
@@ -19,6 +20,7 @@ export class WaitingRoom {
   reason = "this machine looks for its cluster";
   reasonForS3 = "This server waits for the other machines of its cluster. Its log names them.";
   private readonly servers: readonly HttpServer[];
+  private readonly certificates: Certificates;
 
   /** `founder`: null if this machine must not count as empty. */
   constructor(config: Config, founder: Founder | null, clock: Clock) {
@@ -31,7 +33,8 @@ export class WaitingRoom {
     };
     const s3: RequestListener = (_req, res) =>
       res.writeHead(503, { "content-type": "application/xml" }).end(s3Refusal(this.reasonForS3));
-    const shared = { tls: readCertificate(config), headTimeoutMs: config.CASK_READ_TIMEOUT, clock };
+    this.certificates = new Certificates({ config, clock, log: silentLogger() }); // the nodes report invalid files
+    const shared = { ...this.certificates.serverOptions, headTimeoutMs: config.CASK_READ_TIMEOUT, clock };
     const serve = (
       portSetting: "CASK_PORT" | "CASK_GOSSIP_PORT" | "CASK_S3_API_PORT",
       handler: RequestListener,
@@ -54,9 +57,11 @@ export class WaitingRoom {
   /** Rejects with BAD_CONFIG. */
   async open(): Promise<void> {
     for (const server of this.servers) await server.start();
+    this.certificates.watch(this.servers);
   }
 
   async close(): Promise<void> {
+    this.certificates.stop();
     await Promise.all(this.servers.map((server) => server.stop()));
   }
 }

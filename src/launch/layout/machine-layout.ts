@@ -85,6 +85,12 @@ export class MachineLayout {
     return verdicts;
   }
 
+  /** Returns what `enroll` would record. */
+  preview(enrollment: Enrollment): Arrangement {
+    this.enrollment = enrollment;
+    return this.arrange();
+  }
+
   /** Must be called before each start of a node, because its drive may have changed. Rejects with BAD_ROOT. */
   prepare(index: number): Promise<{ readonly node: string; readonly layout: Layout; readonly mountDepth: number }> {
     return this.mutex.run("", async () => {

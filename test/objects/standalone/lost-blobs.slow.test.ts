@@ -48,7 +48,7 @@ async function expectLost(node = 0): Promise<void> {
 }
 
 async function expectNoLoss(): Promise<void> {
-  expect(await nodes.run("lost")).toBe("no file is lost");
+  expect(await nodes.run("lost")).toBe("no object is lost");
   expect((await nodes.status()).blobs_without_bytes).toEqual({ lost: 0, unavailable: 0 });
 }
 
