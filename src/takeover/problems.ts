@@ -15,7 +15,7 @@ That stores encrypted objects as plaintext, unless you first set CASK_ENCRYPTION
 It also loses noncurrent versions, dates, checksums, tags, locks, bucket settings, users and policies.`;
 
 const LEAVE_OUT =
-  "Correct or remove these in MinIO, or set CASK_TAKEOVER_PARTIAL=true to leave them out (see docs/moving.md).";
+  "Correct or remove these in MinIO, or set CASK_TAKEOVER_PARTIAL=true to leave them out (see docs/minio-reference.md).";
 
 /** A problem that stops the start even with CASK_TAKEOVER_PARTIAL. */
 export class Blocker extends Error {

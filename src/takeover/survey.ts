@@ -29,7 +29,7 @@ const serverConfigIn = jsonParser(
 const NOT_COPIED = {
   multipart: "unfinished multipart uploads are not copied",
   "config/iam/sts": "temporary credentials are not copied: clients must ask for new ones",
-  "config/history": 'settings made with "mc admin config" are not copied: set them as variables (see docs/moving.md)',
+  "config/history": 'settings made with "mc admin config" are not copied: set them as variables (see docs/server.md)',
 };
 
 /** All of a volume except its objects, which may not fit into memory. */

@@ -5,7 +5,7 @@ import { cannotStart } from "./variables.ts";
 export const USAGE = `Usage: cask server [options] DIR...
        cask server [options] http://HOST{1...4}/DIR{1...2}...
 
-Starts a server with the command line and the variables of MinIO (see docs/moving.md).
+Starts a server with the command line and the variables of MinIO (see docs/server.md).
 Name one folder on each drive, also as /disk{1...4}. For a cluster, name the drives of all
 machines by URL, and run the same line on each (see docs/clusters.md).
 

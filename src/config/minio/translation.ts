@@ -151,7 +151,7 @@ export function serverSettings(args: readonly string[], env: Environment): Given
   // A systemd unit puts MINIO_OPTS into the command line.
   const hasFlags = Object.keys(start.flags).length > 0;
   const ignored = minio.unread().filter((name) => name !== "MINIO_OPTS" || !hasFlags);
-  if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/moving.md): ${ignored.join(", ")}`);
+  if (ignored.length > 0) warnings.add(`these variables are ignored (see docs/server.md): ${ignored.join(", ")}`);
   return { env: { ...env, ...made }, origins, warnings: [...warnings], isServer: true };
 }
 

@@ -15,7 +15,7 @@ export interface Disagreement {
 const FIRST_RANDOM_STEP = 9;
 
 /**
- * The deliberate differences, by the first column of the table in docs/moving.md. Each test is as narrow as the
+ * The deliberate differences, by the first column of the table in docs/minio-reference.md. Each test is as narrow as the
  * difference, so that it hides no other.
  */
 export const DIFFERENCES: Record<string, (seen: Disagreement) => boolean> = {
