@@ -3,6 +3,7 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
+import { folderOf, lastOfEachWriter, listBlobLists } from "./changes/blob-lists.ts";
 import { findRollback } from "./changes/rollback.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
@@ -22,6 +23,8 @@ export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "
   readonly target: Target;
   readonly bytesPerSecond: number;
   readonly clock?: Clock;
+  /** See `readCatalog`. */
+  readonly knownSnapshots?: readonly CatalogEntry[];
   /** The operator accepts that the cluster lacks objects or blobs of earlier snapshots (`--accept-loss`). */
   readonly acceptsLoss?: boolean | undefined;
 }
@@ -72,9 +75,9 @@ async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock:
 }
 
 function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {
-  const { cask, target, onNote } = options;
+  const { cask, target, onNote, knownSnapshots } = options;
   return ClusterLists.use(cask, async (lists) => {
-    const catalog = await readCatalog(target, onNote);
+    const catalog = await readCatalog(target, onNote, knownSnapshots);
     const last = catalog.at(-1);
     if (last?.error?.code === "STORAGE_FAILED") {
       // The new snapshot is compared with the last one. Without that comparison, a loss could go unnoticed.
@@ -83,8 +86,12 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
     const own = clusterWith(volumes, catalog) ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
-    const previousParts = new PreviousPartHashes(target, ownSnapshots.at(-1)?.name);
-    const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), previousParts);
+    const cached = lists.caching(target);
+    const blobLists = (await listBlobLists(target)).filter(({ folder }) => folder === folderOf({ cluster: own }));
+    const previousParts = new PreviousPartHashes(cached, ownSnapshots.at(-1)?.name);
+    const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), {
+      previousParts,
+    });
     await saver.contents.load();
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
@@ -100,7 +107,9 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     }
     await keepMissingBlobs(blobs, {
       ...options,
+      target: cached,
       snapshots: ownSnapshots,
+      blobLists,
       contents: saver.contents,
       reported: lost.blobs,
       acceptsLoss: isAccepted,
@@ -115,8 +124,9 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const next = { lines, totals: saver.totals, timeMs, volumes, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
     const header = {
-      ...(await nextHeader(target, catalog, next)),
+      ...(await nextHeader(cached, catalog, next)),
       position: (await positionOf(metadata))?.position,
+      blobLists: lastOfEachWriter(blobLists),
       listedMs,
       rolledBackFrom,
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,

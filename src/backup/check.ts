@@ -5,6 +5,14 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import {
+  blobListPath,
+  describeMissingLists,
+  listBlobLists,
+  listsAfter,
+  readBlobList,
+  readBlobLists,
+} from "./changes/blob-lists.ts";
+import {
   type ChangeFile,
   type ChangeLine,
   changePath,
@@ -15,7 +23,7 @@ import {
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
 import { hashesIn } from "./keep.ts";
 import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
-import { readCatalog } from "./snapshots/catalog.ts";
+import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
 
@@ -53,7 +61,9 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   };
   /** Contents that were not read, or are damaged or missing. */
   const unproven = new KeyTable();
-  const snapshots = (await readCatalog(target, options.onNote)).map(({ name }) => name);
+  const catalog = await readCatalog(target, options.onNote);
+  const snapshots = catalog.map(({ name }) => name);
+  for await (const problem of missingBlobLists(target, catalog)) note(problem);
   const addAll = (line: Line) => hashesIn(line).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
   await forEachOf(await indexFilesOf(target, snapshots), CONCURRENCY, async (file) => {
     try {
@@ -103,9 +113,17 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   return { snapshots, contents, bytes, problems };
 }
 
+async function* missingBlobLists(target: Target, catalog: readonly CatalogEntry[]): AsyncGenerator<string> {
+  const lists = await listBlobLists(target);
+  const newestByCluster = new Map(catalog.map((entry) => [entry.cluster, entry]));
+  for (const newest of newestByCluster.values()) {
+    yield* describeMissingLists(await readBlobLists(target, listsAfter(newest, lists)), newest, catalog);
+  }
+}
+
 type Line = Saved | ChangeLine;
 
-/** A snapshot or a change file. */
+/** A snapshot, a change file or a blob list. */
 interface IndexFile {
   readonly name: string;
   /** Rejects with CORRUPT if the file can't be restored. */
@@ -113,7 +131,7 @@ interface IndexFile {
   readonly read: () => AsyncIterable<Line>;
 }
 
-/** Returns each snapshot followed by its change files. */
+/** Returns the blob lists, and then each snapshot followed by its change files. */
 async function indexFilesOf(target: Target, snapshots: readonly string[]): Promise<IndexFile[]> {
   const changes = await listAllChanges(target);
   const ofChanges = (file: ChangeFile): IndexFile => ({
@@ -121,11 +139,19 @@ async function indexFilesOf(target: Target, snapshots: readonly string[]): Promi
     verify: () => verifyWithParent(target, file),
     read: () => readChanges(target, file),
   });
-  return snapshots.flatMap((name) => {
-    const read = () => readSnapshot(target, name);
-    const snapshot: IndexFile = { name, read, verify: () => eachLine(read(), () => undefined) };
-    return [snapshot, ...(changes.get(name) ?? []).map(ofChanges)];
+  const plainFile = (name: string, read: IndexFile["read"]): IndexFile => ({
+    name,
+    read,
+    verify: () => eachLine(read(), () => undefined),
   });
+  const lists = (await listBlobLists(target)).map((list) =>
+    plainFile(blobListPath(list), () => readBlobList(target, list)),
+  );
+  const states = snapshots.flatMap((name) => [
+    plainFile(name, () => readSnapshot(target, name)),
+    ...(changes.get(name) ?? []).map(ofChanges),
+  ]);
+  return [...lists, ...states];
 }
 
 async function verifyWithParent(target: Target, file: ChangeFile): Promise<void> {

@@ -14,7 +14,9 @@ import type { Vector } from "../peer/replication-protocol.ts";
 import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { SNAPSHOTS } from "./snapshot.ts";
 import { jsonLines } from "./streams/json-lines.ts";
+import type { Target } from "./target.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
@@ -56,14 +58,37 @@ export class ClusterLists {
 
   /** Reads all values into a temporary file, so that their source need not wait. They can be read several times. */
   async copy<T extends object>(values: AsyncIterable<T>): Promise<AsyncIterable<T>> {
-    const path = join(this.folder, String(this.copies++));
-    const file = await open(path, "wx+");
-    this.files.push(file);
-    await rm(path); // so that nothing is left if this process is killed
+    const file = await this.newFile();
     await pipeline(jsonLines(values), createGzip({ level: 1 }), async (chunks: AsyncIterable<Buffer>) => {
       for await (const chunk of chunks) await file.writeFile(chunk);
     });
     return { [Symbol.asyncIterator]: () => linesIn<T>(file) };
+  }
+
+  /** Returns a view of the target that downloads each snapshot only once, however often it is read. */
+  caching(target: Target): Target {
+    const downloads = new Map<string, Promise<FileHandle | null>>();
+    const download = async (path: string) => {
+      const file = await this.newFile();
+      const chunks = await target.get(path);
+      for await (const chunk of chunks ?? []) await file.writeFile(chunk);
+      return chunks && file;
+    };
+    const get = async (path: string) => {
+      if (!path.startsWith(SNAPSHOTS)) return target.get(path);
+      if (!downloads.has(path)) downloads.set(path, download(path));
+      const file = await downloads.get(path);
+      return file ? chunksIn(file) : null;
+    };
+    return Object.create(target, { get: { value: get } }) as Target;
+  }
+
+  private async newFile(): Promise<FileHandle> {
+    const path = join(this.folder, String(this.copies++));
+    const file = await open(path, "wx+");
+    this.files.push(file);
+    await rm(path); // so that nothing is left if this process is killed
+    return file;
   }
 
   /**
@@ -72,15 +97,10 @@ export class ClusterLists {
    */
   blobs(onUnverified?: (reason: string) => void): Promise<KeyTable> {
     return this.withRetries(async (isLastAttempt) => {
-      const keys = new KeyTable();
-      for await (const line of requestList<BackupLine>(this.cask, `${pathTo("backup")}?blobs`)) {
-        if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
-        if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
-        if ("unverified" in line && isLastAttempt) {
-          onUnverified?.(line.unverified);
-          break;
-        }
-      }
+      const { keys, doubt } = await listBlobs(this.cask);
+      if (doubt === null) return keys;
+      if (!isLastAttempt) throw new CaskError("DONT_KNOW", doubt);
+      onUnverified?.(doubt);
       return keys;
     });
   }
@@ -133,6 +153,20 @@ export interface Losses {
 export function requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<BackupLine> {
   const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";
   return requestList(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`);
+}
+
+/** One attempt of `ClusterLists.blobs`. With `isStrict`, nodes that are being rebuilt also give reason for `doubt`. */
+export async function listBlobs(
+  cask: Cask,
+  { isStrict = false } = {},
+): Promise<{ readonly keys: KeyTable; readonly doubt: string | null }> {
+  const keys = new KeyTable();
+  for await (const line of requestList<BackupLine>(cask, `${pathTo("backup")}?blobs${isStrict ? "&strict" : ""}`)) {
+    if ("keys" in line) for (const key of line.keys) keys.insert(key as Key);
+    if ("ended" in line) for (const key of line.ended) keys.delete(key as Key);
+    if ("unverified" in line) return { keys, doubt: line.unverified };
+  }
+  return { keys, doubt: null };
 }
 
 /** Returns the position of a metadata listing. Nodes before 0.6 send none. */

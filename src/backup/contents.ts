@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import type { SharedTarget } from "./shared-target.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { paced, type Rate } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
@@ -30,11 +31,13 @@ export class Contents {
   sentCount = 0;
   private readonly target: Target;
   private readonly rate: Rate;
+  private readonly shared: SharedTarget | undefined;
   private readonly known = new KeyTable();
   private readonly sending = new Map<string, Promise<void>>();
   private isLoaded = false;
 
-  constructor(target: Target, rate: Rate) {
+  constructor(target: Target, rate: Rate, shared?: SharedTarget) {
+    this.shared = shared;
     this.target = target;
     this.rate = rate;
   }
@@ -72,6 +75,7 @@ export class Contents {
 
   private async send(sha1: string, sizeBytes: number | undefined, read: () => Promise<AsyncIterable<Uint8Array>>) {
     const path = contentPath(sha1);
+    await this.shared?.reserve(keyOfHex(sha1));
     if (this.isLoaded || !(await this.target.exists(path))) {
       await this.target.put(path, this.counted(verified(await read(), sha1, "CORRUPT")), sizeBytes);
       this.sentCount++;

@@ -27,6 +27,9 @@ const SYNC_BYTES = 32 * MIB;
 /** An unfinished file of this age was left by an interrupted backup, and is deleted. */
 const UNFINISHED_FOR_MS = 2 * 86_400_000;
 
+/** How SMB and FUSE mounts say that they can't sync a directory. */
+const SYNC_UNSUPPORTED = ["EINVAL", "ENOTSUP", "ENOSYS", "ENOTTY"];
+
 /** Backups in a folder of this machine. */
 export class FolderTarget implements Target {
   readonly name: string;
@@ -236,6 +239,8 @@ async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder);
   try {
     await handle.sync();
+  } catch (error) {
+    if (!SYNC_UNSUPPORTED.includes(systemCode(error) ?? "")) throw error;
   } finally {
     await handle.close();
   }

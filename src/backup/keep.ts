@@ -1,70 +1,20 @@
 import type { KeepRule } from "../config/backup-setting.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { forEachOf } from "../core/async/concurrently.ts";
-import { CaskError } from "../core/errors.ts";
-import { keyOfHex } from "../core/key.ts";
+import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
-import {
-  type ChangeFile,
-  type ChangeLine,
-  changeMs,
-  changePath,
-  listAllChanges,
-  readChanges,
-} from "./changes/change-file.ts";
+import { blobListPath, listBlobLists, readBlobList } from "./changes/blob-lists.ts";
+import { type ChangeLine, changePath, listAllChanges, readChanges } from "./changes/change-file.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
 import { Lock } from "./lock.ts";
-import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "./snapshot.ts";
-import { type CatalogEntry, hasGeneratedName, readCatalog, sinceAccepted } from "./snapshots/catalog.ts";
-import { compare, Totals } from "./snapshots/comparison.ts";
+import { type IndexFiles, type PlanOptions, planRemoval } from "./retention.ts";
+import type { SharedTarget } from "./shared-target.ts";
+import { readSnapshot, type Saved, snapshotPath } from "./snapshot.ts";
+import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import type { Target } from "./target.ts";
-
-const DAY_MS = 86_400_000;
-
-/**
- * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the
- * same day replaces the last good one.
- */
-export const MIN_AGE_MS = 2 * DAY_MS;
 
 /** Limits the concurrent requests to the target. */
 const CONCURRENCY = 16;
-
-/** 1970 began on a Thursday, and weeks begin on Mondays. */
-const DAYS_BEFORE_1970 = 3;
-
-/** Returns what the snapshots of one period have in common. */
-const PERIODS: Readonly<Record<string, (name: string) => string>> = {
-  h: (name) => name.slice(0, "2026-12-31T23".length),
-  d: (name) => name.slice(0, "2026-12-31".length),
-  w: (name) => String(Math.floor((snapshotMs(name) / DAY_MS + DAYS_BEFORE_1970) / 7)),
-  m: (name) => name.slice(0, "2026-12".length),
-  y: (name) => name.slice(0, "2026".length),
-};
-
-/**
- * Returns the snapshots to keep: for each rule, the newest one of each of the last periods that have
- * any. The newest snapshot is always kept, and so are files that cask did not write.
- */
-export function snapshotsToKeep(names: readonly string[], rules: readonly KeepRule[]): Set<string> {
-  const own = names
-    .filter((name) => Number.isFinite(snapshotMs(name)))
-    .sort()
-    .reverse();
-  const kept = new Set(names.filter((name) => !own.includes(name)));
-  for (const name of own.slice(0, 1)) kept.add(name);
-  for (const { count, unit } of rules) {
-    const periods = new Set<string>();
-    for (const name of own) {
-      const period = (PERIODS[unit] as (name: string) => string)(name);
-      if (periods.has(period)) continue;
-      if (periods.size === count) break;
-      periods.add(period);
-      kept.add(name);
-    }
-  }
-  return kept;
-}
 
 export interface RemovalResult {
   readonly kept: number;
@@ -72,17 +22,20 @@ export interface RemovalResult {
   readonly contents: number;
 }
 
-export interface RemovalOptions {
-  /** The snapshot that was just made. Default: the last one. */
-  readonly after?: string;
+export interface RemovalOptions extends PlanOptions {
   readonly clock?: Clock;
   readonly signal?: AbortSignal | undefined;
-  readonly onNote?: ((text: string) => void) | undefined;
+  /** See `readCatalog`. */
+  readonly knownSnapshots?: readonly CatalogEntry[];
+  /** Lets the rounds of this process go on meanwhile. */
+  readonly shared?: SharedTarget;
+  /** Keep the contents that no file has named yet, because an unfinished backup has sent them. */
+  readonly keepsUnnamed?: boolean;
 }
 
 /**
- * Removes old snapshots and change files of one cluster, and the contents that none of the others names. Rejects with
- * PRECONDITION_FAILED while a backup runs or if the new snapshot is empty, partial or has shrunk, and with
+ * Removes old snapshots, change files and blob lists of one cluster, and the contents that none of the others names. Rejects
+ * with PRECONDITION_FAILED while another process makes a backup or if the new snapshot is empty or partial, and with
  * CORRUPT if a file to keep is damaged.
  */
 export function removeOld(
@@ -90,178 +43,91 @@ export function removeOld(
   rules: readonly KeepRule[],
   options: RemovalOptions = {},
 ): Promise<RemovalResult> {
-  return Lock.hold(target, "removal", options.clock ?? new SystemClock(), async (lock) => {
-    const catalog = await readCatalog(target);
-    const changes = await listAllChanges(target);
-    const { old, withOldChanges } = await planRemoval(target, { catalog, changes }, rules, options);
-    const kept = catalog.filter(({ name }) => !old.includes(name));
-    const keptChanges = new Set(
-      kept.flatMap(({ name }) => (withOldChanges.includes(name) ? [] : (changes.get(name) ?? []))),
-    );
-    const referenced = await contentsReferencedBy(target, kept, [...keptChanges]);
+  const { clock = new SystemClock(), signal, shared, keepsUnnamed } = options;
+  const work = async (lock: Lock) => {
+    const { kept, old } = await divideFiles(target, rules, options);
+    const removed = { kept: kept.catalog.length, snapshots: 0, contents: 0 };
+    if (keepsUnnamed && old.catalog.length + old.changes.size + old.blobLists.length === 0) return removed;
+    const referenced = await contentsNamedBy(target, kept, signal);
+    const released = keepsUnnamed ? await contentsNamedBy(target, old, signal) : undefined;
     await lock.confirm();
-    const removed = { kept: kept.length, snapshots: 0, contents: 0 };
     const remove = async (path: string) => {
-      options.signal?.throwIfAborted();
+      signal?.throwIfAborted();
       lock.check();
       await target.delete(path);
     };
     // Snapshots go first, so that an interrupted removal leaves none whose contents are missing.
-    for (const name of old) {
+    for (const { name } of old.catalog) {
       await remove(snapshotPath(name));
       removed.snapshots++;
     }
     // Each change file goes before its parent, so that an interrupted removal leaves no broken chain.
-    await forEachOf([...changes.values()], CONCURRENCY, async (files) => {
-      for (const file of files.toReversed()) if (!keptChanges.has(file)) await remove(changePath(file));
+    await forEachOf([...old.changes.values()], CONCURRENCY, async (files) => {
+      for (const file of files.toReversed()) await remove(changePath(file));
     });
-    await forEachOf(unreferencedContents(target, referenced), CONCURRENCY, async (path) => {
-      await remove(path);
-      removed.contents++;
+    await forEachOf(old.blobLists.map(blobListPath), CONCURRENCY, remove);
+    await forEachOf(unreferencedContents(target, referenced, signal), CONCURRENCY, async ({ key, path }) => {
+      if (released && !released.has(key)) return;
+      const removeContent = async () => {
+        await remove(path);
+        removed.contents++;
+      };
+      await (shared ? shared.unlessReserved(key, removeContent) : removeContent());
     });
     return removed;
-  });
+  };
+  return Lock.hold(target, "removal", clock, work, shared?.locks);
 }
 
-async function* unreferencedContents(target: Target, referenced: KeyTable): AsyncGenerator<string> {
+async function divideFiles(
+  target: Target,
+  rules: readonly KeepRule[],
+  options: RemovalOptions,
+): Promise<Record<"kept" | "old", IndexFiles>> {
+  const catalog = await readCatalog(target, undefined, options.knownSnapshots);
+  const changes = await listAllChanges(target);
+  const blobLists = await listBlobLists(target);
+  const plan = await planRemoval(target, { catalog, changes, blobLists }, rules, options);
+  const keptSnapshots = new Set(catalog.map(({ name }) => name).filter((name) => !plan.old.includes(name)));
+  const keepsChanges = (name: string) => keptSnapshots.has(name) && !plan.withOldChanges.includes(name);
+  const oldLists = new Set(plan.oldBlobLists);
+  const select = (isKept: boolean): IndexFiles => ({
+    catalog: catalog.filter(({ name }) => keptSnapshots.has(name) === isKept),
+    changes: new Map([...changes].filter(([name]) => keepsChanges(name) === isKept)),
+    blobLists: blobLists.filter((list) => oldLists.has(list) !== isKept),
+  });
+  return { kept: select(true), old: select(false) };
+}
+
+async function* unreferencedContents(
+  target: Target,
+  referenced: KeyTable,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<{ readonly key: Key; readonly path: string }> {
   for await (const path of target.list(CONTENTS)) {
+    signal?.throwIfAborted();
     const key = contentAt(path);
-    if (key !== null && !referenced.has(key)) yield path;
+    if (key !== null && !referenced.has(key)) yield { key, path };
   }
 }
 
 /** Rejects if any file can't be read, because its contents would otherwise look unused and be deleted. */
-async function contentsReferencedBy(
+async function contentsNamedBy(
   target: Target,
-  snapshots: readonly CatalogEntry[],
-  changeFiles: readonly ChangeFile[],
+  { catalog, changes, blobLists }: IndexFiles,
+  signal: AbortSignal | undefined,
 ): Promise<KeyTable> {
-  const referenced = new KeyTable();
+  const named = new KeyTable();
   const addAll = async (lines: AsyncIterable<Saved | ChangeLine>) => {
-    for await (const line of lines) for (const sha1 of hashesIn(line)) referenced.insert(keyOfHex(sha1));
+    for await (const line of lines) {
+      signal?.throwIfAborted();
+      for (const sha1 of hashesIn(line)) named.insert(keyOfHex(sha1));
+    }
   };
-  for (const { name } of snapshots) await addAll(readSnapshot(target, name));
-  await forEachOf(changeFiles, CONCURRENCY, (file) => addAll(readChanges(target, file)));
-  return referenced;
-}
-
-interface RemovalPlan {
-  /** The snapshots that no rule keeps, and that no recovery from a loss needs. */
-  readonly old: readonly string[];
-  /** The snapshots that lose their change files, even if a rule keeps them. */
-  readonly withOldChanges: readonly string[];
-}
-
-async function planRemoval(
-  target: Target,
-  {
-    catalog,
-    changes,
-  }: { readonly catalog: readonly CatalogEntry[]; readonly changes: ReadonlyMap<string, ChangeFile[]> },
-  rules: readonly KeepRule[],
-  { after, onNote }: RemovalOptions,
-): Promise<RemovalPlan> {
-  const at = after === undefined ? catalog.length - 1 : catalog.findLastIndex(({ name }) => name === after);
-  const last = catalog[at];
-  if (!last) return { old: [], withOldChanges: [] };
-  if (last.shrunk) throw new CaskError("PRECONDITION_FAILED", `${last.name} lacks many objects of ${last.previous}`);
-  if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
-  const readable = catalog.slice(0, at + 1).filter((entry) => hasGeneratedName(entry) && !entry.error);
-  const own = readable.filter(({ cluster }) => cluster === last.cluster);
-  const losses = unacceptedLosses(own);
-  const needed = neededForRecovery(own, last, losses);
-  const isRecent = (file: ChangeFile) => snapshotMs(last.name) - changeMs(file) < MIN_AGE_MS;
-  for (const [name, files] of changes) if (files.some(isRecent)) needed.add(name);
-  const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
-  const withOldChanges = own.map(({ name }) => name).filter((name) => changes.has(name) && !needed.has(name));
-  if (last.isEmpty && old.length + withOldChanges.length > 0)
-    throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
-  if (losses.length > 0) {
-    onNote?.(`the snapshots around the loss of ${losses[0]?.name} stay until you run this command with --accept-loss`);
-  }
-  if (own.length < readable.length) {
-    onNote?.(
-      'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
-    );
-  }
-  const earlier = sinceAccepted(last, own).filter(({ name }) => old.includes(name) || withOldChanges.includes(name));
-  const larger = await muchLargerSnapshots(target, earlier, last);
-  if (larger.length > 0) {
-    onNote?.(`the cluster has shrunk since ${larger[0]}, which stays until you run this command with --accept-loss`);
-  }
-  const isDispensable = (name: string) => !larger.includes(name);
-  return { old: old.filter(isDispensable), withOldChanges: withOldChanges.filter(isDispensable) };
-}
-
-/** Returns the snapshots that have shrunk or follow a rollback, since the operator last accepted a loss. */
-function unacceptedLosses(snapshots: readonly CatalogEntry[]): CatalogEntry[] {
-  const acceptedAt = snapshots.findLastIndex(({ accepted }) => accepted);
-  return snapshots.slice(acceptedAt + 1).filter(({ shrunk, rolledBackFrom }) => shrunk || rolledBackFrom);
-}
-
-/** Returns the names that stay whatever the rules say: the last snapshot, each loss, and their predecessors. */
-function neededForRecovery(
-  snapshots: readonly CatalogEntry[],
-  last: CatalogEntry,
-  losses: readonly CatalogEntry[],
-): Set<string> {
-  const needed = new Set<string>();
-  for (const { name, previous } of [last, ...losses]) {
-    needed.add(name);
-    if (previous !== undefined) needed.add(previous);
-  }
-  for (const loss of losses) {
-    // A partial snapshot between a loss and its predecessor has the newest of the lost objects.
-    const beforeLoss = snapshots.findLast(({ number, shrunk }) => !shrunk && number < loss.number);
-    if (beforeLoss) needed.add(beforeLoss.name);
-    if (loss.rolledBackFrom) needed.add(loss.rolledBackFrom.snapshot);
-  }
-  return needed;
-}
-
-/**
- * Returns the names that no rule keeps, and that are old enough to go. A snapshot that is dated after `last` means
- * clock skew in one of the two. It stays, but does not represent a period.
- */
-function expiredByRules(snapshots: readonly CatalogEntry[], last: CatalogEntry, rules: readonly KeepRule[]): string[] {
-  const ageMs = (name: string) => snapshotMs(last.name) - snapshotMs(name);
-  const eligible = snapshots.filter(({ name, shrunk }) => !shrunk && ageMs(name) >= 0);
-  const kept = keptByRules(eligible, rules);
-  return snapshots.map(({ name }) => name).filter((name) => !kept.has(name) && ageMs(name) >= MIN_AGE_MS);
-}
-
-/** A partial snapshot may stay beside the complete ones, but never takes the place of one. */
-function keptByRules(entries: readonly CatalogEntry[], rules: readonly KeepRule[]): Set<string> {
-  const all = entries.map(({ name }) => name);
-  const complete = entries.flatMap(({ name, partial }) => (partial ? [] : name));
-  return new Set([...snapshotsToKeep(all, rules), ...snapshotsToKeep(complete, rules)]);
-}
-
-/**
- * Returns the snapshots of which `last` lacks more than half.
- *
- * A loss in many small steps marks no snapshot as shrunk, because each is compared only with its predecessor. So old
- * snapshots are compared with the newest before they are removed. Only those with more than twice its totals count,
- * because ordinary turnover also replaces most object keys over time.
- */
-async function muchLargerSnapshots(
-  target: Target,
-  entries: readonly CatalogEntry[],
-  last: CatalogEntry,
-): Promise<string[]> {
-  const units = ["files", "bytes", "blobs"] as const;
-  const doubles = entries.filter((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));
-  if (doubles.length === 0) return [];
-  const totals = new Totals();
-  const larger: string[] = [];
-  for await (const saved of readSnapshot(target, last.name)) totals.add(saved);
-  for (const { name } of doubles) {
-    const lines = readSnapshot(target, last.name);
-    const now = { lines, totals, timeMs: snapshotMs(last.name) };
-    const { hasShrunk } = await compare(readSnapshot(target, name), now).finally(() => lines.return(undefined));
-    if (hasShrunk) larger.push(name);
-  }
-  return larger;
+  for (const { name } of catalog) await addAll(readSnapshot(target, name));
+  await forEachOf([...changes.values()].flat(), CONCURRENCY, (file) => addAll(readChanges(target, file)));
+  await forEachOf(blobLists, CONCURRENCY, (list) => addAll(readBlobList(target, list)));
+  return named;
 }
 
 /** Returns the hashes of the contents that a line of a snapshot or a change file names. */

@@ -46,18 +46,26 @@ export class Lock {
     this.path = `${LOCKS}${purpose}-${new SystemRandom().hex(ID_BYTES)}.json`;
   }
 
-  /** Rejects with PRECONDITION_FAILED if another process excludes this one. */
-  static async hold<T>(target: Target, purpose: Purpose, clock: Clock, work: (lock: Lock) => Promise<T>): Promise<T> {
+  /** Rejects with PRECONDITION_FAILED if another process excludes this one. Locks with the same `group` coexist. */
+  static async hold<T>(
+    target: Target,
+    purpose: Purpose,
+    clock: Clock,
+    work: (lock: Lock) => Promise<T>,
+    group = new Set<string>(),
+  ): Promise<T> {
     const lock = new Lock(target, purpose, clock);
+    group.add(lock.path);
     try {
       await lock.write();
-      await lock.checkOthers();
+      await lock.checkOthers(group);
       lock.renewLater();
       return await work(lock);
     } finally {
       lock.cancel();
       await lock.renewing;
       await target.delete(lock.path).catch(() => undefined); // it becomes stale
+      group.delete(lock.path);
     }
   }
 
@@ -82,9 +90,9 @@ export class Lock {
     await this.confirm();
   }
 
-  private async checkOthers(): Promise<void> {
+  private async checkOthers(group: ReadonlySet<string>): Promise<void> {
     for await (const path of this.target.list(LOCKS)) {
-      if (path === this.path || !LOCK_PATH.test(path)) continue;
+      if (group.has(path) || !LOCK_PATH.test(path)) continue;
       // Backups don't exclude each other, and killed ones may have left many locks.
       if (this.purpose === "backup" && path.startsWith(`${LOCKS}backup-`)) continue;
       const holder = await this.read(path);

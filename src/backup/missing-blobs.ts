@@ -10,6 +10,7 @@ import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import type { MissingBlobsAnswer } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { type BlobList, listsAfter, readBlobLists } from "./changes/blob-lists.ts";
 import type { Contents } from "./contents.ts";
 import { readSnapshot } from "./snapshot.ts";
 import type { CatalogEntry } from "./snapshots/catalog.ts";
@@ -23,6 +24,8 @@ export interface MissingBlobsOptions {
   readonly target: Target;
   /** The snapshots of this cluster, the oldest first. */
   readonly snapshots: readonly CatalogEntry[];
+  /** The blob lists of this cluster. They must have been written before the cluster listed its blobs. */
+  readonly blobLists: readonly BlobList[];
   readonly contents: Contents;
   /** The blobs that `cask lost` lists. */
   readonly reported: readonly Key[];
@@ -32,8 +35,8 @@ export interface MissingBlobsOptions {
 
 /** Adds the missing blobs that the target has to `listed`, unless an operator has deleted them or accepts their loss. */
 export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOptions): Promise<void> {
-  const { cask, target, snapshots, contents, reported, acceptsLoss, onNote } = options;
-  const missing = await unlistedBlobs(target, snapshots, listed);
+  const { cask, target, snapshots, blobLists, contents, reported, acceptsLoss, onNote } = options;
+  const missing = await savedBlobs(target, { snapshots, blobLists }, (key) => !listed.has(key));
   for (const key of reported) missing.insert(key);
 
   // Operators also pass --accept-loss after deleting on purpose, so it covers only what they could have known.
@@ -58,23 +61,32 @@ export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOp
   );
 }
 
-/** Returns the blobs of the newest intact snapshot that the cluster has not listed. */
-async function unlistedBlobs(target: Target, snapshots: readonly CatalogEntry[], listed: KeyTable): Promise<KeyTable> {
-  for (const { name, blobs: count } of snapshots.toReversed()) {
-    if (count === 0) break;
+/** Returns the wanted ones among the blobs of the newest intact snapshot, and of the blob lists that add to it. */
+export async function savedBlobs(
+  target: Target,
+  { snapshots, blobLists }: Pick<MissingBlobsOptions, "snapshots" | "blobLists">,
+  isWanted: (key: Key) => boolean,
+): Promise<KeyTable> {
+  const wantedIn = async (lists: readonly BlobList[]) => {
+    const wanted = new KeyTable();
+    for (const key of (await readBlobLists(target, lists)).blobs.keys()) if (isWanted(key)) wanted.insert(key);
+    return wanted;
+  };
+  for (const snapshot of snapshots.toReversed()) {
     try {
-      const unlisted = new KeyTable();
-      for await (const saved of readSnapshot(target, name)) {
+      const wanted = await wantedIn(listsAfter(snapshot, blobLists));
+      if (snapshot.blobs === 0) return wanted;
+      for await (const saved of readSnapshot(target, snapshot.name)) {
         const key = "blob" in saved ? keyOfHex(saved.blob) : undefined;
-        if (key && !listed.has(key)) unlisted.insert(key);
+        if (key && isWanted(key)) wanted.insert(key);
       }
-      return unlisted;
+      return wanted;
     } catch (error) {
       // Only the checksum at its end reveals a damaged snapshot, so a malformed hash may come first.
       if (!(["CORRUPT", "BAD_KEY", "NOT_FOUND"] as const).some((code) => hasCode(error, code))) throw error;
     }
   }
-  return new KeyTable();
+  return wantedIn(blobLists);
 }
 
 /** Tells the cluster which blobs are missing. Yields those that an operator has deleted, or whose loss is accepted. */

@@ -126,7 +126,7 @@ export function blobNamedBy({ place }: Pick<RestoreOptions, "place">): Key | und
 /** Uploads the blob even if nodes list it, because that replaces replicas whose damage nobody has noticed yet. */
 async function restoreOneBlob(key: Key, options: RestoreOptions): Promise<RestoreResult> {
   const { cask, target, snapshot: wanted = "", atMs, onPlanned, onNote = () => undefined } = options;
-  const snapshot = await findSnapshotWithBlob(target, key, { wanted, atMs, onNote });
+  const { snapshot } = await findSnapshotWithBlob(target, key, { wanted, atMs, onNote });
   const rate = new RateLimit(options.bytesPerSecond, options.clock ?? new SystemClock());
   await (onPlanned ? onPlanned(key) : new Sender(cask, target, rate).sendBlob(key));
   return { snapshot, restored: 1, unchanged: 0, newer: 0, expired: 0, problems: 0 };

@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import { Readable } from "node:stream";
 import {
+  CompleteMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
@@ -13,14 +14,19 @@ import {
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
+import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
 import { copiesOf } from "../replica/opened.ts";
+import { sendInPieces } from "../storage/s3/send-in-pieces.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
 
 const ATTEMPTS = 5;
+/** The pauses of `patiently`. The attempts of the SDK follow each other within a few seconds. */
+const PAUSES_MS = [1_000, 4_000, 15_000, 40_000];
+const TOO_MANY_REQUESTS = 429;
 const CONNECT_MS = 5_000;
 /** Without a byte for this time, a request fails. */
 const IDLE_MS = 60_000;
@@ -39,6 +45,7 @@ export interface S3TargetOptions extends TargetOptions {
   readonly endpoint?: string | undefined;
   /** By default, the SDK finds the region. Most servers other than Amazon's accept any. */
   readonly region?: string | undefined;
+  readonly clock?: Pick<Clock, "sleep">;
 }
 
 /** Backups in a bucket. The SDK finds the credentials, as `aws` does. */
@@ -48,8 +55,10 @@ export class S3Target implements Target {
   private readonly bucket: string;
   private readonly prefix: string;
   private readonly signal: AbortSignal | undefined;
+  private readonly clock: Pick<Clock, "sleep">;
 
-  constructor({ bucket, prefix, endpoint, region, signal }: S3TargetOptions) {
+  constructor({ bucket, prefix, endpoint, region, signal, clock = new SystemClock() }: S3TargetOptions) {
+    this.clock = clock;
     this.signal = signal;
     this.bucket = bucket;
     this.prefix = prefix === "" || prefix.endsWith("/") ? prefix : `${prefix}/`;
@@ -62,6 +71,7 @@ export class S3Target implements Target {
       region: region ?? regionOfProfile(endpoint),
       ...(endpoint === undefined ? { followRegionRedirects: true } : { endpoint, forcePathStyle: true }),
     });
+    sendInPieces(this.client);
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes = 0): Promise<void> {
@@ -97,9 +107,24 @@ export class S3Target implements Target {
     const send = (command: PutObjectCommand) => {
       const hasBytes = [PutObjectCommand, UploadPartCommand].some((kind) => command instanceof kind);
       if (hasBytes) command.input.ContentMD5 = hash("md5", command.input.Body as Uint8Array, "base64");
-      return client.send(command, hasBytes && signal ? { abortSignal: signal } : undefined);
+      const attempt = () => client.send(command, hasBytes && signal ? { abortSignal: signal } : undefined);
+      // If one of these fails, all parts that were sent before it are lost.
+      const isCostly = [UploadPartCommand, CompleteMultipartUploadCommand].some((kind) => command instanceof kind);
+      return isCostly ? this.patiently(attempt, isTemporary) : attempt();
     };
     return Object.create(client, { send: { value: send } }) as S3Client;
+  }
+
+  private async patiently<T>(attempt: () => Promise<T>, mayRepeat: (error: unknown) => boolean): Promise<T> {
+    for (const pauseMs of PAUSES_MS) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!mayRepeat(error)) throw error;
+        await this.clock.sleep(pauseMs, this.signal);
+      }
+    }
+    return attempt();
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
@@ -127,7 +152,9 @@ export class S3Target implements Target {
   }
 
   async delete(path: string): Promise<void> {
-    await this.find(() => this.client.send(new DeleteObjectCommand(this.locationOf(path))));
+    const attempt = () => this.client.send(new DeleteObjectCommand(this.locationOf(path)));
+    // Some providers allow one write a second to a key, and a short round deletes its lock sooner.
+    await this.find(() => this.patiently(attempt, (error) => statusOf(error) === TOO_MANY_REQUESTS));
   }
 
   async exists(path: string): Promise<boolean> {
@@ -152,11 +179,20 @@ export class S3Target implements Target {
   private failed(error: unknown): CaskError {
     const { name } = error as Error;
     // The SDK has no better message for a response without a body.
-    const status = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+    const status = statusOf(error);
     const reason = messageOf(error) === "UnknownError" ? `HTTP status ${status}` : messageOf(error);
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
     return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}`, error);
   }
+}
+
+function statusOf(error: unknown): number | undefined {
+  return (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+}
+
+/** An error without a status comes from the network. */
+function isTemporary(error: unknown): boolean {
+  return [undefined, TOO_MANY_REQUESTS, 500, 502, 503, 504].includes(statusOf(error));
 }
 
 /**

@@ -9,11 +9,13 @@ import type { ObjectPart } from "../metadata/object-version.ts";
 import { kindOfSize } from "../metadata/store/codec.ts";
 import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
-import type { KeyTable } from "../storage/key-table.ts";
+import { KeyTable } from "../storage/key-table.ts";
+import { Backlog } from "./backlog.ts";
 import type { ChangeLine } from "./changes/change-file.ts";
+import type { SavedVersions } from "./changes/saved-versions.ts";
 import { type Contents, isUnreadable } from "./contents.ts";
 import { type ListedObject, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
-import type { Saved, SavedNoncurrent, SavedObject } from "./snapshot.ts";
+import type { Saved, SavedBlob, SavedNoncurrent, SavedObject } from "./snapshot.ts";
 import { Totals } from "./snapshots/comparison.ts";
 import type { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
@@ -33,6 +35,14 @@ export interface SaverOptions {
   readonly onProgress?: (bytes: number) => void;
   /** Called for each object or blob that could not be read, and is left out. */
   readonly onProblem: (problem: string) => void;
+  /** Is kept up to date, at the cost of one more pass over the listing. */
+  readonly backlog?: Backlog | undefined;
+}
+
+/** What earlier backups have found out. */
+interface Earlier {
+  readonly previousParts?: PreviousPartHashes;
+  readonly savedVersions?: SavedVersions;
 }
 
 /** Sends the contents that a listing names to the target, and turns the listing into the lines of a backup. */
@@ -41,8 +51,10 @@ export class Saver {
   readonly totals = new Totals();
   /** The number of versions whose data could not be read. */
   unreadableVersions = 0;
+  readonly unreadableBlobs = new KeyTable();
   private readonly options: SaverOptions;
-  private readonly previousParts: PreviousPartHashes | undefined;
+  private readonly earlier: Earlier;
+  private readonly backlog: Backlog;
   private readonly largeTransfers = new Semaphore(
     "large parts",
     memorySizes().backupTransferCount,
@@ -50,10 +62,11 @@ export class Saver {
   );
   private problems = 0;
 
-  constructor(options: SaverOptions, contents: Contents, previousParts?: PreviousPartHashes) {
+  constructor(options: SaverOptions, contents: Contents, earlier: Earlier = {}) {
     this.options = options;
     this.contents = contents;
-    this.previousParts = previousParts;
+    this.earlier = earlier;
+    this.backlog = options.backlog ?? new Backlog();
   }
 
   result() {
@@ -75,8 +88,15 @@ export class Saver {
       this.totals.add(saved);
       yield saved;
     }
+    yield* this.saveBlobs(blobs);
+  }
+
+  /** Yields a line for each standalone blob among these hashes, after the target has stored it. */
+  async *saveBlobs(blobs: KeyTable): AsyncGenerator<SavedBlob> {
+    this.backlog.blobs = blobs.count;
     for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
       this.options.signal?.throwIfAborted();
+      this.backlog.blobs--;
       if (key === null) continue;
       this.totals.add({ blob: hexOf(key) });
       yield { blob: hexOf(key) };
@@ -105,6 +125,7 @@ export class Saver {
     metadata: AsyncIterable<BackupLine>,
     blobs?: KeyTable,
   ): AsyncGenerator<ChangeLine | "unreadable"> {
+    if (this.options.backlog) this.backlog.bytes = await this.unsavedBytesIn(metadata);
     const versioned = new Set<string>();
     const work = async (line: BackupLine): Promise<ChangeLine | "unreadable" | null> => {
       if ("accessKey" in line || "accessPolicy" in line || "key" in line) return line;
@@ -132,6 +153,17 @@ export class Saver {
     }
   }
 
+  private async unsavedBytesIn(metadata: AsyncIterable<BackupLine>): Promise<number> {
+    let bytes = 0;
+    for await (const line of metadata) {
+      if (!("file" in line || "old" in line)) continue;
+      const object = "file" in line ? line.file : line.old;
+      if (object.sizeBytes < 0 || this.earlier.savedVersions?.has(object)) continue;
+      for (const { sizeBytes } of object.details.parts) bytes += sizeBytes;
+    }
+    return bytes;
+  }
+
   private async saveNoncurrent(listed: ListedObject, blobs?: KeyTable): Promise<SavedNoncurrent | null> {
     const { id, bucket, name } = listed;
     const version = savedVersionOf(listed);
@@ -145,9 +177,10 @@ export class Saver {
     const { id, bucket, name, details } = object;
     for (const { key } of details.parts) blobs?.delete(key);
     try {
-      const hashes = details.sha1 === "" ? await this.previousParts?.hashesOf(object) : [details.sha1];
+      const hashes = details.sha1 === "" ? await this.earlier.previousParts?.hashesOf(object) : [details.sha1];
+      const isSaved = this.earlier.savedVersions?.has(object) ?? false;
       const save = ([i, part]: [number, ObjectPart]) => {
-        const work = () => this.savePart(part, hashes?.[i]);
+        const work = () => this.savePart(part, hashes?.[i], isSaved);
         return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
       };
       const contents: SavedObject["contents"][number][] = [];
@@ -159,10 +192,20 @@ export class Saver {
     }
   }
 
-  private async savePart(part: ObjectPart, known: string | undefined): Promise<SavedObject["contents"][number]> {
+  private async savePart(
+    part: ObjectPart,
+    known: string | undefined,
+    isSaved: boolean,
+  ): Promise<SavedObject["contents"][number]> {
     const sha1 = known ?? (await this.hashOf(part));
-    await this.contents.add(sha1, part.sizeBytes, () => this.readPart(part));
+    if (!isSaved) await this.send(sha1, part.sizeBytes, () => this.readPart(part));
     return [sha1, part.sizeBytes];
+  }
+
+  private send(sha1: string, sizeBytes: number, read: () => Promise<AsyncIterable<Uint8Array>>): Promise<void> {
+    return this.backlog.track(sizeBytes, (counted) =>
+      this.contents.add(sha1, sizeBytes, async () => counted(await read())),
+    );
   }
 
   private async hashOf(part: ObjectPart): Promise<string> {
@@ -196,10 +239,12 @@ export class Saver {
         await response.body?.cancel();
         return await this.largeTransfers.run(() => this.saveBlob(key, true));
       }
-      await this.contents.add(hexOf(key), sizeBytes, async () => bodyOf(response));
+      this.backlog.bytes += sizeBytes;
+      await this.send(hexOf(key), sizeBytes, async () => bodyOf(response)).finally(() => discardUnread(response));
       return key;
     } catch (error) {
       this.reportUnreadable(key, error);
+      this.unreadableBlobs.insert(key);
       return null;
     }
   }
@@ -218,4 +263,9 @@ function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
 
 async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {
   if (body) yield* body as unknown as AsyncIterable<Uint8Array>;
+}
+
+/** A content is not read if the target has it already, or is down. */
+async function discardUnread(response: Response): Promise<void> {
+  if (response.bodyUsed === false) await response.body?.cancel().catch(() => undefined);
 }

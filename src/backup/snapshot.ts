@@ -25,6 +25,9 @@ export const SNAPSHOTS = "snapshots/";
  */
 export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 
+/** Does the same for blob lists, which releases before 0.7 don't know. */
+export const BLOBS_MARKER = `${SNAPSHOTS}blobs${EXTENSION}`;
+
 export interface SavedBucket {
   readonly bucket: string;
   readonly settings: BucketSettings;
@@ -76,7 +79,7 @@ export interface Header {
   readonly previous?: string | undefined;
   /** The snapshot of another cluster whose objects this cluster had at its beginning. */
   readonly origin?: string | undefined;
-  /** The last change file of `origin` at that time. */
+  /** The last change file or blob list of `origin` at that time. */
   readonly originChanges?: string | undefined;
   /** The cluster's first snapshot differed from `origin`, so it may be a test copy, and no operator has said otherwise. */
   readonly diverged?: true | undefined;
@@ -84,6 +87,8 @@ export interface Header {
   readonly rolledBackFrom?: { readonly snapshot: string; readonly time: string } | undefined;
   /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
+  /** After a second loss: the snapshot before this one, which had shrunk itself, and of which this one lacks much. */
+  readonly shrunkAgainFrom?: string | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */
   readonly partial?: true | undefined;
   /** The operator has accepted all losses of the cluster up to this snapshot. */
@@ -100,6 +105,8 @@ export interface Header {
   readonly encryptionKeys?: readonly string[] | undefined;
   /** The version vector of the listing, from which change files go on. Nodes before 0.6 report none. */
   readonly position?: Vector | undefined;
+  /** For each writer of blob lists, the name of the last one that this snapshot includes. */
+  readonly blobLists?: Readonly<Record<string, string>> | undefined;
   /** When the objects were listed. The snapshot's name has the earlier time at which the blobs were. */
   readonly listedMs?: number | undefined;
   /** The number of versions that are left out because their data could not be read, unless that loss was accepted. */
@@ -114,7 +121,8 @@ export function sizeOf({ contents }: Pick<SavedObject, "contents">): number {
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) {
-    if (path.endsWith(EXTENSION) && path !== FORMAT_MARKER) names.push(path.slice(SNAPSHOTS.length, -EXTENSION.length));
+    const isMarker = path === FORMAT_MARKER || path === BLOBS_MARKER;
+    if (path.endsWith(EXTENSION) && !isMarker) names.push(path.slice(SNAPSHOTS.length, -EXTENSION.length));
   }
   const isTime = (name: string) => Number.isFinite(snapshotMs(name));
   return names.sort().sort((a, b) => Number(isTime(a)) - Number(isTime(b)));

@@ -23,8 +23,8 @@ export interface WalkOptions {
  * Returns the keys of all blobs in the cluster, in order. If so many nodes do not respond that an acknowledged blob
  * may be missing, it returns all that the others have, and then rejects with DONT_KNOW.
  */
-export async function* allKeys(view: ClusterView, signal: AbortSignal): AsyncGenerator<Key[]> {
-  for await (const { keys, isLast, doubt } of keyPages(view, signal)) {
+export async function* allKeys(view: ClusterView, signal: AbortSignal, options?: WalkOptions): AsyncGenerator<Key[]> {
+  for await (const { keys, isLast, doubt } of keyPages(view, signal, options)) {
     yield keys;
     if (isLast && doubt) throw doubt;
   }

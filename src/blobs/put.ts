@@ -16,6 +16,7 @@ import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { type AdmissionOptions, admitUpload } from "./admission.ts";
 import { type Replicated, type ReplicateOptions, type ReplicationServices, replicate } from "./replicate.ts";
+import type { UploadJournal } from "./upload-journal.ts";
 import { UploadOutcomes } from "./upload-outcomes.ts";
 
 export type Upload = ReceivedUpload & {
@@ -37,6 +38,7 @@ export interface PutOptions extends AdmissionOptions, ReplicationServices {
   readonly maxUploadBytes: number;
   /** Sees each successful upload before its client does. */
   readonly onStored?: (replicated: Replicated) => void;
+  readonly journal?: Pick<UploadJournal, "add">;
   readonly clock: Clock;
 }
 
@@ -61,7 +63,9 @@ export class Put {
       received = await this.receive({ ...upload, quorum: 1 }); // a single replica of it can be fetched
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
-      return await this.store(staged, { quorum: upload.quorum, signal });
+      const result = await this.store(staged, { quorum: upload.quorum, signal });
+      if (result.success) this.options.journal?.add(result.key);
+      return result;
     } catch (error) {
       this.noteFailure(error);
       throw error;

@@ -4,6 +4,7 @@ import { changeMs, listAllChanges } from "../backup/changes/change-file.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
+import { assertIntended } from "../backup/new-target.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
@@ -77,6 +78,7 @@ async function saveAndRemove(
   const { signal } = options;
   const rules = options.keep === undefined ? null : parseKeep(options.keep);
   const target = openTarget(to, options);
+  await assertIntended(target, to);
   const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
     backUp({

@@ -5,6 +5,7 @@ import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
+import { describeUnsent } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
@@ -54,11 +55,12 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
 }
 
 function describeBackup(backup: ContinuousBackupStatus): string[] {
+  const unsent = describeUnsent(backup);
   const until = (time: string | null, lagSeconds: number) =>
     time === null ? "not complete yet" : `saved until ${time} (${formatSeconds(lagSeconds)} ago)`;
   return [
-    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}`,
-    `backup of blobs stored by hash, once a day: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
+    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${unsent ? `, ${unsent}` : ""}`,
+    `backup of blobs stored by hash: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
   ];
 }
 

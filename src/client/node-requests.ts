@@ -1,4 +1,5 @@
 import { type Clock, IdleTimeout, SystemClock } from "../core/async/clock.ts";
+import { bodyPieces } from "../core/body-pieces.ts";
 import { CaskError, ERROR_CODES, type ErrorCode, messageOf } from "../core/errors.ts";
 
 /** Each node is asked this often, with longer pauses in between. */
@@ -160,8 +161,10 @@ function watched(body: Blob | AsyncIterable<Uint8Array>, idle: IdleTimeout): Req
 
 async function* whileAccepted(chunks: AsyncIterable<Uint8Array>, idle: IdleTimeout): AsyncGenerator<Uint8Array> {
   for await (const chunk of chunks) {
-    idle.progress();
-    yield chunk;
+    for (const piece of bodyPieces(chunk)) {
+      idle.progress();
+      yield piece;
+    }
     idle.pause();
   }
   idle.progress();

@@ -136,6 +136,12 @@ export class Cluster {
     return this.membership.all();
   }
 
+  /** Returns the UUIDs of the nodes that have a new disk or have lost blobs, and are not refilled yet. */
+  rebuilding(): string[] {
+    const nodes = [this.nodeInfo(), ...this.members().map(({ nodeInfo }) => nodeInfo)];
+    return nodes.filter(({ incomplete }) => incomplete).map(({ uuid }) => uuid);
+  }
+
   member(uuid: string): Member | undefined {
     return this.membership.get(uuid);
   }

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { CaskError } from "../core/errors.ts";
 import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
+import { checkSpelling } from "./backup-target.ts";
 
 const DEFAULTS = { every: "1m", keep: "7d,4w,12m", rate: "50" };
 const OPTION_NAMES = ["endpoint", ...Object.keys(DEFAULTS)];
@@ -40,6 +41,7 @@ export function parseKeep(text: string, option = "--keep "): KeepRule[] {
 export function readBackupSetting(text: string): BackupSetting {
   const [, quoted, bare = "", rest = ""] = /^(?:"([^"]+)"|(\S+))(.*)$/s.exec(text.trim()) ?? [];
   const target = readTarget(quoted ?? bare);
+  checkSpelling(quoted ?? bare);
   const options = readOptions(rest.match(/\S+/g) ?? []);
   const endpoint = options.get("endpoint");
   if (endpoint !== undefined) checkEndpoint(endpoint, target);

@@ -2,10 +2,12 @@ import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
 import { Put } from "../blobs/put.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
+import { UploadJournal } from "../blobs/upload-journal.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../core/key.ts";
 import { memorySizes } from "../core/memory/budget.ts";
+import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
@@ -17,6 +19,7 @@ export type Blobs = ReturnType<typeof buildBlobs>;
 
 interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluster" | "heartbeat">, Services {
   readonly config: Config;
+  readonly random: Random;
 }
 
 export function buildBlobs(options: BlobsOptions) {
@@ -41,10 +44,12 @@ export function buildBlobs(options: BlobsOptions) {
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
+  const journal = new UploadJournal({ view, random: options.random });
   const put = new Put({
     ...replication,
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
+    journal,
     needsTwoZones,
     backend,
     writes,
@@ -53,5 +58,5 @@ export function buildBlobs(options: BlobsOptions) {
     clock,
   });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
-  return { cache, get, put, vouchServer, slowPeers, lateUploads };
+  return { cache, get, put, journal, vouchServer, slowPeers, lateUploads };
 }

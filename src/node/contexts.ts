@@ -107,7 +107,7 @@ export function mainPortContexts(
 ): MainPortContexts {
   const { config, members, replicas, objectLayer, guards, lostBlobs } = parts;
   const { cluster } = members;
-  const { get, put, vouchServer } = parts.blobs;
+  const { get, put, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
@@ -129,6 +129,7 @@ export function mainPortContexts(
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
       vouchServer,
+      journal,
       status,
     },
     operators: {
@@ -151,6 +152,7 @@ export function mainPortContexts(
       }),
       cacheBuckets: [CACHE_BUCKET, ...config.CASK_CACHE_SPACES],
       localPeer: replicas.localPeer,
+      journal,
       get,
       multipart: objectLayer.multipart,
       targets: parts.targets,

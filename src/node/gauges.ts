@@ -133,7 +133,7 @@ function addBackup(metrics: Metrics, { objects: { backups }, backupStatus }: Sta
   const overdue = "1 if CASK_BACKUP or a job with `cask backup --every` is late, else 0";
   const problems = "Objects and blobs that the last backup could not save";
   const lag = "Age of the newest state that CASK_BACKUP has saved completely";
-  const blobsLag = "Age of the newest snapshot of CASK_BACKUP that has all blobs stored by hash";
+  const blobsLag = "Age of the newest state of CASK_BACKUP that has all blobs stored by hash";
   metrics.gauge(
     "cask_backup_age_seconds",
     "Time since the last backup ended",

@@ -8,10 +8,7 @@ export function buildStandaloneBlobs({ members, blobs, metastore, clock, log }: 
   const { cluster } = members;
   const { get } = blobs;
   const view = () => cluster.view();
-  const rebuilding = () => {
-    const nodes = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
-    return nodes.filter(({ incomplete }) => incomplete).map(({ uuid }) => uuid);
-  };
+  const rebuilding = () => cluster.rebuilding();
   const blobListing = new BlobListing({ view, rebuilding, get, isDeleted: (key) => metastore.isDeleted(key), clock });
   return {
     blobListing,

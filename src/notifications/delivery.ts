@@ -1,3 +1,4 @@
+import { Succession } from "../cluster/succession.ts";
 import { messageOf } from "../core/errors.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { type EventRule, matches, type ObjectEvent } from "../metadata/store/events/event.ts";
@@ -9,7 +10,9 @@ import type { Vector } from "../peer/replication-protocol.ts";
 import { Batch, type Refusal } from "./batch.ts";
 import { PACE_MS } from "./change-signal.ts";
 import type { EventReader, SettledPage } from "./reader.ts";
-import { SenderElection } from "./sender-election.ts";
+
+/** A sender that reports nothing for this long is replaced. The time exceeds an attempt plus the longest pause after it. */
+const STALLED_MS = 30_000;
 
 /** The most events per queue that are held in memory. */
 const PAGE_COUNT = 250;
@@ -63,7 +66,7 @@ export class Delivery {
   problem: string | null = null;
   private readonly options: DeliveryOptions;
   private readonly name: QueueName;
-  private readonly election: SenderElection;
+  private readonly succession: Succession;
   private readonly stopping = new AbortController();
   private batch: Batch | undefined;
   /** What this node has sent. It may be ahead of the saved cursor. */
@@ -76,7 +79,7 @@ export class Delivery {
   constructor(options: DeliveryOptions, name: QueueName) {
     this.options = options;
     this.name = name;
-    this.election = new SenderElection(options);
+    this.succession = new Succession(options.clock, STALLED_MS);
   }
 
   /** The queue as it is now. Undefined if it has no rules any more. */
@@ -111,7 +114,7 @@ export class Delivery {
     const begunMs = clock.nowMs();
     if (!before) return this.pause(TICK_MS);
     if (!this.hasWork(before)) return this.rest(before);
-    if (!this.election.isMine(before)) return this.pause(TICK_MS);
+    if (!this.isSender(before)) return this.pause(TICK_MS);
     const page = await reader.page(before.bucket, before.cursor, pageCount);
     // Reread the queue: only after the page's read barrier does this node have every rule that precedes its events.
     const queue = this.queue();
@@ -126,6 +129,15 @@ export class Delivery {
     await this.pause(page.hasMore ? 0 : idleMs);
   }
 
+  /** A sender may stall because it lacks the target, or does not reach it. If two nodes send, events are only repeated. */
+  private isSender({ sender = "", cursor, failure, heartbeat }: Queue): boolean {
+    const { replicator, view } = this.options;
+    if (replicator.isLearner) return false; // a learner receives changes seconds after the voters
+    const peers = replicator.exchange.all.flatMap(({ uuid }) => (view().node(uuid)?.live ? uuid : []));
+    const signOfLife = JSON.stringify([cursor, failure, heartbeat]);
+    return this.succession.isOwnTurn({ self: view().self, peers, holder: sender, signOfLife });
+  }
+
   private hasWork(queue: Queue): boolean {
     const { metastore, reader } = this.options;
     const { bucket, spans, cursor } = queue;
@@ -135,7 +147,7 @@ export class Delivery {
 
   private async rest({ source, bucket, spans }: Queue): Promise<void> {
     const { metastore, replicator, reader } = this.options;
-    this.election.noteIdle();
+    this.succession.noteIdle();
     if (this.isSaved) this.problem = null;
     const stable = spans.every(({ until }) => until) && replicator.stable();
     if (stable && metastore.table.areRulesSpent(source, stable)) await metastore.write("endSpentRules", source, stable);

@@ -25,6 +25,7 @@ import {
 import { Batches } from "./batches.ts";
 import { type EncryptionReport, parseEncryptionReport, sealed, unsealed } from "./encryption-protocol.ts";
 import { decodeFrames, FRAMES_TYPE } from "./frames.ts";
+import { type JournalCursor, type JournalPage, parseJournalPage } from "./journal-protocol.ts";
 import { linesOf } from "./lines.ts";
 import {
   METADATA_ANSWER_MAX_BYTES,
@@ -265,6 +266,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
 
   async describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
     return parseDescriptions(await this.post(PATH.describe, { keys }, { signal }), keys.length);
+  }
+
+  async readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {
+    return parseJournalPage(await this.post(PATH.uploads, { after }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
   }
 
   async vouch(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {

@@ -2,6 +2,7 @@ import type { Key } from "../core/key.ts";
 import type { KeyDigest, KeyRange } from "../core/key-range.ts";
 import type { ReplicaPurpose } from "../core/space-policy.ts";
 import type { EncryptionReport } from "./encryption-protocol.ts";
+import type { JournalCursor, JournalPage } from "./journal-protocol.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "./metadata-protocol.ts";
 import type { NodeOverview, OverviewRequest } from "./overview-protocol.ts";
 import type {
@@ -140,6 +141,8 @@ export interface Peer extends ReplicaRequests, RepairRequests {
    * unreadable. Nodes before 0.7 reject it.
    */
   describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
+  /** Returns the standalone blobs that another node has acknowledged since the cursor. Nodes before 0.7 reject it. */
+  readJournal?(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage>;
   readonly lastHeardMs?: number;
   /** Like `lastHeardMs`, but a peer that reports hanging storage gives no sign of life. */
   readonly signOfLifeMs?: number;

@@ -40,6 +40,7 @@ export const PATH = {
   fetch: "/local/fetch/",
   has: "/local/has/",
   describe: "/local/describe/",
+  uploads: "/local/uploads/",
   vouch: "/local/vouch/",
   digests: "/local/digests/",
   keys: "/local/keys/",

@@ -1,3 +1,4 @@
+import type { JournalSummary } from "../blobs/upload-journal.ts";
 import type { BucketSettings } from "../buckets/settings.ts";
 import type { Key } from "../core/key.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
@@ -34,6 +35,8 @@ export type BackupLine =
   /** Only with `?versions`: a noncurrent version or a delete marker. */
   | { readonly old: ParsedRow }
   | { readonly keys: readonly string[] }
+  /** Only with `?uploads`, after the hashes. */
+  | JournalSummary
   /** Blob hashes from earlier lines that belong to overwritten or deleted objects. */
   | { readonly ended: readonly string[] }
   /** All reachable blobs were listed, but others may exist. `error` follows, for clients that need them all. */

@@ -1,6 +1,7 @@
 /** What a node and its backup process tell each other, and what `/status/` shows of their work. */
 
 import type { BackupSetting } from "../config/backup-setting.ts";
+import { formatBytes, formatCount } from "../core/format.ts";
 
 /** Asks the backup process for one round. */
 export interface RoundRequest {
@@ -15,13 +16,22 @@ export interface RoundRequest {
 export interface RoundResult {
   /** All objects, settings and users that were acknowledged before this time can be restored. Null: not all were saved. */
   readonly savedUntilMs: number | null;
-  /** The time of the newest snapshot that has all blobs stored by hash, or null if none has. */
+  /** The same for blobs stored by hash. Null: this process does not know yet. */
   readonly blobsSavedUntilMs: number | null;
+  /** The time of the newest snapshot that is not partial, or null if there is none. */
+  readonly snapshotMs: number | null;
   /** What needs the operator's attention. Another node would do no better. */
   readonly problem: string | null;
 }
 
+/** What a round has still to send, at most. A blob counts toward `bytes` only once its transfer has begun. */
+export interface Unsent {
+  readonly bytes: number;
+  readonly blobs: number;
+}
+
 export type RunnerMessage =
+  | { readonly kind: "unsent"; readonly unsent: Unsent }
   | { readonly kind: "finished"; readonly result: RoundResult }
   | { readonly kind: "failed"; readonly error: string }
   | { readonly kind: "note"; readonly text: string }
@@ -38,6 +48,15 @@ export interface ContinuousBackupStatus {
   readonly lag_seconds: number;
   readonly blobs_saved_until: string | null;
   readonly blobs_lag_seconds: number;
+  readonly unsent_bytes: number;
+  readonly unsent_blobs: number;
   readonly overdue: boolean;
   readonly error: string | null;
+}
+
+/** Returns a text such as "up to 3 MiB left to send", or null if nothing is. */
+export function describeUnsent({ unsent_bytes: bytes, unsent_blobs: blobs }: ContinuousBackupStatus): string | null {
+  // The size of a blob is unknown until its transfer begins.
+  if (blobs > 0) return `${formatCount(blobs, "blob")} left to send`;
+  return bytes > 0 ? `up to ${formatBytes(bytes)} left to send` : null;
 }

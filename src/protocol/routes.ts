@@ -35,7 +35,7 @@ const TABLE = {
   file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
   overview: { at: [PATH.overview], methods: { POST: "node" } },
   local: { at: [PATH.local], methods: { POST: "node" } },
-  has: { at: [PATH.has, PATH.describe], methods: { POST: "node" } },
+  has: { at: [PATH.has, PATH.describe, PATH.uploads], methods: { POST: "node" } },
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
   repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
   directory: {

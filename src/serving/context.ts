@@ -10,6 +10,7 @@ import type { BlobCounter } from "../blobs/counter.ts";
 import type { Get } from "../blobs/get.ts";
 import type { BlobListing } from "../blobs/listing.ts";
 import type { Put } from "../blobs/put.ts";
+import type { UploadJournal } from "../blobs/upload-journal.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Coordinator } from "../cluster/coordinator.ts";
 import type { Departures } from "../cluster/departures.ts";
@@ -174,6 +175,7 @@ export interface PeerContext extends BaseContext {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
+  readonly journal: UploadJournal;
   readonly vouchServer: VouchServer;
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
@@ -192,6 +194,7 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly forget: Pick<Forget, "find" | "forget">;
   readonly verifier: Verifier;
   readonly recovery: Recovery;
+  readonly journal: UploadJournal;
   readonly blobListing: BlobListing;
   readonly blobVerifier: BlobVerifier;
   /** The buckets of build caches. */

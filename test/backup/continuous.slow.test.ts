@@ -3,20 +3,23 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { newestIntactChain } from "../../src/backup/changes/chain.ts";
 import { listChanges } from "../../src/backup/changes/change-file.ts";
 import { checkBackup } from "../../src/backup/check.ts";
-import { FORMAT_MARKER, listSnapshots } from "../../src/backup/snapshot.ts";
+import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../src/backup/snapshot.ts";
+import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-snapshot.ts";
 import { CaskError } from "../../src/core/errors.ts";
+import { keyOfHex } from "../../src/core/key.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { BackupProcess } from "../support/sim/backup/backup-process.ts";
 import { Clients } from "../support/sim/backup/clients.ts";
-import { assertEqualsFreshSnapshot, restorable, valuesIn } from "../support/sim/backup/judge.ts";
+import { assertEqualsFreshSnapshot, blobsIn, restorable, valuesIn } from "../support/sim/backup/judge.ts";
 import { DAY_MS, HOUR_MS, Site } from "../support/sim/backup/site.ts";
+import type { Host } from "../support/sim/sim-cluster.ts";
 
 const NOW = { atMs: Number.POSITIVE_INFINITY };
 const sha1 = (text: string) => hash("sha1", text);
 
 /** A simulated node, which has not run a round yet. */
-async function newServer(target = new MemoryTarget(), seed = 1) {
-  const site = await Site.start(seed, 1);
+async function newServer(target = new MemoryTarget(), seed = 1, nodesCount = 1) {
+  const site = await Site.start(seed, nodesCount);
   const newProcess = () => new BackupProcess(site, site.first, target);
   const runner = newProcess();
   return {
@@ -24,13 +27,14 @@ async function newServer(target = new MemoryTarget(), seed = 1) {
     clients: new Clients(site),
     round: () => runner.rounds.run(false),
     saved: async (query = {}) => valuesIn((await restorable(target, query)).lines),
+    blobs: async (query = {}) => blobsIn((await restorable(target, query)).lines),
     paths: (folder: string) => [...target.files.keys()].filter((path) => path.startsWith(folder)).sort(),
   };
 }
 
 /** A node whose twelve objects are in its first snapshot. */
-async function setUp() {
-  const server = await newServer();
+async function setUp(nodesCount = 1) {
+  const server = await newServer(new MemoryTarget(), 1, nodesCount);
   await server.clients.begin();
   await server.runner.rounds.run(true);
   return server;
@@ -56,6 +60,85 @@ describe("a round", () => {
     for (let i = 0; i < 10; i++) await clients.put("docs", `new/${i}`);
     await round();
     expect(runner.requests).toHaveLength(8 + 2 * 10);
+  });
+
+  test("asks the target only about new versions, also after a new snapshot", async () => {
+    const { clients, runner, round } = await setUp();
+    for (let i = 0; i < 5; i++) await clients.put("locked", "a");
+    for (const save of [round, () => runner.backUp()]) {
+      await save();
+      runner.requests.length = 0;
+      await clients.put("locked", "a").then(round);
+      expect(runner.requests.filter((request) => request.startsWith("exists contents"))).toHaveLength(1);
+    }
+  });
+
+  test("says what is left to send", async () => {
+    const { clients, runner, round } = await setUp();
+    runner.isTargetFull = true;
+    await expect(clients.put("docs", "a", "12345").then(round)).rejects.toThrow("full");
+    expect(runner.rounds.backlog.bytes).toBe(5);
+    runner.isTargetFull = false;
+    await round();
+    expect(runner.rounds.backlog).toEqual({ bytes: 0, blobs: 0 });
+  });
+
+  test("prunes after a failure, but keeps what an earlier process has sent", async () => {
+    const { site, target, clients, runner, newProcess, round, paths } = await setUp();
+    await round();
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    await clients.put("docs", "a", "sent");
+    interrupt(runner, "before put changes", async () => {
+      runner.isKilled = true;
+    });
+    await expect(round()).rejects.toThrow("killed");
+    await site.skip(HOUR_MS / 2);
+    const restarted = newProcess();
+    interrupt(restarted, "before put locks", failTarget);
+    await expect(restarted.rounds.run(false)).rejects.toThrow("has failed");
+    expect(await listSnapshots(target)).toHaveLength(2);
+    expect(paths("contents/")).toContainEqual(expect.stringContaining(sha1("sent")));
+  });
+
+  test("saves changes and blobs while the daily snapshot is being written", async () => {
+    const { site, target, clients, runner, round, blobs } = await setUp();
+    site.first.run?.worker("removal").pause(); // purged rows would force a snapshot
+    interrupt(runner, "before put snapshots", () => runner.delayChore());
+    await site.skip(DAY_MS).then(round);
+    await clients.postBlob("meanwhile");
+    expect(await clients.put("docs", "a").then(round)).toMatchObject({
+      savedUntilMs: expect.any(Number),
+      problem: null,
+    });
+    await runner.finishChore();
+    expect(await listSnapshots(target)).toHaveLength(2);
+    await assertEqualsFreshSnapshot(site, target);
+    expect(await blobs()).toEqual(new Set([sha1("meanwhile")]));
+  });
+
+  test("saves a content again that pruning is about to delete", async () => {
+    const { site, target, clients, runner, round } = await setUp();
+    await clients.put("docs", "a", "recurring").then(round);
+    await clients.remove("docs", "a");
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    interrupt(runner, "after list contents", () => runner.delayChore());
+    await round();
+    await clients.put("docs", "b", "recurring").then(round).then(round);
+    await runner.finishChore();
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
+  test("reads an older snapshot once for a rollover and its pruning", async () => {
+    const { site, runner, round, paths } = await setUp();
+    await site.skip(DAY_MS).then(() => runner.backUp());
+    await site
+      .skip(DAY_MS / 2)
+      .then(() => runner.backUp())
+      .then(round);
+    const older = paths("snapshots/")[1];
+    runner.requests.length = 0;
+    await site.skip(DAY_MS).then(round);
+    expect(runner.requests.filter((request) => request === `get ${older}`)).toHaveLength(1);
   });
 
   test("begins a new chain after 60 files", async () => {
@@ -235,6 +318,69 @@ describe("a round", () => {
   });
 });
 
+describe("blobs stored by hash", () => {
+  test("are saved by the next round, through whichever node they came, and found by their time or hash", async () => {
+    const { site, target, clients, round, blobs } = await setUp(3);
+    expect(target.files.has(BLOBS_MARKER)).toBe(false);
+    for (const host of site.hosts) await clients.postBlob(host.uuid, host);
+    const { savedUntilMs, blobsSavedUntilMs } = await round();
+    expect(blobsSavedUntilMs).toBe(savedUntilMs);
+    await clients.postBlob("later").then(round);
+    expect(await blobs({ atMs: savedUntilMs })).toEqual(new Set(site.hosts.map(({ uuid }) => sha1(uuid))));
+    expect(target.files.has(BLOBS_MARKER)).toBe(true);
+    const { snapshot, atMs } = await findSnapshotWithBlob(target, keyOfHex(sha1("later")), {
+      wanted: "",
+      onNote: jest.fn(),
+    });
+    expect(await blobs({ wanted: snapshot, atMs })).toContain(sha1("later"));
+  });
+
+  test("are found among the replicas if their node has died", async () => {
+    const { site, clients, round, blobs } = await setUp(3);
+    const host = site.hosts[2] as Host;
+    await clients.postBlob("orphan", host);
+    site.cluster.kill(host, "a crash", Number.POSITIVE_INFINITY);
+    const { savedUntilMs, blobsSavedUntilMs } = await site.skip(60_000).then(round);
+    expect(blobsSavedUntilMs).toBe(savedUntilMs);
+    expect(await blobs()).toContain(sha1("orphan"));
+  });
+
+  test("don't count as saved while one is unreadable", async () => {
+    const { clients, runner, round, blobs } = await setUp();
+    const { blobsSavedUntilMs } = await round();
+    runner.isDataUnreadable = true;
+    const problem = expect.stringContaining("1 blob could not be read");
+    expect(await clients.postBlob("a").then(round)).toMatchObject({ blobsSavedUntilMs, problem });
+    runner.isDataUnreadable = false;
+    expect((await round()).problem).toBeNull();
+    expect(await blobs()).toContain(sha1("a"));
+  });
+
+  test("stay in the backup if the cluster loses them before the next snapshot", async () => {
+    const { site, clients, round, blobs, paths } = await setUp();
+    await clients.postBlob("lost").then(round);
+    await site.ask(site.first, ({ localPeer }) => localPeer.remove(keyOfHex(sha1("lost"))));
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS + HOUR_MS).then(round);
+    expect(paths("blobs/")).toEqual([]);
+    expect(await blobs()).toContain(sha1("lost"));
+  });
+
+  test.each(["missing", "damaged"])("in a %s list are reported, and saved again after a restart", async (state) => {
+    const { target, clients, newProcess, round, blobs, paths } = await setUp();
+    for (const text of ["a", "b"]) await clients.postBlob(text).then(round);
+    const [path = ""] = paths("blobs/");
+    if (state === "missing") target.files.delete(path);
+    else target.files.set(path, Buffer.from("garbage"));
+    const onDamaged = jest.fn();
+    expect(await blobs({ onDamaged })).toEqual(new Set([sha1("b")]));
+    await checkBackup({ target, bytesPerSecond: 1e12, onProblem: onDamaged });
+    const report = [expect.stringContaining(`${path} is ${state}`)];
+    expect(onDamaged.mock.calls).toEqual([report, report]);
+    await newProcess().rounds.run(false);
+    expect(await blobs({ onDamaged })).toContain(sha1("a"));
+  });
+});
+
 describe("a restore", () => {
   test("takes changes by default and up to --at, but not with --snapshot alone", async () => {
     const { target, clients, round, saved } = await setUp();
@@ -245,6 +391,7 @@ describe("a restore", () => {
     expect((await saved({ atMs })).get("docs/a")).toBe(sha1("first"));
     expect((await saved({ wanted })).has("docs/a")).toBe(false);
     expect((await saved({ wanted, ...NOW })).get("docs/a")).toBe(sha1("second"));
+    expect((await restorable(target, { atMs: snapshotMs(wanted as string) })).name).toBe(wanted);
     await expect(saved({ atMs: 0 })).rejects.toThrow("no snapshot from before that time");
   });
 

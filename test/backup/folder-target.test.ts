@@ -98,3 +98,16 @@ test("waits for each step of a write, prepares folders once, and removes a file 
   expect(await steps.of(() => target.delete("a"))).toBe("rm");
   expect(await steps.answer("open", systemError("EIO")).of(() => target.get("a"))).toBe("open !STORAGE_FAILED");
 });
+
+test("tolerates a mount that can't sync directories, but no other failure of that sync", async () => {
+  const root = await folders.make();
+  const handle = await open(root);
+  await handle.close();
+  let code = "EINVAL";
+  jest.spyOn(Object.getPrototypeOf(handle), "sync").mockImplementation(async function (this: typeof handle) {
+    if ((await this.stat()).isDirectory()) throw systemError(code);
+  });
+  await new FolderTarget(root).put("a/b", streamOf());
+  code = "EIO";
+  await expect(new FolderTarget(root).put("a/b", streamOf())).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+});

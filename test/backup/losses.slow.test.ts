@@ -46,15 +46,15 @@ test("snapshots stay for two days, whatever the rules say", async () => {
   expect(site.notes).toEqual(["memory has no snapshots yet: this is the first one"]);
 });
 
-test("after a loss, nothing is removed until a person agrees, and the dashboard says so", async () => {
+test("after a loss, the last good snapshot stays until a person agrees, and the dashboard says so", async () => {
   const site = await siteWith("docs/a", "docs/b", "docs/c");
   const notices = async () => JSON.stringify((await site.cask.requests.json<StatusOfAll>("/status/?notices")).notices);
   const before = await nights(site, 2);
   for (const name of ["a", "b"]) await site.delete(`docs/${name}`);
-  for (const name of ["d", "e", "f"]) await site.put(`docs/${name}`);
+  for (const name of ["d", "e", "f"]) await site.put(`logs/${name}`);
   const after = await nights(site, 4);
-  expect(await listSnapshots(target)).toEqual([...before, ...after]);
-  expect(site.notes.at(-1)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
+  expect(await listSnapshots(target)).toEqual([before[1], after[0], ...after.slice(2)]);
+  expect(site.notes.at(-2)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
     `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster\n  --snapshot ${after[3]}  4 files`,
@@ -63,6 +63,30 @@ test("after a loss, nothing is removed until a person agrees, and the dashboard 
   const later = await nights(site, 3);
   expect(await listSnapshots(target)).toEqual(later.slice(1));
   expect(await notices()).not.toContain("--accept-loss");
+});
+
+test("rotating keys are no loss", async () => {
+  const site = await siteWith("wal/0");
+  const names = [];
+  for (let day = 0; day < 4; day++) {
+    await site.put(`wal/${day + 1}`);
+    await site.delete(`wal/${day}`);
+    names.push(...(await nights(site, 1)));
+  }
+  expect(await listSnapshots(target)).toEqual(names.slice(2));
+  expect((await site.restore()).snapshot).toBe(names[3]);
+});
+
+test("a second loss keeps what was stored since the first one", async () => {
+  const site = await siteWith("docs/a");
+  await nights(site, 1);
+  await site.delete("docs/a");
+  await site.put("logs/a");
+  const [, beforeSecondLoss] = await nights(site, 2);
+  await site.delete("logs/a");
+  await site.put("more/a");
+  await nights(site, 4);
+  expect(await listSnapshots(target)).toContain(beforeSecondLoss);
 });
 
 test("a restore into an older state replaces outdated objects, and later writes only with --replace", async () => {

@@ -1,6 +1,6 @@
 /**
  * `npm run campaign bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH --parts]`: backs up one
- * node to a folder and restores it into a new node, in turn with `rclone sync` through S3. Prints seconds and memory.
+ * node to a folder and restores it into a new node, in turn with `rclone copy` through S3. Prints seconds and memory.
  * With `--parts`, rclone stores the large file. It then has an MD5, which rclone verifies as cask verifies the SHA-1.
  */
 import assert from "node:assert/strict";
@@ -92,7 +92,7 @@ async function rclone({ s3Url }: Node, from: string, to: string): Promise<string
   const server = ["--s3-provider=Other", `--s3-endpoint=${s3Url}`, "--s3-access-key-id=a", "--s3-secret-access-key=a"];
   const env = { PATH: process.env["PATH"], AWS_EC2_METADATA_DISABLED: "true" };
   const begunMs = performance.now();
-  await run(values.rclone, ["sync", "--config=", ...server, from, to], { env });
+  await run(values.rclone, ["copy", "--config=", ...server, from, to], { env });
   return `${((performance.now() - begunMs) / 1_000).toFixed(1)} s`;
 }
 

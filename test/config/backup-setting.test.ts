@@ -1,4 +1,13 @@
+import { mkdirSync } from "node:fs";
+import { resolve } from "node:path";
+import { assertIntended } from "../../src/backup/new-target.ts";
 import { readBackupSetting, targetLabel } from "../../src/config/backup-setting.ts";
+import { isOnSameDevice } from "../../src/node/backup/same-device.ts";
+import { MemoryTarget } from "../support/backup/memory-target.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
 
 test("CASK_BACKUP needs only a target", () => {
   expect(readBackupSetting(" s3://backups/cask\r\n")).toEqual({
@@ -28,6 +37,13 @@ test.each([
   ["every=1m /mnt/backup", "the target first"],
   ["https://s3.example.org/backups", "a folder, or s3://"],
   ["s3:/backups", "a folder, or s3://"],
+  ["/disk,every=2s", '",every=" is part of the target'],
+  ["/disk; every=2s", '";" is part of the target'],
+  ["s3://backups/cask?endpoint=http://127.0.0.1:1", '"?endpoint=" is part of the target'],
+  ["\\\\nas\\backups", "not a Windows path"],
+  ["D:/backups", "not a Windows path"],
+  ["me@nas.local:/backups", "mount a remote folder"],
+  ["~/backups", "not expanded"],
   ["off", "./off"],
   ["true", "./true"],
   ["s3://backups --endpoint https://s3.example.org", "only endpoint="],
@@ -48,4 +64,26 @@ test("a target's label is the same for each spelling, and has no credentials", (
   expect(targetLabel("s3://backups/cask/", "https://a:b@s3.example.org/")).toBe(
     "s3://backups/cask at https://s3.example.org",
   );
+});
+
+test.each(["./backup", "backups/cask", "/mnt/a,b", "/mnt/year=2026", "/mnt/12:00"])("accepts the folder %s", (text) => {
+  expect(readBackupSetting(text).target).toBe(resolve(text));
+});
+
+test("a mistyped target keeps working if it holds a backup", async () => {
+  const folder = `${await folders.make()}/disk,every=2s`;
+  mkdirSync(`${folder}/snapshots`, { recursive: true });
+  expect(readBackupSetting(folder).target).toBe(folder);
+
+  const { target } = readBackupSetting("s3://backups/cask,every=2s");
+  const bucket = new MemoryTarget();
+  await expect(assertIntended(bucket, target)).rejects.toThrow("is part of the target");
+  bucket.files.set("snapshots/a.jsonl.gz", Buffer.of());
+  await assertIntended(bucket, target);
+});
+
+test("a target on the device of the data is recognized before it exists", async () => {
+  const folder = await folders.make();
+  expect(await isOnSameDevice(folder, `${folder}/backup`)).toBe(true);
+  expect(await isOnSameDevice(folder, "/dev/backup")).toBe(false);
 });

@@ -14,7 +14,8 @@ async function setUp(count: number) {
     const runner = {
       round: jest.fn(async (_isNewTarget: boolean) => ({
         savedUntilMs: site.nowMs,
-        blobsSavedUntilMs: null,
+        blobsSavedUntilMs: site.nowMs,
+        snapshotMs: null,
         problem: null,
       })),
       stop: jest.fn(async () => undefined),

@@ -11,6 +11,7 @@ import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
 import { sealed, unsealed } from "../../peer/encryption-protocol.ts";
+import { parseJournalCursor } from "../../peer/journal-protocol.ts";
 import { ANSWER_TIMEOUT_MS, parseMetadataComparison, parseMetadataQuery } from "../../peer/metadata-protocol.ts";
 import { withMembers } from "../../peer/peer.ts";
 import { HEADER, type Json, PATH, parseJsonObject } from "../../peer/protocol.ts";
@@ -74,6 +75,7 @@ export function localRoutes(context: PeerContext): Router {
     return { holdings: withMembers(statuses, cluster.view().membersDigest) };
   });
   post(PATH.describe, async (json, signal) => ({ replicas: await localPeer.describe(parseHasRequest(json), signal) }));
+  post(PATH.uploads, (json) => context.journal.read(parseJournalCursor(json["after"])));
   post(PATH.vouch, async (json, signal) => {
     const request = parseVouchRequest(json);
     return { nonce: request.nonce, vouches: await vouchServer.vouch(request, signal) };

@@ -7,6 +7,8 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { asStored } from "../../encryption/hashes.ts";
 import { storedFormOf } from "../../metadata/store/codec.ts";
 import type { SavedVersion } from "../../metadata/store/lists.ts";
+import { type JournalCursor, parseJournalCursor } from "../../peer/journal-protocol.ts";
+import { parseJsonObject } from "../../peer/protocol.ts";
 import type { BackupLine } from "../../protocol/backup.ts";
 import { positionIn } from "../../protocol/restore-line.ts";
 import type { OperatorContext } from "../../serving/context.ts";
@@ -16,7 +18,22 @@ const PREPARE_MAX_COUNT = 3;
 
 type Query = Readonly<Record<string, unknown>>;
 
-/** Returns policies, access keys and bucket settings, then versions. At a null, other requests may have their turn. */
+/** Returns the listing that the query asks for. At a null, other requests may have their turn. */
+export async function listingLines(
+  context: OperatorContext,
+  query: Query,
+  signal: AbortSignal,
+): Promise<Iterable<BackupLine | null> | AsyncIterable<BackupLine>> {
+  if ("uploads" in query) return context.journal.readCluster(cursorsIn(query["uploads"]), signal);
+  return "blobs" in query ? blobLines(context, query, signal) : metadataLines(context, query);
+}
+
+function cursorsIn(text: unknown): Record<string, JournalCursor> {
+  const entries = Object.entries(parseJsonObject(String(text)));
+  return Object.fromEntries(entries.map(([uuid, cursor]) => [uuid, parseJournalCursor(cursor) as JournalCursor]));
+}
+
+/** Returns policies, access keys and bucket settings, then versions. */
 export async function metadataLines(context: OperatorContext, query: Query): Promise<Iterable<BackupLine | null>> {
   const since = "since" in query ? positionIn(query["since"]) : undefined;
   const bucketLines = await prepareBucketLines(context);
@@ -93,13 +110,18 @@ function versionLine(version: SavedVersion, query: Query): BackupLine {
   return version.isOld ? { old: object } : { file: object };
 }
 
-export async function* blobLines(
+/** With `?strict`, a node that is being rebuilt counts like one that does not respond. */
+async function* blobLines(
   { cluster, objects, lostBlobs }: OperatorContext,
+  query: Query,
   signal: AbortSignal,
 ): AsyncGenerator<BackupLine> {
   let doubt: CaskError | undefined;
+  const isStrict = "strict" in query;
+  if (isStrict && !cluster.view().joined)
+    doubt = new CaskError("DONT_KNOW", "this node has not joined its neighbors yet");
   try {
-    for await (const keys of allKeys(cluster.view(), signal)) {
+    for await (const keys of allKeys(cluster.view(), signal, { rebuilding: isStrict ? cluster.rebuilding() : [] })) {
       await lostBlobs.noteWitnessed(keys);
       yield { keys };
     }

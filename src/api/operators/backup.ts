@@ -27,7 +27,7 @@ import { bytesOf } from "../../replica/opened.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
-import { blobLines, metadataLines } from "./backup-lines.ts";
+import { listingLines } from "./backup-lines.ts";
 import { operation } from "./operation.ts";
 
 const WRITE_MIN_CHARS = 32_768;
@@ -52,10 +52,10 @@ export function backupRoutes(context: OperatorContext): Router {
   return router;
 }
 
-/** `GET /backup/`: lists the metadata, or with `?blobs` the blob hashes. */
+/** `GET /backup/`: lists the metadata, with `?blobs` all blob hashes, or with `?uploads` those of new blobs. */
 export async function sendListing(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const signal = listingSignal(res, context.clock);
-  const lines = req.query["blobs"] === undefined ? await metadataLines(context, req.query) : blobLines(context, signal);
+  const lines = await listingLines(context, req.query, signal);
   await sendLines(res, withFinalLine(context, lines, signal), WRITE_MIN_CHARS);
 }
 

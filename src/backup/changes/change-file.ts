@@ -42,7 +42,7 @@ export function isComplete({ name }: ChangeFile): boolean {
 }
 
 /** Returns the time as of which a change file has the objects. */
-export function changeMs({ name }: ChangeFile): number {
+export function changeMs({ name }: Pick<ChangeFile, "name">): number {
   return snapshotMs(name.slice(0, name.lastIndexOf("-")));
 }
 
@@ -67,7 +67,7 @@ async function changeFilesIn(paths: AsyncIterable<string>): Promise<ChangeFile[]
   const files: ChangeFile[] = [];
   for await (const path of paths) {
     const [, snapshot, name] = PATH.exec(path.replaceAll("\\", "/")) ?? [];
-    if (snapshot && name && Number.isFinite(changeMs({ snapshot, name }))) files.push({ snapshot, name });
+    if (snapshot && name && Number.isFinite(changeMs({ name }))) files.push({ snapshot, name });
   }
   return files.sort((a, b) => (a.name < b.name ? -1 : 1));
 }

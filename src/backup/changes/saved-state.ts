@@ -1,6 +1,8 @@
 /** Merges a snapshot and its change files into the lines that a snapshot of that moment would have. */
 
+import { hexOf, keyOfHex } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import type { KeyTable } from "../../storage/key-table.ts";
 import { compareLocations } from "../restoring/listed-objects.ts";
 import { readSnapshot, type Saved, type SavedNoncurrent, type SavedObject } from "../snapshot.ts";
 import type { Target } from "../target.ts";
@@ -12,6 +14,8 @@ export interface SavedState {
   /** The snapshot that has the blobs. The chain builds on it or, if the two overlap in time, on an earlier one. */
   readonly snapshot: string;
   readonly chain: Chain;
+  /** The blobs of the blob lists that add to the snapshot. */
+  readonly blobs?: KeyTable;
 }
 
 type Line = Saved | ChangeLine;
@@ -19,7 +23,17 @@ type ObjectLine = SavedObject | SavedNoncurrent | { readonly key: ObjectLocation
 
 /** Streams the lines of a state, whose chain must be verified. Rejects as `readSnapshot` does. */
 export function readState(target: Target, state: SavedState): AsyncGenerator<Saved> {
-  return state.chain.length === 0 ? readSnapshot(target, state.snapshot) : mergedLines(target, state);
+  const lines = state.chain.length === 0 ? readSnapshot(target, state.snapshot) : mergedLines(target, state);
+  return state.blobs?.count ? withBlobs(lines, state.blobs) : lines;
+}
+
+async function* withBlobs(lines: AsyncIterable<Saved>, blobs: KeyTable): AsyncGenerator<Saved> {
+  for await (const line of lines) {
+    // Only the end of a damaged snapshot reveals its damage, so a hash may be malformed.
+    const isRepeated = "blob" in line && /^[0-9a-f]{40}$/.test(line.blob) && blobs.has(keyOfHex(line.blob));
+    if (!isRepeated) yield line;
+  }
+  for (const key of blobs.keys()) yield { blob: hexOf(key) };
 }
 
 async function* mergedLines(target: Target, { snapshot, chain }: SavedState): AsyncGenerator<Saved> {

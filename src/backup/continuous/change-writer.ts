@@ -8,10 +8,12 @@ import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
 import { asPartial, type ChangeFile, changeMs, changeName, listChanges, writeChanges } from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
+import { SavedVersions } from "../changes/saved-versions.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
+import type { SharedTarget } from "../shared-target.ts";
 import { readSnapshot } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
@@ -23,6 +25,7 @@ const SUFFIX_BYTES = 4;
 /** What a round works with. */
 export interface RoundContext extends SaverOptions {
   readonly target: Target;
+  readonly shared: SharedTarget;
   /** A clock with the cluster's time of day. */
   readonly clock: Clock;
   readonly bytesPerSecond: number;
@@ -59,6 +62,7 @@ export class ChangeWriter {
   private readonly snapshotPosition: Vector;
   private head: Head | undefined;
   private isSnapshotVerified = false;
+  private savedVersions = new SavedVersions();
 
   constructor(snapshot: CatalogEntry, position: Vector) {
     this.snapshot = snapshot;
@@ -76,10 +80,11 @@ export class ChangeWriter {
     }
     // Even a write that fails may store its file. If a setting then returns to its former value, that file must not stay the newest.
     if (head) this.head = { ...head, isInDoubt: true };
-    return Lock.hold(target, "backup", clock, (lock) => {
+    const work = (lock: Lock) => {
       const write = () => ClusterLists.use(cask, (lists) => this.writeFile(context, { lock, lists, probe }));
       return whileHeld({ cask, clock, onNote }, write);
-    });
+    };
+    return Lock.hold(target, "backup", clock, work, context.shared.locks);
   }
 
   /** Finds out whether anything has changed since the head, or since the snapshot if the node can't go on from the head. */
@@ -89,6 +94,7 @@ export class ChangeWriter {
     } catch (error) {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
       this.head = undefined;
+      this.isSnapshotVerified = false;
     }
     if (await findRollback(context.cask, context.target, this.snapshot)) {
       throw new CaskError(
@@ -103,12 +109,17 @@ export class ChangeWriter {
   /** Reads the snapshot once, because no change file can be restored without it. */
   private async verifySnapshot(target: Target): Promise<void> {
     if (this.isSnapshotVerified) return;
+    const savedVersions = new SavedVersions();
     try {
-      for await (const _line of readSnapshot(target, this.snapshot.name));
+      for await (const line of readSnapshot(target, this.snapshot.name)) {
+        // Any other object costs at most one request when it changes, which is not worth the memory.
+        if ("contents" in line && (line.version || line.contents.length > 1)) savedVersions.add(line);
+      }
     } catch (error) {
       if (!hasCode(error, "CORRUPT")) throw error;
       throw new CaskError("CURSOR_EXPIRED", `${error.message}. The backup needs a new snapshot`, error);
     }
+    this.savedVersions = savedVersions;
     this.isSnapshotVerified = true;
   }
 
@@ -116,27 +127,31 @@ export class ChangeWriter {
     context: RoundContext,
     { lock, lists, probe }: { readonly lock: Lock; readonly lists: ClusterLists; readonly probe: Probe },
   ): Promise<SavedChanges> {
-    const { target, clock, bytesPerSecond } = context;
+    const { target, clock, bytesPerSecond, shared } = context;
     const { head, snapshot } = this;
     const recent = await listChanges(target, snapshot.name, head?.chain[0]?.name);
     const isInTarget = (file: ChangeFile) => recent.some(({ name }) => name === file.name);
-    const base = head?.chain.every(isInTarget) && head.chain.length < CHAIN_MAX_COUNT ? head : undefined;
+    const isIntact = head?.chain.every(isInTarget);
+    // The contents that only a lost file named may have been pruned.
+    if (head && !isIntact) this.savedVersions = new SavedVersions();
+    const base = head && isIntact && head.chain.length < CHAIN_MAX_COUNT ? head : undefined;
     const parent = base?.chain.at(-1)?.name ?? null;
     const listedMs = clock.wallMs();
     const file = this.fileAfter(recent.at(-1) ?? head?.chain.at(-1), listedMs);
     const changes = await lists.metadata(base?.position ?? this.snapshotPosition);
     const { position, digest } = (await positionOf(changes)) ?? probe;
-    // Contents are looked up again under each lock, because they may have been pruned in between.
-    const saver = new Saver(context, new Contents(target, new RateLimit(bytesPerSecond, clock)));
-    const lines = lock.guard(await lists.copy(saver.saveChanges(changes)));
+    const contents = new Contents(target, new RateLimit(bytesPerSecond, clock), shared);
+    const saver = new Saver(context, contents, { savedVersions: this.savedVersions });
+    const lines = await lists.copy(saver.saveChanges(changes));
     const saved = {
       unreadable: saver.unreadableVersions,
       hasVersions: saver.totals.files + saver.totals.old > 0,
       listedMs,
     };
     const isPartial = saved.unreadable > 0;
-    await writeChanges(target, isPartial ? asPartial(file) : file, { parent, position }, lines);
+    await writeChanges(target, isPartial ? asPartial(file) : file, { parent, position }, lock.guard(lines));
     if (isPartial) return saved;
+    for await (const line of lines) this.savedVersions.add(line);
     // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved
     // again by the next round, because a second runner may have written a file with a later name that lacks them.
     this.head = {

@@ -16,6 +16,8 @@ import { Rounds } from "./rounds.ts";
 /** The time to remove the lock and unfinished uploads, if the node has died. A node that stops allows less. */
 const CLEAN_UP_MS = 10_000;
 
+const REPORT_EVERY_MS = 1_000;
+
 const clock = new SystemClock();
 const stopper = new AbortController();
 let rounds: Rounds | undefined;
@@ -49,12 +51,24 @@ function createRounds({ setting, source }: RoundRequest): Rounds {
   });
 }
 
+function reportUnsent(): void {
+  if (rounds) tell({ kind: "unsent", unsent: rounds.backlog });
+}
+
 async function runRound(request: RoundRequest): Promise<void> {
+  const reportLater = (): (() => void) =>
+    clock.timer(REPORT_EVERY_MS, () => {
+      reportUnsent();
+      cancelReport = reportLater();
+    });
+  let cancelReport = reportLater();
   try {
     rounds ??= createRounds(request);
-    tell({ kind: "finished", result: await rounds.run(request.isNewTarget) });
+    tell({ kind: "finished", result: await rounds.run(request.isNewTarget).finally(reportUnsent) });
   } catch (error) {
     tell({ kind: "failed", error: messageOf(error) });
+  } finally {
+    cancelReport();
   }
 }
 
@@ -63,7 +77,7 @@ function stop(): void {
   // An ordinary exit would wait for a thread that hangs in the target's file system.
   const end = () => process.kill(process.pid, "SIGKILL");
   clock.timer(CLEAN_UP_MS, end);
-  void running.then(end);
+  void running.then(() => rounds?.choresEnded()).then(end);
 }
 
 // The argument is the budget of the node.

@@ -6,10 +6,14 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import type { RoundResult } from "../../protocol/continuous-backup.ts";
 import { backUp } from "../back-up.ts";
+import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
-import { MIN_AGE_MS, removeOld } from "../keep.ts";
-import { FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
+import { type RemovalOptions, removeOld } from "../keep.ts";
+import { assertIntended } from "../new-target.ts";
+import { MIN_AGE_MS } from "../retention.ts";
+import { SharedTarget } from "../shared-target.ts";
+import { BLOBS_MARKER, FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
 import {
   type CatalogEntry,
   clusterWith,
@@ -18,7 +22,9 @@ import {
   readCatalog,
 } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
+import { BlobWriter } from "./blob-writer.ts";
 import { ChangeWriter, type RoundContext } from "./change-writer.ts";
+import { Chore } from "./chore.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -26,6 +32,9 @@ const DAY_MS = 24 * HOUR_MS;
 const FIRST_RETRY_MS = 5 * 60_000;
 /** A round logs only this many unreadable objects, because each round meets them again. */
 const NOTED_PROBLEMS_COUNT = 3;
+
+/** How file systems and S3 servers say that they are full. They have no common code for it. */
+const FULL_TARGET = /ENOSPC|EDQUOT|StorageFull|InsufficientStorage|QuotaExceeded|cap exceeded|status 507|is full/i;
 
 export interface RoundsOptions {
   readonly cask: Cask;
@@ -55,18 +64,22 @@ interface Inventory {
 
 /** The outcome of saving the changes since a snapshot. */
 type CatchUp =
-  /** `listedMs`: the time of the new change file, if there is one. */
-  | { readonly state: "complete"; readonly hasVersions: boolean; readonly listedMs: number | undefined }
+  /** `hasData`: whether it has saved any version or blob. */
+  | { readonly state: "complete"; readonly hasData: boolean; readonly savedUntilMs: number }
   /** All but some unreadable objects are saved. */
   | { readonly state: "incomplete"; readonly problem: string }
   /** No changes can be saved without a new snapshot. */
   | { readonly state: "blocked"; readonly problem: string };
 
-/** The rounds of a continuous backup. Each saves the changes, and makes a snapshot or prunes if that is due. */
+/** The rounds of a continuous backup. Each saves the changes and new blobs, and starts a snapshot or pruning if that is due. */
 export class Rounds {
+  /** What the running round has still to send, or what the last one left when it failed. */
+  readonly backlog = new Backlog();
   private readonly options: RoundsOptions;
   private target: Target | undefined;
   private inventory: Inventory | undefined;
+  private readonly shared = new SharedTarget();
+  private readonly blobs = new BlobWriter();
   /** Limits the snapshots that an expired position forces. */
   private readonly forcedSnapshots = new Chore();
   private readonly dailySnapshots = new Chore();
@@ -81,7 +94,7 @@ export class Rounds {
     const { cask, setting, signal, onNote, openTarget } = this.options;
     const { clock, volumes } = await fetchClusterInfo(cask, this.options.clock);
     this.target ??= openTarget();
-    const { target } = this;
+    const { target, shared, backlog } = this;
     let problems = 0;
     const onProblem = (problem: string) => {
       if (++problems <= NOTED_PROBLEMS_COUNT) onNote(`could not save ${problem}`);
@@ -89,7 +102,7 @@ export class Rounds {
     const { bytesPerSecond } = setting;
     try {
       return await this.runWith(
-        { cask, target, clock, volumes, bytesPerSecond, signal, onNote, onProblem },
+        { cask, target, shared, backlog, clock, volumes, bytesPerSecond, signal, onNote, onProblem },
         isNewTarget,
       );
     } catch (error) {
@@ -98,35 +111,40 @@ export class Rounds {
     }
   }
 
+  /** Resolves when the work that rounds have left running has ended. */
+  async choresEnded(): Promise<void> {
+    await Promise.all([this.dailySnapshots.running, this.pruning.running, this.blobs.searches.running]);
+  }
+
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
+    // A chore that ends during this round outdates its inventory, so no other one may start from that.
+    const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
+    if (!this.pruning.running) this.shared.releaseAll();
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
     let catchUp: CatchUp;
     try {
       // Changes come first, so that they are safe while a snapshot takes long, and if it fails.
-      catchUp = await this.catchUp(round, inventory);
-      const hasNewSnapshot =
-        catchUp.state === "blocked"
-          ? await this.unblock(round, inventory)
-          : await this.renewSnapshotIfDue(round, inventory, catchUp);
-      if (hasNewSnapshot) {
+      catchUp = await this.catchUp(round, inventory, startedMs);
+      if (!isBusy && (await this.makeSnapshotIfDue(round, inventory, catchUp))) {
         startedMs = round.clock.wallMs();
         inventory = await this.takeInventory(round);
-        catchUp = await this.catchUp(round, inventory);
+        catchUp = await this.catchUp(round, inventory, startedMs);
       }
     } catch (error) {
-      if (hasCode(error, "STORAGE_FAILED")) await this.makeRoom(round, inventory);
+      if (!isBusy && hasCode(error, "STORAGE_FAILED")) await this.makeRoom(round, inventory, error);
       throw error;
     }
-    const savedUntilMs =
-      catchUp.state === "complete" ? ((await confirmedTime(round, inventory, catchUp.listedMs)) ?? startedMs) : null;
-    await this.pruneIfDue(round, inventory);
-    const withAllBlobs = inventory.own.findLast(({ partial }) => !partial);
-    const otherProblem = this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.pruning.problem;
+    this.backlog.bytes = 0;
+    const isUnfinished = catchUp.state !== "complete" || this.blobs.savedUntilMs === null;
+    if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
+    const otherProblem =
+      this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.blobs.problem ?? this.pruning.problem;
     return {
-      savedUntilMs,
-      blobsSavedUntilMs: withAllBlobs ? snapshotMs(withAllBlobs.name) : null,
+      savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
+      blobsSavedUntilMs: this.blobs.savedUntilMs,
+      snapshotMs: completeSnapshotMs(inventory),
       problem: catchUp.state === "complete" ? otherProblem : catchUp.problem,
     };
   }
@@ -137,15 +155,18 @@ export class Rounds {
     if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
       return { ...this.inventory, ...listed };
 
+    const former = this.inventory;
     this.inventory = undefined;
-    const catalog = await readCatalog(target);
+    const catalog = await readCatalog(target, undefined, former?.catalog);
+    if (catalog.length === 0) await assertIntended(target, this.options.setting.target);
     // A snapshot that can't be read now, or that a later release wrote, may be the one that a restore would choose.
     const unknown = catalog.at(-1)?.error;
     if (unknown && unknown.code !== "CORRUPT") throw unknown;
     const cluster = clusterWith(volumes, catalog);
     const own = catalog.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
     const newest = own.at(-1);
-    const writer = newest?.position && new ChangeWriter(newest, newest.position);
+    const isSameSnapshot = newest?.name === former?.own.at(-1)?.name;
+    const writer = isSameSnapshot ? former?.writer : newest?.position && new ChangeWriter(newest, newest.position);
     const inventory = { ...listed, catalog, own, writer };
     if (!catalog.some(({ error }) => error?.code === "STORAGE_FAILED")) this.inventory = inventory;
     return inventory;
@@ -168,14 +189,28 @@ export class Rounds {
     );
   }
 
-  private async catchUp(round: Round, { hasFormatMarker, own, writer }: Inventory): Promise<CatchUp> {
+  /** Blobs are saved as of the same time as the changes, so that one `--at` finds both. */
+  private async catchUp(round: Round, inventory: Inventory, startedMs: number): Promise<CatchUp> {
+    const changes = await this.saveChanges(round, inventory, startedMs);
+    const newest = inventory.own.at(-1);
+    if (!newest) return changes;
+    const isComplete = changes.state === "complete";
+    const hasBlobs = await this.blobs.save(round, newest, isComplete ? changes.savedUntilMs : startedMs);
+    return isComplete && hasBlobs ? { ...changes, hasData: true } : changes;
+  }
+
+  private async saveChanges(round: Round, inventory: Inventory, startedMs: number): Promise<CatchUp> {
+    const { hasFormatMarker, own, writer } = inventory;
     const newest = own.at(-1);
     if (!newest || !writer) return { state: "blocked", problem: "it needs a new snapshot" };
     if (!hasFormatMarker) await writeFormatMarker(round.target);
     try {
       const { unreadable, hasVersions, listedMs } = await writer.save(round);
       const lacking = unreadable || newest.unreadable;
-      if (!lacking) return { state: "complete", hasVersions, listedMs };
+      if (!lacking) {
+        const savedUntilMs = (await confirmedTime(round, inventory, listedMs)) ?? startedMs;
+        return { state: "complete", hasData: hasVersions, savedUntilMs };
+      }
       const advice = `Restore or delete what "cask lost" lists. The next attempt is ${newest.unreadable ? "within an hour" : "in the next round"}`;
       return { state: "incomplete", problem: `${formatCount(lacking, "object")} could not be read. ${advice}` };
     } catch (error) {
@@ -192,29 +227,30 @@ export class Rounds {
     return true;
   }
 
-  /** Returns whether it made a snapshot. It never rejects, because the former one still works. */
-  private async renewSnapshotIfDue(round: Round, { own }: Inventory, catchUp: CatchUp): Promise<boolean> {
+  /** Returns whether there is a new snapshot. If the former one still works, it neither rejects nor waits for long. */
+  private async makeSnapshotIfDue(round: Round, inventory: Inventory, catchUp: CatchUp): Promise<boolean> {
+    if (catchUp.state === "blocked") return this.unblock(round, inventory);
+    const { own } = inventory;
     const { clock } = round;
     // No loss would show against an empty snapshot, so it is replaced as soon as there are objects.
-    const isOutgrown = own.at(-1)?.isEmpty && catchUp.state === "complete" && catchUp.hasVersions;
+    const isOutgrown = own.at(-1)?.isEmpty && catchUp.state === "complete" && catchUp.hasData;
     if (!isOutgrown && !isOutdated(own, clock.wallMs() + this.options.setting.everyMs / 2)) {
       this.dailySnapshots.problem = null;
       return false;
     }
     if (!this.dailySnapshots.isDue(clock)) return false;
-    try {
-      await this.makeSnapshot(round);
-      return true;
-    } catch (error) {
+    const onError = (error: unknown) => {
       this.dailySnapshots.postpone(clock, HOUR_MS, `changes are saved, but a new snapshot failed: ${messageOf(error)}`);
-      return false;
-    }
+    };
+    const work = () => this.makeSnapshot({ ...round, backlog: undefined }).catch(onError);
+    return (await this.dailySnapshots.start(clock, work)) && this.dailySnapshots.problem === null;
   }
 
   private async makeSnapshot(round: Round): Promise<void> {
     const { target, endpoint } = this.options.setting;
     const { snapshot, files, sentBytes } = await backUp({
       ...round,
+      knownSnapshots: this.inventory?.catalog ?? [],
       label: targetLabel(target, endpoint),
     });
     round.onNote(
@@ -223,23 +259,36 @@ export class Rounds {
     this.dailySnapshots.problem = null;
   }
 
-  /** A target that refuses writes may be full. If it is down instead, the round's own error says so. */
-  private async makeRoom(round: Round, inventory: Inventory): Promise<void> {
-    await this.pruneIfDue(round, inventory);
+  /**
+   * A target that refuses writes may be full. If it is down instead, the round's own error says so. What this round has sent
+   * always stays. What earlier attempts have sent goes only if the target says that it is full.
+   */
+  private async makeRoom(round: Round, inventory: Inventory, error: Error): Promise<void> {
+    await this.pruneIfDue(round, inventory, { keepsUnnamed: !FULL_TARGET.test(error.message) });
     this.pruning.problem = null;
   }
 
-  private async pruneIfDue({ target, clock, onNote }: Round, { own }: Inventory): Promise<void> {
-    const { setting, signal } = this.options;
+  private async pruneIfDue(
+    round: Round,
+    { catalog, own }: Inventory,
+    { keepsUnnamed }: { readonly keepsUnnamed: boolean },
+  ): Promise<void> {
     const newest = own.at(-1);
     const hasOld = newest && own.some(({ name }) => snapshotMs(newest.name) - snapshotMs(name) >= MIN_AGE_MS);
-    if (!hasOld || !this.pruning.isDue(clock)) return;
+    if (!hasOld || this.dailySnapshots.running || !this.pruning.isDue(round.clock)) return;
+    await this.pruning.start(round.clock, () =>
+      this.prune(round, { after: newest.name, knownSnapshots: catalog, keepsUnnamed }),
+    );
+  }
+
+  private async prune({ target, shared, clock, onNote }: Round, options: RemovalOptions): Promise<void> {
+    const { setting, signal } = this.options;
     try {
-      const removed = await removeOld(target, setting.keep, { after: newest.name, clock, signal, onNote });
+      const removed = await removeOld(target, setting.keep, { ...options, shared, clock, signal, onNote });
       onNote(
         `removed ${formatCount(removed.snapshots, "old snapshot")} and ${formatCount(removed.contents, "content")}`,
       );
-      this.pruning.postpone(clock, DAY_MS);
+      this.pruning.postpone(clock, options.keepsUnnamed ? HOUR_MS : DAY_MS);
     } catch (error) {
       const text = `old snapshots stay: ${messageOf(error)}`;
       const isByRule = hasCode(error, "PRECONDITION_FAILED");
@@ -255,7 +304,7 @@ export class Rounds {
     const rollback = describeRollbacks(newest, own).at(-1);
     if (rollback) return `${rollback}. Afterwards, ${accept}`;
     if (!newest.shrunk) return null;
-    return `the cluster lacks many objects of the snapshot ${newest.previous}, so nothing is pruned. Restore them, or ${accept}`;
+    return `the cluster lacks many objects of the snapshot ${newest.previous}, which is therefore kept. Restore them, or ${accept}`;
   }
 
   /** Returns a command line for this target, for advice to the operator. */
@@ -270,6 +319,7 @@ export class Rounds {
 async function listSnapshotFolder(target: Target): Promise<Pick<Inventory, "paths" | "hasFormatMarker">> {
   const paths = new Set<string>();
   for await (const path of target.list(SNAPSHOTS)) paths.add(path);
+  paths.delete(BLOBS_MARKER);
   const hasFormatMarker = paths.delete(FORMAT_MARKER);
   return { paths, hasFormatMarker };
 }
@@ -287,6 +337,11 @@ async function confirmedTime(
   return isDeepStrictEqual((await listSnapshotFolder(target)).paths, paths) ? listedMs : undefined;
 }
 
+function completeSnapshotMs({ own }: Inventory): number | null {
+  const complete = own.findLast(({ partial }) => !partial);
+  return complete ? snapshotMs(complete.name) : null;
+}
+
 /** Whether the newest of a cluster's snapshots is due to be replaced at that time. */
 function isOutdated(own: readonly CatalogEntry[], atMs: number): boolean {
   const newest = own.at(-1);
@@ -296,20 +351,4 @@ function isOutdated(own: readonly CatalogEntry[], atMs: number): boolean {
   if (ageMs < -HOUR_MS) return true;
   if (newest.partial && !own.at(-2)?.partial) return ageMs >= FIRST_RETRY_MS;
   return ageMs >= (newest.unreadable ? HOUR_MS : DAY_MS);
-}
-
-/** Expensive work that must not be repeated in every round. */
-class Chore {
-  /** Why the last attempt failed, or null. */
-  problem: string | null = null;
-  private dueMs = Number.NEGATIVE_INFINITY;
-
-  isDue(clock: Clock): boolean {
-    return clock.nowMs() >= this.dueMs;
-  }
-
-  postpone(clock: Clock, ms: number, problem: string | null = null): void {
-    this.dueMs = clock.nowMs() + ms;
-    this.problem = problem;
-  }
 }

@@ -42,8 +42,8 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
   const blob = blobNamedBy(options);
   if (!blob) return exportChosen(options);
   const { target, snapshot: wanted = "", atMs, onNote = () => undefined } = options;
-  const snapshot = await findSnapshotWithBlob(target, blob, { wanted, atMs, onNote });
-  return exportChosen({ ...options, snapshot, atMs: undefined, place: nameOf({ blob: hexOf(blob) }), exact: true });
+  const state = await findSnapshotWithBlob(target, blob, { wanted, atMs, onNote });
+  return exportChosen({ ...options, ...state, place: nameOf({ blob: hexOf(blob) }), exact: true });
 }
 
 async function exportChosen(options: ExportOptions): Promise<ExportResult> {

@@ -19,11 +19,17 @@ export interface CatalogEntry extends Partial<Header> {
 
 /**
  * Returns all snapshots in the order in which they were made, whatever the clocks said. Leaves out
- * files of other programs, and calls `onForeign` for each.
+ * files of other programs, and calls `onForeign` for each. Snapshots never change, so the `known` ones are not read again.
  */
-export async function readCatalog(target: Target, onForeign?: (text: string) => void): Promise<CatalogEntry[]> {
+export async function readCatalog(
+  target: Target,
+  onForeign?: (text: string) => void,
+  known: readonly CatalogEntry[] = [],
+): Promise<CatalogEntry[]> {
+  const read = async (name: string) =>
+    known.find((entry) => entry.name === name && !entry.error) ?? entryOf(target, name);
   const entries: CatalogEntry[] = [];
-  for await (const entry of inOrder(await listSnapshots(target), CONCURRENCY, (name) => entryOf(target, name))) {
+  for await (const entry of inOrder(await listSnapshots(target), CONCURRENCY, read)) {
     if (!entry) continue;
     if (entry.error?.code === "CORRUPT" && !hasGeneratedName(entry)) {
       onForeign?.(`ignored ${snapshotPath(entry.name)}: it is no snapshot`);

@@ -2,12 +2,14 @@
 
 import { CaskError } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
+import type { BlobList } from "../changes/blob-lists.ts";
 import { type ChangeFile, changeMs } from "../changes/change-file.ts";
 import type { CatalogEntry } from "./catalog.ts";
 
-/** A snapshot with the change files that a restore may use. It is empty only if they add no object either. */
+/** A snapshot with the change files and blob lists that a restore may use. It is empty only if they add nothing. */
 export interface Candidate extends CatalogEntry {
   readonly changes: readonly ChangeFile[];
+  readonly laterLists: readonly BlobList[];
 }
 
 /**
@@ -67,13 +69,21 @@ function newestByCluster(entries: readonly Candidate[], preferredCluster: string
 
 /** If the former cluster has saved changes since, it was still running, and the other one is only a copy. */
 function continues({ origin, originChanges = "", diverged }: Candidate, former: Candidate): boolean {
-  return !diverged && origin === former.name && former.changes.every(({ name }) => name <= originChanges);
+  return !diverged && origin === former.name && (lastAdditionTo(former) ?? "") <= originChanges;
+}
+
+/** Returns the name of the newest change file or blob list. */
+export function lastAdditionTo({ changes, laterLists }: Pick<Candidate, "changes" | "laterLists">): string | undefined {
+  return [...changes, ...laterLists]
+    .map(({ name }) => name)
+    .sort()
+    .at(-1);
 }
 
 function describeChoice(entry: Candidate, own: string | undefined): string {
-  const last = entry.changes.at(-1);
+  const last = lastAdditionTo(entry);
   if (!last) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
-  const time = new Date(changeMs(last)).toISOString();
+  const time = new Date(changeMs({ name: last })).toISOString();
   return `  --snapshot ${entry.name} --at ${time}  a snapshot of ${describeSnapshot(entry, own)}, plus later changes`;
 }
 

@@ -17,6 +17,9 @@ interface Amount {
   bytes: number;
 }
 
+const NOTHING: Readonly<Amount> = { files: 0, bytes: 0 };
+const UNITS = ["files", "bytes"] as const;
+
 /** What a snapshot has. */
 export class Totals {
   files = 0;
@@ -26,7 +29,7 @@ export class Totals {
   hasVersions = false;
   readonly encryptionKeys = new Set<string>();
   readonly blobs = new KeyTable();
-  readonly bucketBytes = new Map<string, number>();
+  readonly buckets = new Map<string, Amount>();
 
   add(saved: Saved): void {
     if ("blob" in saved) this.blobs.insert(keyOfHex(saved.blob));
@@ -39,8 +42,13 @@ export class Totals {
     if (!("file" in saved)) return;
     this.files++;
     this.bytes += sizeOf(saved);
-    this.bucketBytes.set(saved.file.bucket, (this.bucketBytes.get(saved.file.bucket) ?? 0) + sizeOf(saved));
+    countIn(this.buckets, saved);
   }
+}
+
+function countIn(buckets: Map<string, Amount>, saved: SavedObject): void {
+  const { files, bytes } = buckets.get(saved.file.bucket) ?? NOTHING;
+  buckets.set(saved.file.bucket, { files: files + 1, bytes: bytes + sizeOf(saved) });
 }
 
 export interface NewSnapshot {
@@ -50,9 +58,11 @@ export interface NewSnapshot {
 }
 
 export interface Comparison {
-  /** More than half of the objects or bytes are missing, in total or in one large bucket. */
+  /** More than half of the objects or bytes are missing and not replaced, in total or in one large bucket. */
   readonly hasShrunk: boolean;
-  /** More than a tenth of the objects or bytes are missing, in total or in one large bucket. */
+  /** The same for more than a tenth. */
+  readonly isSmaller: boolean;
+  /** More than a tenth of the objects or bytes are missing, even if others have replaced them. */
   readonly isIncomplete: boolean;
   /** More than half of the objects or bytes are missing or have other contents. */
   readonly isUnlike: boolean;
@@ -62,12 +72,16 @@ export interface Comparison {
   readonly isSameCluster: boolean;
 }
 
-/** Compares by object key, so that new objects hide no loss. Objects that have expired or were evicted do not count. */
+/**
+ * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of the
+ * same bucket, as when an application rotates its keys, but hide no loss in another bucket.
+ */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new ListingCursor(versionsIn(now.lines));
   const settings = new Map<string, BucketSettings>();
   const losses = new Losses();
   const changes = new Losses();
+  const bucketsBefore = new Map<string, Amount>();
   let isSameCluster = false;
   for await (const saved of before) {
     if ("settings" in saved) settings.set(saved.bucket, saved.settings);
@@ -78,6 +92,7 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     }
     if (!("file" in saved)) continue;
     const { bucket } = saved.file;
+    countIn(bucketsBefore, saved);
     const found = await current.find(saved.file);
     if (found?.id === saved.id && !saved.version) isSameCluster = true;
     if (mayBeGoneByDesign(saved, settings.get(bucket), now)) continue;
@@ -85,10 +100,12 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     const isUnchanged = found !== null && isDeepStrictEqual(found.contents, saved.contents);
     changes.add(bucket, sizeOf(saved), isUnchanged ? sizeOf(saved) : null);
   }
-  const hasShrunk = losses.exceed(1 / 2);
   const isIncomplete = losses.exceed(1 / 10);
+  for (const [bucket, amount] of bucketsBefore) losses.limitToDecrease(bucket, amount, now.totals.buckets.get(bucket));
+  const hasShrunk = losses.exceed(1 / 2);
+  const isSmaller = losses.exceed(1 / 10);
   const isUnlike = changes.exceed(1 / 2);
-  return { hasShrunk, isIncomplete, isUnlike, hasAll: !changes.exceed(0), isSameCluster };
+  return { hasShrunk, isSmaller, isIncomplete, isUnlike, hasAll: !changes.exceed(0), isSameCluster };
 }
 
 /** Whether expiry, cache eviction or a lifecycle rule would explain that an object is missing. */
@@ -99,7 +116,7 @@ function mayBeGoneByDesign(saved: SavedObject, settings: BucketSettings | undefi
   if (expiryMs <= now.timeMs) return true;
 
   // Eviction leaves a cache nearly full, so it does not explain one that is half empty.
-  const bucketBytes = now.totals.bucketBytes.get(bucket) ?? 0;
+  const bucketBytes = now.totals.buckets.get(bucket)?.bytes ?? 0;
   if (maxBytes && bucketBytes > maxBytes / 2) return true;
 
   const subject = { name: saved.file.name, sizeBytes: sizeOf(saved), details: { ...saved.file, parts: [] } };
@@ -130,12 +147,21 @@ class Losses {
     }
   }
 
+  /** Counts no more as lost than the amount by which the bucket's totals have decreased. */
+  limitToDecrease(bucket: string, before: Amount, now: Amount = NOTHING): void {
+    const { lost } = this.buckets.get(bucket) ?? noLoss();
+    for (const unit of UNITS) {
+      const decrease = Math.max(0, before[unit] - now[unit]);
+      const replaced = Math.max(0, lost[unit] - decrease);
+      lost[unit] -= replaced;
+      this.all.lost[unit] -= replaced;
+    }
+  }
+
   exceed(share: number): boolean {
     const isLarge = ({ before, lost }: ReturnType<typeof noLoss>, min: Amount) =>
-      (["files", "bytes"] as const).some((unit) => lost[unit] >= min[unit] && lost[unit] > share * before[unit]);
-    return (
-      isLarge(this.all, { files: 0, bytes: 0 }) || [...this.buckets.values()].some((each) => isLarge(each, BUCKET_MIN))
-    );
+      UNITS.some((unit) => lost[unit] >= min[unit] && lost[unit] > share * before[unit]);
+    return isLarge(this.all, NOTHING) || [...this.buckets.values()].some((each) => isLarge(each, BUCKET_MIN));
   }
 }
 

@@ -1,11 +1,12 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import { hexOf, type Key } from "../../core/key.ts";
+import { describeMissingLists, listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
-import { readSnapshot, type Saved, snapshotPath } from "../snapshot.ts";
+import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import {
   type CatalogEntry,
@@ -55,7 +56,10 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
     try {
       if (entry.error) throw entry.error;
       const chain = await newestIntactChain(target, changesFor(entry, candidates), query.onDamaged);
-      const found = await readChosen(target, { snapshot: entry.name, chain }, query);
+      const listed = await readBlobLists(target, entry.laterLists);
+      for (const problem of [...listed.damage, ...describeMissingLists(listed, entry, catalog)])
+        query.onDamaged(problem);
+      const found = await readChosen(target, { snapshot: entry.name, chain, blobs: listed.blobs }, query);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
         query.onNote("skipped later snapshots without objects; --snapshot names one");
@@ -76,19 +80,24 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
 }
 
 /**
- * Returns the newest snapshot that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
+ * Returns the newest state that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
  * with NOT_FOUND.
  */
 export async function findSnapshotWithBlob(
   target: Target,
   key: Key,
   { wanted, atMs = Number.POSITIVE_INFINITY, onNote }: Pick<SnapshotQuery<unknown>, "wanted" | "atMs" | "onNote">,
-): Promise<string> {
+): Promise<{ readonly snapshot: string; readonly atMs: number | undefined }> {
+  const unread = new Set((await listBlobLists(target)).filter((list) => changeMs(list) <= atMs));
   for (const entry of matchingName(await readCatalog(target), wanted).toReversed()) {
-    if (entry.blobs === 0 || stateMsOf(entry) > atMs) continue;
+    if (stateMsOf(entry) > atMs) continue;
+    const lists = listsAfter(entry, [...unread]);
+    for (const list of lists) unread.delete(list);
+    if ((await readBlobLists(target, lists)).blobs.has(key)) return { snapshot: entry.name, atMs };
+    if (entry.blobs === 0) continue;
     try {
       for await (const saved of readSnapshot(target, entry.name)) {
-        if ("blob" in saved && saved.blob === hexOf(key)) return entry.name;
+        if ("blob" in saved && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
       }
     } catch (error) {
       if (!(error instanceof DamagedFile)) throw error;
@@ -107,12 +116,15 @@ async function candidatesFor(
 ): Promise<Candidate[]> {
   const isTooLate = (ms: number) => atMs !== undefined && ms > atMs;
   const allChanges = wanted === "" || atMs !== undefined ? await listAllChanges(target) : undefined;
+  const allLists = allChanges ? await listBlobLists(target) : [];
   const candidates: Candidate[] = [];
   for (const entry of matchingName(catalog, wanted)) {
-    if (isTooLate(stateMsOf(entry))) continue;
+    // The time in a snapshot's name precedes its state, but whoever gives exactly that time means this snapshot.
+    if (isTooLate(stateMsOf(entry)) && atMs !== snapshotMs(entry.name)) continue;
     const changes = (allChanges?.get(entry.name) ?? []).filter((file) => !isTooLate(changeMs(file)));
-    const isEmpty = entry.isEmpty && !(await addsVersions(target, changes));
-    candidates.push({ ...entry, changes, isEmpty });
+    const laterLists = listsAfter(entry, allLists).filter((list) => !isTooLate(changeMs(list)));
+    const isEmpty = entry.isEmpty && laterLists.length === 0 && !(await addsVersions(target, changes));
+    candidates.push({ ...entry, changes, laterLists, isEmpty });
   }
   return candidates;
 }

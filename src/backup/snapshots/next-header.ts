@@ -1,11 +1,13 @@
 import { hasCode } from "../../core/errors.ts";
 import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
+import { listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { listChanges } from "../changes/change-file.ts";
 import { readState } from "../changes/saved-state.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type CatalogEntry, clusterWith, hasGeneratedName } from "./catalog.ts";
+import { lastAdditionTo } from "./choice.ts";
 import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
 
 export interface NextSnapshot extends NewSnapshot {
@@ -29,7 +31,10 @@ export async function nextHeader(
   const found = await compareWithPredecessor(target, catalog, known, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
-  const hasShrunk = found !== null && showsLoss(found, cluster, catalog);
+  const lastOwn = catalog.findLast((entry) => entry.cluster === cluster && !entry.error);
+  const hasShrunk = found !== null && showsLoss(found, cluster, lastOwn);
+  // What was stored after a loss is not in the predecessor, and can be lost too.
+  const sinceLoss = lastOwn?.shrunk && !isAccepted ? await compareWithLast(target, [lastOwn], next) : null;
   const keys = [...totals.encryptionKeys].sort();
   return {
     number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
@@ -38,6 +43,7 @@ export async function nextHeader(
     previous: found?.previous.name,
     ...(found && originOf(found, cluster, { isAccepted, hasShrunk })),
     shrunk: (hasShrunk && !isAccepted) || undefined,
+    shrunkAgainFrom: sinceLoss?.hasShrunk ? sinceLoss.previous.name : undefined,
     partial: next.isPartial || undefined,
     accepted: isAccepted || undefined,
     files: totals.files,
@@ -50,7 +56,7 @@ export async function nextHeader(
 
 interface PredecessorComparison extends Comparison {
   readonly previous: CatalogEntry;
-  /** The last change file of `previous`, if the comparison included its changes. */
+  /** The last change file or blob list of `previous`, if the comparison included its changes. */
   readonly lastChanges: string | undefined;
 }
 
@@ -89,11 +95,10 @@ function compareWithPredecessor(
  * Whether the new snapshot counts as shrunk. The threshold is stricter for a new cluster, and after a loss: a restore
  * may be half done then, and its next run must still find the snapshot from before the loss.
  */
-function showsLoss(comparison: PredecessorComparison, cluster: string, catalog: readonly CatalogEntry[]): boolean {
+function showsLoss(comparison: PredecessorComparison, cluster: string, lastOwn: CatalogEntry | undefined): boolean {
   const isNewCluster = comparison.previous.cluster !== cluster;
   if (isNewCluster) return comparison.isIncomplete || comparison.isUnlike;
-  const lastOwn = catalog.findLast((entry) => entry.cluster === cluster && !entry.error);
-  return lastOwn?.shrunk ? comparison.isIncomplete : comparison.hasShrunk;
+  return lastOwn?.shrunk ? comparison.isSmaller : comparison.hasShrunk;
 }
 
 /** A partial snapshot can reveal a loss, but must not hide one that the last complete snapshot reveals. */
@@ -117,9 +122,12 @@ async function compareWithLast(
   for (const previous of entries.toReversed()) {
     try {
       for await (const _line of readSnapshot(target, previous.name)); // verifies the checksum before any line is used
-      const files = withChanges ? await listChanges(target, previous.name) : [];
-      const state = { snapshot: previous.name, chain: await newestIntactChain(target, files) };
-      return { previous, lastChanges: files.at(-1)?.name, ...(await compare(readState(target, state), next)) };
+      const changes = withChanges ? await listChanges(target, previous.name) : [];
+      const laterLists = withChanges ? listsAfter(previous, await listBlobLists(target)) : [];
+      const { blobs } = await readBlobLists(target, laterLists);
+      const state = { snapshot: previous.name, chain: await newestIntactChain(target, changes), blobs };
+      const comparison = await compare(readState(target, state), next);
+      return { previous, lastChanges: lastAdditionTo({ changes, laterLists }), ...comparison };
     } catch (error) {
       if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;
     }

@@ -1,6 +1,7 @@
 import { type _Object, ListBucketsCommand, type ObjectIdentifier, paginateListObjectsV2, S3 } from "@aws-sdk/client-s3";
 import { fieldsOf } from "../../core/errors.ts";
 import { TAKEN_OVER } from "../../protocol/taken-over.ts";
+import { sendInPieces } from "../../storage/s3/send-in-pieces.ts";
 import { type Alias, findAlias } from "./aliases.ts";
 import { type Call, unless } from "./call.ts";
 import { agentFor, IDLE_MS, patiently } from "./connection.ts";
@@ -66,6 +67,7 @@ async function connect(call: Call, { url, accessKey, secretKey, sessionToken }: 
       [/^https/i.test(url) ? "httpsAgent" : "httpAgent"]: agent,
     },
   });
+  sendInPieces(s3);
   s3.middlewareStack.add((next) => (input) => patiently(call, () => next(input)), {
     step: "finalizeRequest",
     priority: "low",

@@ -6,6 +6,7 @@ import type { MainPortContexts } from "../../serving/context.ts";
 import type { NodeParts } from "../parts.ts";
 import { overdueAfterMs, PROGRESS, type Progress, statusOf } from "./progress.ts";
 import { RunnerProcess } from "./runner-process.ts";
+import { isOnSameDevice } from "./same-device.ts";
 import { BackupScheduler } from "./scheduler.ts";
 
 /** A round begins at most this late. */
@@ -25,6 +26,7 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   if (!setting)
     return { status: () => statusOfPeers(metastore, members.cluster.view()), workers: [], stop: async () => undefined };
 
+  void warnOfSameDevice(parts, setting.target);
   const handlerFor = async (token: string) => {
     const { backupSourceHandler } = await import("../../api/backup-source.ts");
     return backupSourceHandler(contexts(), token);
@@ -55,6 +57,16 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       await scheduler.stop();
     },
   };
+}
+
+async function warnOfSameDevice({ config, log }: NodeParts, target: string): Promise<void> {
+  const { CASK_BACKEND: backend, CASK_DISK_BACKEND_ROOT: dataFolder } = config;
+  if (backend !== "disk" || target.startsWith("s3://")) return;
+  if (!(await isOnSameDevice(dataFolder, target).catch(() => false))) return;
+  log.warn(
+    {},
+    `CASK_BACKUP: ${target} is on the same device as the data in ${dataFolder}, so one failure would destroy both. Mount another disk there, or back up to a bucket`,
+  );
 }
 
 /** A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was switched off. */

@@ -3,11 +3,11 @@
 import { hash } from "node:crypto";
 import * as v from "valibot";
 import { collection, json } from "../../metadata/collection.ts";
-import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts";
+import type { ContinuousBackupStatus, Unsent } from "../../protocol/continuous-backup.ts";
 
 /** A backup is overdue after this many intervals without a complete round. */
 const OVERDUE_INTERVALS_COUNT = 15;
-/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. So are its daily blobs. */
+/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. So is its daily snapshot. */
 const OVERDUE_MAX_MS = 36 * 3_600_000;
 
 const SHAPE = v.object({ target: v.string(), everyMs: v.number(), sinceMs: v.number(), renewedMs: v.number() });
@@ -29,6 +29,9 @@ export interface Progress {
   readonly isNewTarget: boolean;
   readonly savedUntilMs: number | null;
   readonly blobsSavedUntilMs: number | null;
+  /** Releases before 0.7 record the time of the snapshot as `blobsSavedUntilMs`, and nothing as unsent. */
+  readonly snapshotMs?: number | null;
+  readonly unsent?: Unsent | undefined;
   readonly error: string | null;
 }
 
@@ -41,10 +44,12 @@ export function overdueAfterMs({ everyMs }: Progress): number {
 }
 
 export function statusOf(progress: Progress, nowMs: number): ContinuousBackupStatus {
-  const { target, runner, sinceMs, savedUntilMs, blobsSavedUntilMs, error } = progress;
+  const { target, runner, sinceMs, savedUntilMs, blobsSavedUntilMs, snapshotMs, unsent, error } = progress;
   const isoOf = (ms: number | null) => (ms === null ? null : new Date(ms).toISOString());
   // A time in the future comes from a clock that was ahead, and must not hide an outage.
   const lagMsOf = (ms: number | null) => Math.abs(nowMs - (ms ?? sinceMs));
+  // Blobs may wait for a search of all replicas, so they get as much time as a snapshot.
+  const slowLagMs = Math.max(lagMsOf(blobsSavedUntilMs), snapshotMs === undefined ? 0 : lagMsOf(snapshotMs));
   return {
     target,
     runner: runner?.url ?? null,
@@ -52,9 +57,9 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
     lag_seconds: Math.round(lagMsOf(savedUntilMs) / 1_000),
     blobs_saved_until: isoOf(blobsSavedUntilMs),
     blobs_lag_seconds: Math.round(lagMsOf(blobsSavedUntilMs) / 1_000),
-    overdue:
-      lagMsOf(savedUntilMs) > overdueAfterMs(progress) ||
-      lagMsOf(blobsSavedUntilMs) > OVERDUE_MAX_MS + progress.everyMs,
+    unsent_bytes: unsent?.bytes ?? 0,
+    unsent_blobs: unsent?.blobs ?? 0,
+    overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress) || slowLagMs > OVERDUE_MAX_MS + progress.everyMs,
     error,
   };
 }

@@ -10,7 +10,7 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { programModule } from "../../core/program-files.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
-import type { RoundRequest, RoundResult, RunnerMessage } from "../../protocol/continuous-backup.ts";
+import type { RoundRequest, RoundResult, RunnerMessage, Unsent } from "../../protocol/continuous-backup.ts";
 import type { Runner } from "./scheduler.ts";
 
 // An import would also load the WebSocket client of Node.js.
@@ -42,6 +42,7 @@ interface Started {
  * or its disk threads. The process starts with the first round, and again after it has ended.
  */
 export class RunnerProcess implements Runner {
+  unsent: Unsent | undefined;
   private readonly options: RunnerProcessOptions;
   private starting: Promise<Started> | undefined;
   private abandonRound: (error: Error) => void = () => undefined;
@@ -51,13 +52,13 @@ export class RunnerProcess implements Runner {
   }
 
   async round(isNewTarget: boolean): Promise<RoundResult> {
-    const { setting, clock, log } = this.options;
+    const { setting, clock } = this.options;
     const { child, source } = await this.running();
     const { promise, resolve, reject } = Promise.withResolvers<RoundResult>();
     const idle = new IdleTimeout(clock, STUCK_MS, () => new Error("the target has not responded for ten minutes"));
     const onMessage = (message: RunnerMessage) => {
-      idle.progress();
-      if (message.kind === "note") log.info({}, `backup: ${message.text}`);
+      if (message.kind === "unsent") this.unsent = message.unsent;
+      else idle.progress();
       if (message.kind === "finished") resolve(message.result);
       if (message.kind === "failed") reject(new Error(message.error));
     };
@@ -108,6 +109,10 @@ export class RunnerProcess implements Runner {
       const ended = new Promise<string>((resolve) => {
         child.on("error", (error) => resolve(error.message));
         child.on("exit", (code, signal) => resolve(signal ?? `exit code ${code}`));
+      });
+      // Snapshots and pruning go on between rounds.
+      child.on("message", (message: RunnerMessage) => {
+        if (message.kind === "note") this.options.log.info({}, `backup: ${message.text}`);
       });
       await once(child, "spawn");
       const { port } = server.address() as AddressInfo;

@@ -1,8 +1,8 @@
-import type { ClusterView } from "../../cluster/cluster-view.ts";
+import { Succession } from "../../cluster/succession.ts";
 import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { MetadataServices } from "../../metadata/replication/replicator.ts";
-import type { ContinuousBackupStatus, RoundResult } from "../../protocol/continuous-backup.ts";
+import type { ContinuousBackupStatus, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
 import { keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 
 /** The runner renews its record at least once in each interval, within these limits. */
@@ -10,12 +10,11 @@ const RENEW_MIN_MS = 3_000;
 const RENEW_MAX_MS = 60_000;
 /** The next node takes over from a runner that is silent or failing for this many renewals. */
 const STALLED_RENEWALS_COUNT = 3;
-/** The delay before a dead runner is replaced, because a node that has just started may take a running one for dead. */
-const DEAD_RUNNER_MS = 2_000;
 const ERROR_MAX_CHARS = 1_000;
 
 /** Carries out rounds, one at a time. */
 export interface Runner {
+  readonly unsent?: Unsent | undefined;
   round(isNewTarget: boolean): Promise<RoundResult>;
   /** Interrupts a running round, and forgets the earlier ones. */
   stop(): Promise<void>;
@@ -31,8 +30,7 @@ export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
 /**
  * Decides whether this node runs the continuous backup, starts its rounds, and records their results.
  *
- * The runner stays until it is dead, silent or failing. Then the other nodes try in the order of their UUIDs. This is no
- * consensus, and need not be: two runners only write independent chains of change files.
+ * Two runners at once do no harm: they only write independent chains of change files.
  */
 export class BackupScheduler {
   private readonly options: SchedulerOptions;
@@ -46,8 +44,7 @@ export class BackupScheduler {
   private isOutOfTouch = false;
   private nextRoundMs = 0;
   private nextRenewalMs = 0;
-  /** The runner's last sign of life in the record, and when this node noticed it. */
-  private lastSign: { readonly progress: Progress; readonly seenMs: number } | undefined;
+  private readonly succession: Succession;
 
   constructor(options: SchedulerOptions) {
     const { setting, clock } = options;
@@ -55,10 +52,12 @@ export class BackupScheduler {
     this.target = targetLabel(setting.target, setting.endpoint);
     this.startedMs = clock.wallMs();
     this.renewMs = Math.min(Math.max(setting.everyMs, RENEW_MIN_MS), RENEW_MAX_MS);
+    this.succession = new Succession(clock, STALLED_RENEWALS_COUNT * this.renewMs);
   }
 
   status(): ContinuousBackupStatus {
-    return statusOf(this.own ?? this.stored(), this.options.metastore.clock.wallMs());
+    const { runner, metastore } = this.options;
+    return statusOf(this.own ? { ...this.own, unsent: runner.unsent } : this.stored(), metastore.clock.wallMs());
   }
 
   /** Must be called several times in each interval. It never waits for the target. */
@@ -103,23 +102,11 @@ export class BackupScheduler {
   }
 
   private isOwnTurn(): boolean {
-    const view = this.options.view();
-    const progress = this.stored();
-    const { runner } = progress;
-    const stalledMs = this.trackStall(progress);
-    if (runner?.uuid === view.self) return true;
-    const rank = successionFrom(runner?.uuid ?? "", view).indexOf(view.self);
-    return stalledMs >= rank * STALLED_RENEWALS_COUNT * this.renewMs + (runner ? DEAD_RUNNER_MS : 0);
-  }
-
-  /** Notes any sign of life in the record, and returns the time since the last one. A failing runner gives none. */
-  private trackStall(progress: Progress): number {
-    const nowMs = this.options.clock.nowMs();
-    const last = this.lastSign?.progress;
-    const isNewRunner = progress.runner?.uuid !== last?.runner?.uuid;
-    const isRenewed = !progress.isFailing && progress.renewedMs !== last?.renewedMs;
-    if (!this.lastSign || isNewRunner || isRenewed) this.lastSign = { progress, seenMs: nowMs };
-    return nowMs - this.lastSign.seenMs;
+    const { self, nodes } = this.options.view();
+    const { runner, isFailing, renewedMs } = this.stored();
+    const peers = nodes.flatMap(({ uuid, live }) => (live && uuid !== self ? uuid : []));
+    const signOfLife = isFailing ? undefined : renewedMs;
+    return this.succession.isOwnTurn({ self, peers, holder: runner?.uuid ?? "", signOfLife });
   }
 
   /** Returns false if this node may lack the newest record. It could then mistake an unmounted target for a new one. */
@@ -145,12 +132,13 @@ export class BackupScheduler {
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
     try {
-      const { savedUntilMs, blobsSavedUntilMs, problem } = await runner.round(before.isNewTarget);
+      const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem } = await runner.round(before.isNewTarget);
       await this.recordRound(problem, {
         isFailing: false,
         isNewTarget: false,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
-        blobsSavedUntilMs,
+        blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,
+        snapshotMs,
       });
     } catch (error) {
       // Even a round that took long to fail is followed by a pause, so that retries never keep the node busy.
@@ -172,9 +160,9 @@ export class BackupScheduler {
 
   /** Needs no quorum and never rejects, because a backup matters most while nodes are down or disks are full. */
   private async record(change: Partial<Progress>): Promise<void> {
-    const { metastore, replicator, clock, log } = this.options;
+    const { runner, metastore, replicator, clock, log } = this.options;
     if (!this.own) return;
-    const progress = { ...this.own, ...change, renewedMs: metastore.clock.wallMs() };
+    const progress = { ...this.own, ...change, unsent: runner.unsent, renewedMs: metastore.clock.wallMs() };
     this.own = progress;
     // The margin lets the end of the next round serve as the renewal.
     this.nextRenewalMs = clock.nowMs() + 1.5 * this.renewMs;
@@ -183,11 +171,4 @@ export class BackupScheduler {
       log.warn({ err: error }, `could not record the progress of the backup, which goes on: ${messageOf(error)}`);
     });
   }
-}
-
-/** Returns the running nodes in the order of their UUIDs, beginning with the runner, or with the next one if it is dead. */
-function successionFrom(runner: string, { self, nodes }: ClusterView): string[] {
-  const peers = nodes.flatMap(({ uuid, live }) => (live && uuid !== self ? uuid : []));
-  const running = [self, ...peers].sort();
-  return [...running.filter((uuid) => uuid >= runner), ...running.filter((uuid) => uuid < runner)];
 }

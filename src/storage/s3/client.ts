@@ -3,6 +3,7 @@ import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import { BadAnswer, isRefusal, mayStillHappen } from "./errors.ts";
+import { sendInPieces } from "./send-in-pieces.ts";
 import type { S3RequestKind, S3Traffic } from "./usage.ts";
 
 export interface S3Location {
@@ -32,7 +33,7 @@ export const S3_TIMING = {
 
 export type S3Timing = Readonly<typeof S3_TIMING>;
 
-/** An attempt with a body may take longer, at this rate. */
+/** An attempt's time starts again while its body advances. Buffers may hide that, so it also gets time at this rate. */
 const S3_MIN_BYTES_PER_MS = 200;
 
 export interface S3ConnectionOptions {
@@ -63,11 +64,14 @@ export class S3Connection {
   /** The SDK's client is exposed only for its configuration. Requests must go through `send`. */
   readonly client: S3Client;
   private readonly options: S3ConnectionOptions;
+  /** The timeouts of the running attempts, by their signals. */
+  private readonly deadlines = new Map<object, IdleTimeout>();
   private serverAheadMs = 0;
 
   constructor(options: S3ConnectionOptions) {
     this.options = options;
     this.client = new S3Client(clientConfig(options.place));
+    sendInPieces(this.client, (signal) => this.deadlines.get(signal)?.progress());
     this.client.middlewareStack.add(
       (next) => async (args) => {
         const result = await next(args);
@@ -121,6 +125,7 @@ export class S3Connection {
     const usualMs = kind === "read" || kind === "look" ? timing.attemptMs : timing.changeMs;
     const ms = (options.attemptMs ?? usualMs) + bodyBytes / S3_MIN_BYTES_PER_MS;
     const deadline = new IdleTimeout(clock, ms, () => new Error(`no response within ${Math.round(ms)} ms`), signal);
+    this.deadlines.set(deadline.signal, deadline);
     traffic.requests[kind]++;
     traffic.bytes_out += bodyBytes;
     try {
@@ -129,6 +134,7 @@ export class S3Connection {
       if (deadline.signal.aborted) throw new Error(messageOf(deadline.signal.reason), { cause: error });
       throw error;
     } finally {
+      this.deadlines.delete(deadline.signal);
       deadline.stop();
     }
   }

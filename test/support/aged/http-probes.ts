@@ -104,6 +104,7 @@ const PEER_PROBES = [
   peer(`PUT /local/${BLOB_HASH}/`, { body: BLOB }),
   peer(`GET /local/${BLOB_HASH}/`),
   peer(`POST ${PATH.has}`, { body: { keys: [BLOB_HASH] } }),
+  peer(`POST ${PATH.uploads}`, { body: {} }),
   peer(`POST ${PATH.describe}`, { body: { keys: [BLOB_HASH] } }),
   peer(`POST ${PATH.keys}`, { body: { range: [FIRST_KEY, null] } }),
   peer(`POST ${PATH.digests}`, { body: { ranges: [[FIRST_KEY, FIRST_KEY.replace(":00", ":01")]] } }),

@@ -4,11 +4,19 @@ import { streamOf } from "../fakes/stub.ts";
 export class MemoryTarget implements Target {
   readonly name = "memory";
   readonly files = new Map<string, Buffer>();
+  /** The bytes of all files that were ever stored. */
+  receivedBytes = 0;
+
+  get sizeBytes(): number {
+    return [...this.files.values()].reduce((sum, { length }) => sum + length, 0);
+  }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const all: Uint8Array[] = [];
     for await (const chunk of chunks) all.push(chunk);
-    this.files.set(path, Buffer.concat(all));
+    const bytes = Buffer.concat(all);
+    this.files.set(path, bytes);
+    this.receivedBytes += bytes.length;
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {

@@ -100,7 +100,8 @@ class History {
     await this.backUp(cluster);
     if (!isEventful || this.random.next() > 0.3) return;
     await this.lose(cluster);
-    await this.add(cluster, this.pick([0, 0, 1, 8])); // applications go on
+    // Other applications go on. In the same bucket, their objects would make the loss a turnover.
+    await this.add(cluster, this.pick([0, 0, 1, 8]), `later-${this.count}`);
     await this.backUp(cluster);
     if (this.random.next() < 0.5) await this.restore(cluster);
   }
@@ -135,8 +136,9 @@ class History {
     cluster.last = { snapshot: (await cluster.site.backUp(cluster.keep)).snapshot, files: await cluster.site.files() };
   }
 
-  private async add({ site, name }: Cluster, count: number): Promise<void> {
-    for (let i = 0; i < count; i++) await site.put(`docs/${1_000 + ++this.count}`, `${name} ${1_000 + this.count}`);
+  private async add({ site, name }: Cluster, count: number, bucket = "docs"): Promise<void> {
+    for (let i = 0; i < count; i++)
+      await site.put(`${bucket}/${1_000 + ++this.count}`, `${name} ${1_000 + this.count}`);
   }
 
   private pick<T>(items: readonly T[]): T {

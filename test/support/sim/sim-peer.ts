@@ -1,3 +1,4 @@
+import type { UploadJournal } from "../../../src/blobs/upload-journal.ts";
 import type { Cluster } from "../../../src/cluster/cluster.ts";
 import type { Placements } from "../../../src/cluster/placements.ts";
 import { CaskError } from "../../../src/core/errors.ts";
@@ -9,6 +10,7 @@ import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti
 import type { Decider } from "../../../src/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
 import type { Objects } from "../../../src/objects/objects.ts";
+import type { JournalCursor, JournalPage } from "../../../src/peer/journal-protocol.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/peer/metadata-protocol.ts";
 import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/peer/overview-protocol.ts";
 import type {
@@ -42,6 +44,7 @@ import type { Reached, SimNetwork } from "./sim-network.ts";
 /** What a peer needs of the target process. */
 export interface ServingNode extends Reached {
   readonly localPeer: LocalPeer;
+  readonly blobs: { readonly journal: UploadJournal };
   readonly vouchServer: VouchServer;
   readonly cluster: Cluster;
   readonly objects: Objects;
@@ -140,6 +143,10 @@ export class SimPeer implements RemotePeer, MemberRequests {
 
   digests(ranges: readonly KeyRange[], signal?: AbortSignal): Promise<KeyDigest[]> {
     return this.call((node) => node.localPeer.digests(ranges), signal);
+  }
+
+  readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {
+    return this.call(async (node) => node.blobs.journal.read(after), signal);
   }
 
   keysIn(range: KeyRange, signal?: AbortSignal): Promise<KeysPage> {

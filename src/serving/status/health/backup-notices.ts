@@ -2,6 +2,7 @@ import { formatCount, formatSeconds } from "../../../core/format.ts";
 import type { ScheduledBackup } from "../../../objects/backup-schedules.ts";
 import type { LastBackup } from "../../../objects/gc/backups.ts";
 import type { ContinuousBackupStatus } from "../../../protocol/continuous-backup.ts";
+import { describeUnsent } from "../../../protocol/continuous-backup.ts";
 import type { Status } from "../status.ts";
 import { type Notice, notice } from "./notice.ts";
 
@@ -26,7 +27,7 @@ function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
     notice(
       "warn",
       "backup_late",
-      `${subject} ${state}: ${error ?? "it is still sending data, or too few nodes respond"}.`,
+      `${subject} ${state}: ${error ?? describeUnsent(backup) ?? "it is still sending data, or too few nodes respond"}.`,
     ),
   ];
 }
@@ -62,7 +63,7 @@ function lateness({ age_seconds, every_seconds }: LastBackup | ScheduledBackup):
 function aboutContents(subject: string, { shrunk, problems }: Pick<LastBackup, "shrunk" | "problems">): Notice[] {
   const notices: Notice[] = [];
   if (shrunk) {
-    const summary = `${subject} lacks many objects of an earlier one, so old snapshots stay.`;
+    const summary = `${subject} lacks many objects of an earlier one, which is therefore kept.`;
     const remedy = 'If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
     notices.push(notice("warn", "backup_shrunk", summary, remedy));
   }

@@ -1,22 +1,20 @@
 import { clusterState, noteState } from "../../../../src/api/operators/backup.ts";
-import { metadataLines } from "../../../../src/api/operators/backup-lines.ts";
+import { listingLines } from "../../../../src/api/operators/backup-lines.ts";
 import { type BackupOptions, backUp } from "../../../../src/backup/back-up.ts";
+import { CHORE_WAIT_MS } from "../../../../src/backup/continuous/chore.ts";
 import { Rounds } from "../../../../src/backup/continuous/rounds.ts";
 import type { Target } from "../../../../src/backup/target.ts";
 import type { Cask } from "../../../../src/client/cask-on-node.ts";
 import { readBackupSetting } from "../../../../src/config/backup-setting.ts";
-import { CaskError, hasCode } from "../../../../src/core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../../../src/core/errors.ts";
 import type { Key } from "../../../../src/core/key.ts";
-import { readFooter } from "../../../../src/replica/footer.ts";
+import { endsWithFooter, readFooter } from "../../../../src/replica/footer.ts";
 import { bytesOf } from "../../../../src/replica/opened.ts";
 import type { OperatorContext } from "../../../../src/serving/context.ts";
 import type { Host } from "../sim-cluster.ts";
 import type { Node, Site } from "./site.ts";
 
-/**
- * The production code of a runner or of `cask backup`, connected to a simulated node without sockets. It knows no blobs
- * stored by hash.
- */
+/** The production code of a runner or of `cask backup`, connected to a simulated node without sockets. */
 export class BackupProcess {
   readonly host: Host;
   readonly rounds: Rounds;
@@ -25,11 +23,14 @@ export class BackupProcess {
   readonly requests: string[] = [];
   /** Called at the points between two steps, such as "before put changes". It may throw an error of the target. */
   onPoint: (point: string) => Promise<void> = async () => undefined;
-  /** Whether the node can't read the data of objects. */
+  /** Whether the node can't read the data of objects and blobs. */
   isDataUnreadable = false;
   isTargetFull = false;
   /** A killed process sends nothing more, so its locks stay. */
   isKilled = false;
+  /** Ends the wait of a round for the chore that it has started. Undefined while no round waits. */
+  private stopWaiting: (() => void) | undefined;
+  private resumeChore: (() => void) | undefined;
   private readonly site: Site;
   private readonly cask: Cask;
 
@@ -39,15 +40,44 @@ export class BackupProcess {
     this.target = this.watched(target);
     const send = this.send.bind(this);
     const json = async (...args: Parameters<typeof send>) => (await send(...args))?.json();
-    this.cask = { requests: { send, json, clock: site.clock } } as unknown as Cask;
+    this.cask = {
+      requests: { send, json, clock: site.clock },
+      fetch: (key: Key) => send(`/file/${key}/`),
+    } as unknown as Cask;
+    const timer = (ms: number, then: () => void) => {
+      if (ms !== CHORE_WAIT_MS) return () => undefined;
+      this.stopWaiting = then;
+      return () => {
+        this.stopWaiting = undefined;
+      };
+    };
     this.rounds = new Rounds({
       cask: this.cask,
       setting: readBackupSetting("/backup keep=1d,1w rate=1000000"),
       openTarget: () => this.target,
-      clock: site.clock,
+      clock: { ...site.clock, timer },
       signal: new AbortController().signal,
       onNote: (text) => site.cluster.say(`== ${host.uuid}: ${text}`),
     });
+  }
+
+  /** Whether the present point belongs to a chore, and no other one is delayed. */
+  get canDelayChore(): boolean {
+    return this.stopWaiting !== undefined && !this.resumeChore;
+  }
+
+  /** Keeps a chore at its present point until `finishChore`, as a slow target would. Its round goes on without it. */
+  delayChore(): Promise<void> {
+    this.stopWaiting?.();
+    return new Promise((resolve) => {
+      this.resumeChore = resolve;
+    });
+  }
+
+  async finishChore(): Promise<void> {
+    this.resumeChore?.();
+    await this.rounds.choresEnded();
+    this.resumeChore = undefined;
   }
 
   /** Does what `cask backup` does. */
@@ -63,25 +93,34 @@ export class BackupProcess {
     if ("versions" in query) await this.onPoint("before listing");
     if (this.isKilled) throw new CaskError("FORBIDDEN", "killed");
     return this.site.ask(this.host, async (node) => {
-      const context = { ...node, backend: { store: node.store } } as unknown as OperatorContext;
+      const more = {
+        backend: { store: node.store },
+        journal: node.blobs.journal,
+        lostBlobs: { noteWitnessed: async () => undefined },
+      };
+      const context = { ...node, ...more } as unknown as OperatorContext;
+      if (pathname === "/blobs/missing/") return Response.json({ given_up: [] });
+      if (pathname.startsWith("/file/")) return this.blob(node, pathname.split("/")[2] as Key);
       if (body) return Response.json(await noteState(context, JSON.parse(body), query));
       if (pathname === "/backup-state/") return Response.json(await clusterState(context, query));
       if ("size" in query) return this.content(node, pathname.split("/")[2] as Key, Number(query["size"]));
-      const lines = "versions" in query ? [...(await metadataLines(context, query))].filter(Boolean) : [];
+      const lines = pathname === "/backup/" ? await listing(context, query) : [];
       return new Response([...lines, { done: true }].map((line) => `${JSON.stringify(line)}\n`).join(""));
     });
   }
 
   private async content(node: Node, key: Key, sizeBytes: number): Promise<Response | null> {
-    if (this.isDataUnreadable) return null;
-    try {
-      const blob = await bytesOf(await node.blobs.get.open(key));
-      const headers = { "x-content-sha1": readFooter(blob)?.sha1 ?? "" };
-      return new Response(Buffer.from(blob.subarray(0, sizeBytes)), { headers });
-    } catch (error) {
-      if (hasCode(error, "NOT_FOUND") || hasCode(error, "DELETED")) return null;
-      throw error;
-    }
+    const blob = this.isDataUnreadable ? null : await read(node, key);
+    if (!blob) return null;
+    const headers = { "x-content-sha1": readFooter(blob)?.sha1 ?? "" };
+    return new Response(Buffer.from(blob.subarray(0, sizeBytes)), { headers });
+  }
+
+  private async blob(node: Node, key: Key): Promise<Response | null> {
+    const blob = await read(node, key);
+    if (!blob || endsWithFooter(blob)) return null;
+    if (this.isDataUnreadable) throw new CaskError("DONT_KNOW", "no replica is readable");
+    return new Response(Buffer.from(blob));
   }
 
   private watched(target: Target): Target {
@@ -111,5 +150,26 @@ export class BackupProcess {
         await point("after put", path);
       },
     };
+  }
+}
+
+async function listing(context: OperatorContext, query: Record<string, string>): Promise<object[]> {
+  const lines: object[] = [];
+  try {
+    for await (const line of await listingLines(context, query, new AbortController().signal))
+      if (line) lines.push(line);
+  } catch (error) {
+    if (!("blobs" in query && hasCode(error, "DONT_KNOW"))) throw error;
+    lines.push({ error: messageOf(error) });
+  }
+  return lines;
+}
+
+async function read(node: Node, key: Key) {
+  try {
+    return await bytesOf(await node.blobs.get.open(key));
+  } catch (error) {
+    if (hasCode(error, "NOT_FOUND") || hasCode(error, "DELETED")) return null;
+    throw error;
   }
 }

@@ -1,11 +1,18 @@
 import { hash } from "node:crypto";
+import { tooFewReplicas } from "../../../../src/blobs/put.ts";
 import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { allow, policy } from "../../access/policies.ts";
 import { bodyOf, completeFile, replyTo } from "../names/requests.ts";
+import type { Host } from "../sim-cluster.ts";
 import type { Node, Site } from "./site.ts";
 
 /** The last two sort differently in UTF-16 and in UTF-8. */
 const NAMES = ["a", "a/b", "m", "\u{ff5e}", "\u{1f600}"];
+
+const SEGMENTS_COUNT = 3;
+const SEGMENT_BYTES = 36_000;
+/** What `rotate` uploads. It outweighs all other data, and the files that describe it. */
+export const GENERATION_BYTES = SEGMENTS_COUNT * SEGMENT_BYTES;
 
 /** One write to an object key, a setting or an access key. */
 export interface Write {
@@ -21,6 +28,9 @@ export interface Write {
  */
 export class Clients {
   readonly ledger = new Map<string, Write[]>();
+  /** When each standalone blob was acknowledged, by its hash. */
+  readonly blobs = new Map<string, number>();
+  generationsCount = 0;
   private readonly site: Site;
   private count = 0;
 
@@ -45,6 +55,9 @@ export class Clients {
       () => this.put(bucket, name, `recurring ${site.pick([1, 2])}`),
       () => this.remove(bucket, name),
       () => this.remove(bucket, name),
+      () => this.postBlob(),
+      () => this.postBlob(),
+      () => this.postBlob(),
       () => this.putInParts(name),
       () => this.tag(bucket, name),
       () => this.setBucketTag(site.pick(["red", "blue"])),
@@ -59,6 +72,25 @@ export class Clients {
 
   put(bucket: string, name: string, text = `content ${++this.count}`): Promise<void> {
     return this.write(`${bucket}/${name}`, hash("sha1", text), (node) => store(node, bucket, name, text));
+  }
+
+  async postBlob(text = `blob ${++this.count}`, host?: Host): Promise<void> {
+    const sha1 = hash("sha1", text);
+    const post = async ({ blobs }: Node) => {
+      const result = await blobs.put.put(bodyOf(Buffer.from(text)));
+      if (!result.success) throw tooFewReplicas(result);
+    };
+    if (await this.send("blob", post, sha1, host)) this.blobs.set(sha1, this.site.nowMs);
+  }
+
+  /** Replaces all objects of the bucket `wal` by as many under new keys, as a log shipper does. */
+  async rotate(): Promise<void> {
+    const generation = ++this.generationsCount;
+    for (let i = 0; i < SEGMENTS_COUNT; i++) {
+      await this.put("wal", `${generation}/${i}`, `segment ${++this.count}`.padEnd(SEGMENT_BYTES));
+      if (generation > 1) await this.remove("wal", `${generation - 1}/${i}`);
+    }
+    this.site.note("rotation");
   }
 
   remove(bucket: string, name: string): Promise<void> {
@@ -124,9 +156,14 @@ export class Clients {
     this.ledger.set(subject, [...earlier, { value, acknowledgedMs: isDone ? this.site.nowMs : null }]);
   }
 
-  private async send(event: string, request: (node: Node) => Promise<unknown>, detail = ""): Promise<boolean> {
+  private async send(
+    event: string,
+    request: (node: Node) => Promise<unknown>,
+    detail = "",
+    through?: Host,
+  ): Promise<boolean> {
     const { site } = this;
-    const host = site.pick(site.hosts.filter(({ run }) => run?.ready)) ?? site.first;
+    const host = through ?? site.pick(site.hosts.filter(({ run }) => run?.ready)) ?? site.first;
     const reply = await replyTo(() => site.ask(host, request));
     site.note(reply.kind === "done" ? event : `${event} ${reply.code}`, `${detail} at ${host.uuid}`);
     return reply.kind === "done";

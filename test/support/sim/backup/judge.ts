@@ -43,7 +43,11 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget
   const fresh = new MemoryTarget();
   assert.equal((await new BackupProcess(site, site.pick(site.hosts), fresh).backUp()).problems, 0);
   const { lines } = await restorable(target);
-  assert.deepEqual(lines, (await restorable(fresh)).lines);
+  const { lines: freshLines } = await restorable(fresh);
+  const isNoBlob = (line: Saved) => !("blob" in line);
+  assert.deepEqual(lines.filter(isNoBlob), freshLines.filter(isNoBlob));
+  // Only a snapshot saves the blob of a failed upload, so blobs are judged by `assertBlobsKept`.
+  assert.equal(blobsIn(lines).size, lines.length - lines.filter(isNoBlob).length, "a blob is listed twice");
   return lines;
 }
 
@@ -68,11 +72,24 @@ export async function assertPromiseKept(
   }
 }
 
+/** Asserts that a restore has each standalone blob that was acknowledged before `savedUntilMs`. */
+export async function assertBlobsKept(target: MemoryTarget, blobs: ReadonlyMap<string, number>, savedUntilMs: number) {
+  const restored = blobsIn((await restorable(target)).lines);
+  for (const [sha1, acknowledgedMs] of blobs) {
+    const time = new Date(savedUntilMs).toISOString();
+    assert(acknowledgedMs >= savedUntilMs || restored.has(sha1), `the blob ${sha1} from before ${time} is missing`);
+  }
+}
+
+export function blobsIn(lines: readonly Saved[]): Set<string> {
+  return new Set(lines.flatMap((line) => ("blob" in line ? line.blob : [])));
+}
+
 /** If the newest snapshot lacks objects, a restore advises taking an earlier one. */
 async function restoredValues(target: MemoryTarget): Promise<Map<string, string | undefined>> {
   const catalog = await readCatalog(target);
   const complete = new MemoryTarget();
-  const partial = catalog.flatMap(({ name, partial }) => (partial ? name : []));
+  const partial = catalog.flatMap(({ name, unreadable }) => (unreadable ? name : []));
   for (const [path, bytes] of target.files) {
     if (!partial.some((name) => path.startsWith(`snapshots/${name}`))) complete.files.set(path, bytes);
   }

@@ -1,4 +1,4 @@
-/** The ways in which a continuous backup can promise more than it has. */
+/** The ways in which a continuous backup can promise more than it has, or cost more than it should. */
 export const BACKUP_MUTANTS = [
   {
     name: "backup-misses-users",
@@ -10,7 +10,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-changes",
     what: "pruning deletes the contents that only change files name",
     hunter: "backup",
-    edits: [{ file: "src/backup/keep.ts", from: "[...keptChanges]", to: "[]" }],
+    edits: [{ file: "src/backup/keep.ts", from: "[...changes.values()].flat()", to: "[]" }],
   },
   {
     name: "backup-ignores-versioning",
@@ -50,5 +50,66 @@ export const BACKUP_MUTANTS = [
         to: "      position: (await positionOf(changes))?.position ?? {},\n",
       },
     ],
+  },
+  {
+    name: "backup-prunes-blobs",
+    what: "pruning deletes the contents that only blob lists name",
+    hunter: "backup",
+    edits: [{ file: "src/backup/keep.ts", from: "forEachOf(blobLists,", to: "forEachOf([]," }],
+  },
+  {
+    name: "backup-ignores-journal-gap",
+    what: "blobs from before a restart count as saved",
+    hunter: "backup",
+    edits: [{ file: "src/blobs/upload-journal.ts", from: "hasGap: !isValid", to: "hasGap: !after" }],
+  },
+  {
+    name: "backup-ignores-silent-member",
+    what: "the blobs of a member that does not answer count as saved",
+    hunter: "backup",
+    edits: [{ file: "src/blobs/upload-journal.ts", from: "hasAllMembers = false", to: "continue" }],
+  },
+  {
+    name: "backup-skips-unreadable-blob",
+    what: "an unreadable blob counts as saved",
+    hunter: "backup",
+    edits: [{ file: "src/backup/saver.ts", from: "this.unreadableBlobs.insert(key);", to: "" }],
+  },
+  {
+    name: "backup-drops-late-blob-lists",
+    what: "a snapshot hides the blob lists that follow it",
+    hunter: "backup",
+    edits: [{ file: "src/backup/changes/blob-lists.ts", from: "list.name <= (", to: '"" < (' }],
+  },
+  {
+    name: "backup-prunes-beside-round",
+    what: "pruning deletes what a concurrent round needs",
+    hunter: "backup",
+    edits: [{ file: "src/backup/shared-target.ts", from: "if (this.reserved.has(key)) return;", to: "" }],
+  },
+  {
+    name: "backup-prunes-unfinished",
+    what: "pruning deletes what a failed round has sent",
+    hunter: "backup",
+    test: "test/backup/continuous",
+    edits: [{ file: "src/backup/keep.ts", from: "released && !released.has(key)", to: "false" }],
+  },
+  {
+    name: "backup-resends-after-failure",
+    what: "any failure of the target counts as a lack of space",
+    hunter: "backup",
+    edits: [{ file: "src/backup/continuous/rounds.ts", from: "!FULL_TARGET.test(error.message)", to: "false" }],
+  },
+  {
+    name: "backup-fears-turnover",
+    what: "rotating keys count as a loss",
+    hunter: "backup",
+    edits: [{ file: "src/backup/snapshots/comparison.ts", from: "Math.max(0, lost[unit] - decrease)", to: "0" }],
+  },
+  {
+    name: "backup-keeps-contents",
+    what: "pruning frees no space",
+    hunter: "backup",
+    edits: [{ file: "src/backup/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
   },
 ] as const;

@@ -7,12 +7,15 @@ import { CaskError } from "../../../../src/core/errors.ts";
 import { MemoryTarget } from "../../backup/memory-target.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { BackupProcess } from "./backup-process.ts";
-import { Clients } from "./clients.ts";
-import { assertEqualsFreshSnapshot, assertPromiseKept, restorable } from "./judge.ts";
+import { Clients, GENERATION_BYTES } from "./clients.ts";
+import { assertBlobsKept, assertEqualsFreshSnapshot, assertPromiseKept, restorable } from "./judge.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 
 const EPISODES_COUNT = 5;
 const STEPS_COUNT = 6;
+const CALM_DAYS_COUNT = 3;
+/** Two days of states span four generations of rotating objects. All else must take less than one more. */
+const KEPT_GENERATIONS_MAX_COUNT = 5;
 
 /** What must happen in a campaign, so that it tests what it claims to. */
 export const EVENTS = [
@@ -29,6 +32,7 @@ export const EVENTS = [
   ],
   ...["overlapping rounds", "manual backup", "incomplete round", "idle round", "snapshot by a runner"],
   ...["snapshots pruned", "changes pruned", "contents pruned", "earlier state restored"],
+  ...["blob", "blobs pruned", "blobs behind", "rotation", "slow request", "slow chore", "round beside a chore"],
 ];
 
 /** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. */
@@ -53,6 +57,11 @@ class Run {
   private readonly earlierStates: { readonly atMs: number; readonly lines: Saved[] }[] = [];
   /** The latest time that any runner has reported. */
   private savedUntilMs = 0;
+  private blobsSavedUntilMs = 0;
+  /** The runners whose snapshot, pruning or search waits for the target. */
+  private readonly delayed = new Set<BackupProcess>();
+  /** The target fails once when a process reaches this point. */
+  private failingPoint: string | undefined;
   private isCalm = true;
   private violation: unknown;
 
@@ -64,6 +73,7 @@ class Run {
   async all(): Promise<void> {
     const { site, target } = this;
     await this.clients.begin();
+    await this.clients.rotate();
     await this.round(0);
     for (let episode = 0; episode < EPISODES_COUNT; episode++) {
       this.isCalm = false;
@@ -73,13 +83,47 @@ class Run {
       for (let step = 0; step < STEPS_COUNT; step++) await this.step();
       await this.calmDownAndCompare();
     }
+    for (let day = 0; day < CALM_DAYS_COUNT; day++) {
+      await site.skip(DAY_MS + HOUR_MS);
+      await this.round(0);
+      await this.rotateDespiteOutage();
+    }
+    const sentCount = target.receivedBytes / GENERATION_BYTES;
+    assert(
+      sentCount < 1.5 * this.clients.generationsCount,
+      `the target has received ${sentCount.toFixed(1)} generations`,
+    );
+    const keptCount = target.sizeBytes / GENERATION_BYTES;
+    assert(keptCount < KEPT_GENERATIONS_MAX_COUNT, `the target holds ${keptCount.toFixed(1)} generations`);
     await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
+  }
+
+  /** One runner fails after it has sent a generation, and its successor before it has seen that. Nothing is sent twice. */
+  private async rotateDespiteOutage(): Promise<void> {
+    const { target } = this;
+    await this.clients.rotate();
+    const beforeBytes = target.receivedBytes;
+    for (const point of ["before put changes", "before put locks"]) {
+      this.failingPoint = point;
+      this.runners[0] = undefined;
+      await this.round(0);
+    }
+    assert(await this.round(0), "the backup has not recovered from an outage");
+    assert(target.receivedBytes - beforeBytes < 1.3 * GENERATION_BYTES, "a failed round has lost what it had sent");
+  }
+
+  private async finishChores(): Promise<void> {
+    for (const runner of this.delayed) {
+      this.delayed.delete(runner);
+      await this.attempt(runner, () => runner.finishChore());
+    }
   }
 
   private async step(): Promise<void> {
     const { site } = this;
     while (site.chance(0.6)) await this.clients.change();
     if (site.chance(0.1)) await this.clients.purge();
+    if (this.busy.size === 0 && site.chance(0.3)) await this.finishChores();
     await (site.chance(0.1) ? this.manualBackup() : this.round(site.chance(0.8) ? 0 : 1));
   }
 
@@ -106,11 +150,14 @@ class Run {
     const runner = former && !former.isKilled ? former : this.newProcess();
     this.runners[index] = runner;
     if (this.busy.size > 0) site.note("overlapping rounds");
+    if (this.delayed.has(runner)) site.note("round beside a chore");
     let isComplete = false;
     await this.attempt(runner, async () => {
-      const { savedUntilMs, problem } = await runner.rounds.run(this.savedUntilMs === 0);
-      isComplete = savedUntilMs !== null;
-      site.note(isComplete ? "round" : "incomplete round", `of runner ${index}: ${problem}`);
+      const { savedUntilMs, blobsSavedUntilMs, problem } = await runner.rounds.run(this.savedUntilMs === 0);
+      isComplete = savedUntilMs !== null && blobsSavedUntilMs === savedUntilMs;
+      if (savedUntilMs !== null && !isComplete) site.note("blobs behind");
+      this.blobsSavedUntilMs = Math.max(this.blobsSavedUntilMs, blobsSavedUntilMs ?? 0);
+      site.note(savedUntilMs !== null ? "round" : "incomplete round", `of runner ${index}: ${problem}`);
       this.savedUntilMs = Math.max(this.savedUntilMs, savedUntilMs ?? 0);
       if (runner.requests.length === 1) site.note("idle round");
       if (runner.requests.some((request) => request.startsWith("put snapshots/2"))) site.note("snapshot by a runner");
@@ -139,14 +186,19 @@ class Run {
       site.note(error.message === "the target is full" ? "target full" : "failure", error.message);
     });
     this.busy.delete(process);
-    for (const folder of ["snapshots", "changes", "contents"]) {
+    for (const folder of ["snapshots", "changes", "blobs", "contents"]) {
       if (process.requests.some((request) => request.startsWith(`delete ${folder}`))) site.note(`${folder} pruned`);
     }
-    site.cluster.say(`== ${process.requests.filter((request) => /^put (snapshots|changes)/.test(request)).join(", ")}`);
+    site.cluster.say(
+      `== ${process.requests.filter((request) => /^put (snapshots|changes|blobs)/.test(request)).join(", ")}`,
+    );
     // A violation is thrown only when no round runs, because that might take it for an error of the target.
-    await assertPromiseKept(this.target, this.clients.ledger, this.savedUntilMs).catch((error: unknown) => {
+    try {
+      await assertPromiseKept(this.target, this.clients.ledger, this.savedUntilMs);
+      await assertBlobsKept(this.target, this.clients.blobs, this.blobsSavedUntilMs);
+    } catch (error) {
       this.violation ??= error;
-    });
+    }
     if (this.violation && this.busy.size === 0) throw this.violation;
   }
 
@@ -154,7 +206,20 @@ class Run {
     const { site } = this;
     const process = new BackupProcess(site, site.pick(site.hosts), this.target);
     process.onPoint = async (point) => {
+      if (point === this.failingPoint) {
+        this.failingPoint = undefined;
+        throw new CaskError("STORAGE_FAILED", "the target has failed");
+      }
       if (this.isCalm || process.isKilled) return;
+      if (process.canDelayChore && site.chance(point === "after list contents" ? 0.4 : 0.05)) {
+        site.note("slow chore", point);
+        this.delayed.add(process);
+        return process.delayChore();
+      }
+      if (site.chance(0.01)) {
+        site.note("slow request", point);
+        site.cluster.time.skippedMs += 50_000;
+      }
       if (this.busy.size === 1 && site.chance(0.06)) await this.step();
       if (site.chance(0.06)) await this.clients.change();
       if (site.chance(0.006)) {
@@ -172,6 +237,8 @@ class Run {
     const { site, target } = this;
     this.isCalm = true;
     await site.heal();
+    await this.finishChores();
+    await this.clients.rotate();
     if (!(await this.round(0))) {
       await site.skip(HOUR_MS);
       assert(await this.round(0), "the backup has not recovered an hour after the last fault");

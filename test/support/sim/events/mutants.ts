@@ -89,17 +89,9 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "sender-replaced",
     "no node goes on for a dead sender",
-    [
-      "notifications/sender-election.ts",
-      "if (sender === self) return true;",
-      'if (sender !== "") return sender === self;',
-    ],
+    ["cluster/succession.ts", "if (holder === self) return true;", 'if (holder !== "") return holder === self;'],
   ],
-  [
-    "one-sender",
-    "all nodes send",
-    ["notifications/sender-election.ts", "if (sender === self) return true;", "return true;"],
-  ],
+  ["one-sender", "all nodes send", ["cluster/succession.ts", "if (holder === self) return true;", "return true;"]],
   [
     "rule-keeps-cursor",
     "a rule that is written again loses its backlog",
