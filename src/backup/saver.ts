@@ -158,7 +158,7 @@ export class Saver {
     for await (const line of metadata) {
       if (!("file" in line || "old" in line)) continue;
       const object = "file" in line ? line.file : line.old;
-      if (object.sizeBytes < 0 || this.earlier.savedVersions?.has(object)) continue;
+      if (this.earlier.savedVersions?.has(object)) continue;
       for (const { sizeBytes } of object.details.parts) bytes += sizeBytes;
     }
     return bytes;

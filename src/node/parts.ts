@@ -117,7 +117,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
-  const blobs = buildBlobs({ ...replicas, ...members, config, clock, random, log });
+  const blobs = buildBlobs({ ...replicas, ...members, config, clock, random: dependencies.random, log });
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   const { objects, replicator, sidecars, removal } = objectLayer;
   const { buckets, history } = objects;

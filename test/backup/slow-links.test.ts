@@ -62,10 +62,15 @@ test("the S3 backend gives up no upload that advances", async () => {
   const clock = new ManualClock();
   const place = { endpoint, forcePathStyle: true, credentials: { accessKeyId: "a", secretAccessKey: "a" } };
   const connection = new S3Connection(stub({ place, clock, timing: S3_TIMING, traffic: { requests: {} } }));
-  const { write } = ClientRequest.prototype;
+  // Each piece takes four seconds, whenever the real socket drains.
+  const { write, emit } = ClientRequest.prototype;
+  jest.spyOn(ClientRequest.prototype, "emit").mockImplementation(function (this: ClientRequest, ...args) {
+    return args[0] !== "drain" && emit.apply(this, args);
+  });
   jest.spyOn(ClientRequest.prototype, "write").mockImplementation(function (this: ClientRequest, ...args) {
-    void clock.advance(4_000);
-    return write.apply(this, args);
+    write.apply(this, args);
+    void clock.advance(4_000).then(() => emit.call(this, "drain"));
+    return false;
   });
   const startMs = clock.nowMs();
   const command = new PutObjectCommand({ Bucket: "data", Key: "a", Body: Buffer.alloc(MIB) });

@@ -9,7 +9,7 @@ import { bodyPieces, isOnePiece } from "../../core/body-pieces.ts";
 export function sendInPieces(client: S3Client, onProgress?: (signal: object) => void): void {
   const handler = client.config.requestHandler;
   const handle = handler.handle.bind(handler);
-  handler.handle = (request: Parameters<typeof handle>[0], options?: Parameters<typeof handle>[1]) => {
+  handler.handle = (request: Parameters<typeof handle>[0], options?: { readonly abortSignal?: object }) => {
     const { body } = request;
     if (!(body instanceof Uint8Array) || isOnePiece(body)) return handle(request, options);
     function* pieces() {

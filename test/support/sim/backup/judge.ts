@@ -9,7 +9,7 @@ import { contextInBackup } from "../../../../src/iam/key-validation.ts";
 import { contextOfPolicy } from "../../../../src/iam/stored-policies.ts";
 import { MemoryTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
-import type { Write } from "./clients.ts";
+import type { Clients, Write } from "./clients.ts";
 import { SEALS, type Site } from "./site.ts";
 
 /** Returns what a restore into a new cluster would use, with secrets decrypted. All its contents must be intact. */
@@ -51,13 +51,36 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget
   return lines;
 }
 
+/** What a restore would give. It reads the target again only if more than its locks has changed. */
+export class RestoreCheck {
+  private readonly target: MemoryTarget;
+  private paths = "";
+  private blobs = new Set<string>();
+  private values = new Map<string, string | undefined>();
+
+  constructor(target: MemoryTarget) {
+    this.target = target;
+  }
+
+  async assertPromisesKept(clients: Clients, savedUntilMs: number, blobsSavedUntilMs: number): Promise<void> {
+    const paths = [...this.target.files.keys()].filter((path) => !path.startsWith("locks/")).join();
+    if (paths !== this.paths) {
+      const { lines } = await restorable(this.target);
+      this.blobs = blobsIn(lines);
+      this.values = valuesIn((await linesWithoutIncompleteSnapshots(this.target)) ?? lines);
+      this.paths = paths;
+    }
+    assertWritesKept(this.values, clients.ledger, savedUntilMs);
+    assertBlobsKept(this.blobs, clients.blobs, blobsSavedUntilMs);
+  }
+}
+
 /** Asserts that a restore gives each subject the last write that was acknowledged before `savedUntilMs`, or a later one. */
-export async function assertPromiseKept(
-  target: MemoryTarget,
+function assertWritesKept(
+  values: ReadonlyMap<string, string | undefined>,
   ledger: ReadonlyMap<string, Write[]>,
   savedUntilMs: number,
 ) {
-  const values = await restoredValues(target);
   for (const [subject, writes] of ledger) {
     const lastSaved = writes.findLastIndex(
       ({ acknowledgedMs }) => acknowledgedMs !== null && acknowledgedMs < savedUntilMs,
@@ -73,8 +96,7 @@ export async function assertPromiseKept(
 }
 
 /** Asserts that a restore has each standalone blob that was acknowledged before `savedUntilMs`. */
-export async function assertBlobsKept(target: MemoryTarget, blobs: ReadonlyMap<string, number>, savedUntilMs: number) {
-  const restored = blobsIn((await restorable(target)).lines);
+function assertBlobsKept(restored: ReadonlySet<string>, blobs: ReadonlyMap<string, number>, savedUntilMs: number) {
   for (const [sha1, acknowledgedMs] of blobs) {
     const time = new Date(savedUntilMs).toISOString();
     assert(acknowledgedMs >= savedUntilMs || restored.has(sha1), `the blob ${sha1} from before ${time} is missing`);
@@ -85,15 +107,16 @@ export function blobsIn(lines: readonly Saved[]): Set<string> {
   return new Set(lines.flatMap((line) => ("blob" in line ? line.blob : [])));
 }
 
-/** If the newest snapshot lacks objects, a restore advises taking an earlier one. */
-async function restoredValues(target: MemoryTarget): Promise<Map<string, string | undefined>> {
+/** If the newest snapshot lacks objects, a restore advises taking an earlier one. Returns null if none lacks any. */
+async function linesWithoutIncompleteSnapshots(target: MemoryTarget): Promise<Saved[] | null> {
   const catalog = await readCatalog(target);
   const complete = new MemoryTarget();
   const partial = catalog.flatMap(({ name, unreadable }) => (unreadable ? name : []));
+  if (partial.length === 0) return null;
   for (const [path, bytes] of target.files) {
     if (!partial.some((name) => path.startsWith(`snapshots/${name}`))) complete.files.set(path, bytes);
   }
-  return valuesIn((await restorable(complete)).lines);
+  return (await restorable(complete)).lines;
 }
 
 export function valuesIn(lines: readonly Saved[]): Map<string, string | undefined> {

@@ -8,7 +8,7 @@ import { MemoryTarget } from "../../backup/memory-target.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { Clients, GENERATION_BYTES } from "./clients.ts";
-import { assertBlobsKept, assertEqualsFreshSnapshot, assertPromiseKept, restorable } from "./judge.ts";
+import { assertEqualsFreshSnapshot, RestoreCheck, restorable } from "./judge.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 
 const EPISODES_COUNT = 5;
@@ -52,6 +52,7 @@ class Run {
   private readonly site: Site;
   private readonly clients: Clients;
   private readonly target = new MemoryTarget();
+  private readonly check = new RestoreCheck(this.target);
   private readonly runners: (BackupProcess | undefined)[] = [];
   private readonly busy = new Set<BackupProcess>();
   private readonly earlierStates: { readonly atMs: number; readonly lines: Saved[] }[] = [];
@@ -86,8 +87,9 @@ class Run {
     for (let day = 0; day < CALM_DAYS_COUNT; day++) {
       await site.skip(DAY_MS + HOUR_MS);
       await this.round(0);
-      await this.rotateDespiteOutage();
+      if (day < CALM_DAYS_COUNT - 1) await this.clients.rotate();
     }
+    await this.rotateDespiteOutage();
     const sentCount = target.receivedBytes / GENERATION_BYTES;
     assert(
       sentCount < 1.5 * this.clients.generationsCount,
@@ -194,8 +196,7 @@ class Run {
     );
     // A violation is thrown only when no round runs, because that might take it for an error of the target.
     try {
-      await assertPromiseKept(this.target, this.clients.ledger, this.savedUntilMs);
-      await assertBlobsKept(this.target, this.clients.blobs, this.blobsSavedUntilMs);
+      await this.check.assertPromisesKept(this.clients, this.savedUntilMs, this.blobsSavedUntilMs);
     } catch (error) {
       this.violation ??= error;
     }
