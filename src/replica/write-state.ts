@@ -39,7 +39,7 @@ const LACK_REMEMBERED_MS = 60_000;
 const TOO_LARGE_REMEMBERED_MS = 600_000;
 
 export interface WriteStateOptions extends Services {
-  readonly backend: Pick<Backend, "space" | "probe">;
+  readonly backend: Pick<Backend, "space" | "probe" | "lastSentMs">;
   readonly keepFreeBytes: number;
   readonly writeable: boolean;
   readonly isDraining?: () => boolean;
@@ -254,13 +254,14 @@ export class WriteState {
 
   /**
    * Rejects with STORAGE_FAILED if no blob became durable for `DISK_STALL_MS`, or after
-   * `COMMIT_TIMEOUT_MS`: on a busy disk a commit may only wait for its turn.
+   * `COMMIT_TIMEOUT_MS`: on a busy disk a commit may only wait for its turn. Neither applies while bytes move to a remote store.
    */
   async durable<T>(commit: Promise<T>, sizeBytes: number): Promise<T> {
-    const { clock } = this.options;
+    const { backend, clock } = this.options;
     const allowedMs = DISK_STALL_MS + sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS;
     const latestMs = clock.nowMs() + COMMIT_TIMEOUT_MS - allowedMs;
-    const lastProgressMs = () => Math.min(this.committedMs, latestMs);
+    const lastProgressMs = () =>
+      Math.max(Math.min(this.committedMs, latestMs), backend.lastSentMs ?? Number.NEGATIVE_INFINITY);
     try {
       const result = await withTimeout(clock, allowedMs, commit, () => late("complete a write"), lastProgressMs);
       this.begunSinceCommit = false;

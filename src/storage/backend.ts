@@ -151,6 +151,8 @@ export interface Backend {
   space(): Promise<Space>;
   /** Makes a small write durable and deletes it. Rejects with NO_SPACE or STORAGE_FAILED. */
   probe?(): Promise<void>;
+  /** When bytes of a commit last left for a remote store (monotonic clock). Such a backend limits its own requests. */
+  readonly lastSentMs?: number | undefined;
   /** Waits for running operations, then releases locks. */
   close(): Promise<void>;
 }

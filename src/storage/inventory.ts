@@ -189,6 +189,10 @@ export class Inventory implements Backend {
     await this.inner.probe?.();
   }
 
+  get lastSentMs(): number | undefined {
+    return this.inner.lastSentMs;
+  }
+
   space(): Promise<Space> {
     return this.inner.space();
   }

@@ -84,7 +84,7 @@ describe("a partial snapshot", () => {
 
   test("hides no loss, and stays with the complete one after it", async () => {
     const complete = await backUp(0);
-    await Promise.all([lose("ab"), put("fg")]);
+    await Promise.all([lose("ab"), site.put("logs/f"), site.put("logs/g")]);
     const partial = await backUpPartly(DAY_MS);
     await lose("c");
     await backUp(DAY_MS);

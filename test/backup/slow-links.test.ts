@@ -5,6 +5,7 @@ import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { S3Target } from "../../src/backup/s3-target.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { MIB } from "../../src/core/limits.ts";
+import { WriteState } from "../../src/replica/write-state.ts";
 import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
@@ -74,9 +75,10 @@ test("the S3 backend gives up no upload that advances", async () => {
   });
   const startMs = clock.nowMs();
   const command = new PutObjectCommand({ Bucket: "data", Key: "a", Body: Buffer.alloc(MIB) });
-  await connection.send({ kind: "write", bodyBytes: MIB, attempts: 1 }, (client, abortSignal) =>
+  const sending = connection.send({ kind: "write", bodyBytes: MIB, attempts: 1 }, (client, abortSignal) =>
     client.send(command, { abortSignal }),
   );
+  await new WriteState(stub({ backend: connection, clock })).durable(sending, MIB);
   expect(clock.nowMs() - startMs).toBeGreaterThan(2 * S3_TIMING.changeMs);
   connection.close();
 });

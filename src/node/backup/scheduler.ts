@@ -10,6 +10,8 @@ const RENEW_MIN_MS = 3_000;
 const RENEW_MAX_MS = 60_000;
 /** The next node takes over from a runner that is silent or failing for this many renewals. */
 const STALLED_RENEWALS_COUNT = 3;
+/** The pause after a failed round doubles up to this many intervals, because each attempt may send data in vain. */
+const PAUSE_MAX_INTERVALS_COUNT = 4;
 const ERROR_MAX_CHARS = 1_000;
 
 /** Carries out rounds, one at a time. */
@@ -43,6 +45,7 @@ export class BackupScheduler {
   /** Whether the last attempt to fetch the record from the peers has failed. */
   private isOutOfTouch = false;
   private nextRoundMs = 0;
+  private pauseIntervalsCount = 1;
   private nextRenewalMs = 0;
   private readonly succession: Succession;
 
@@ -133,6 +136,7 @@ export class BackupScheduler {
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
     try {
       const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem } = await runner.round(before.isNewTarget);
+      this.pauseIntervalsCount = 1;
       await this.recordRound(problem, {
         isFailing: false,
         isNewTarget: false,
@@ -142,7 +146,8 @@ export class BackupScheduler {
       });
     } catch (error) {
       // Even a round that took long to fail is followed by a pause, so that retries never keep the node busy.
-      this.nextRoundMs = clock.nowMs() + Math.min(setting.everyMs, RENEW_MAX_MS);
+      this.nextRoundMs = clock.nowMs() + Math.min(this.pauseIntervalsCount * setting.everyMs, RENEW_MAX_MS);
+      this.pauseIntervalsCount = Math.min(2 * this.pauseIntervalsCount, PAUSE_MAX_INTERVALS_COUNT);
       await this.recordRound(messageOf(error), { isFailing: true });
     }
   }

@@ -63,6 +63,8 @@ const CONNECT_MS = 3_000;
 export class S3Connection {
   /** The SDK's client is exposed only for its configuration. Requests must go through `send`. */
   readonly client: S3Client;
+  /** When a large body last advanced. */
+  lastSentMs: number | undefined;
   private readonly options: S3ConnectionOptions;
   /** The timeouts of the running attempts, by their signals. */
   private readonly deadlines = new Map<object, IdleTimeout>();
@@ -71,7 +73,10 @@ export class S3Connection {
   constructor(options: S3ConnectionOptions) {
     this.options = options;
     this.client = new S3Client(clientConfig(options.place));
-    sendInPieces(this.client, (signal) => this.deadlines.get(signal)?.progress());
+    sendInPieces(this.client, (signal) => {
+      this.lastSentMs = options.clock.nowMs();
+      this.deadlines.get(signal)?.progress();
+    });
     this.client.middlewareStack.add(
       (next) => async (args) => {
         const result = await next(args);

@@ -191,6 +191,10 @@ export class S3Backend implements Backend {
     traffic.scrub_pass = { requests: count + 2 * pages, bytes };
   }
 
+  get lastSentMs(): number | undefined {
+    return this.parts.connection.lastSentMs;
+  }
+
   probe(): Promise<void> {
     return this.parts.owner.renew();
   }
