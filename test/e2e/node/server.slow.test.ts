@@ -45,15 +45,16 @@ afterAll(async () => {
   await folders.removeAll();
 });
 
-test("the first lines name the S3 endpoint, the console and the user, but not the password", async () => {
+test("the first lines name the data folder, the S3 endpoint, the console and the user, but not the password", async () => {
   await until("the user is named", async () => output.includes("Root user"));
   const messages = output
     .trim()
-    .split("\n", 6)
+    .split("\n", 7)
     .map((line) => JSON.parse(line).msg);
   expect(messages).toEqual(
     expect.arrayContaining([`S3 API: http://${s3}`, `Console: http://${pages}`, `Root user: ${KEY.name}`]),
   );
+  expect(messages).toContainEqual(expect.stringContaining(`the data is in ${folder}/.cask`));
   expect(output).not.toContain(KEY.secret);
 });
 
