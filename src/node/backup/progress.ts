@@ -29,8 +29,8 @@ export interface Progress {
   readonly isNewTarget: boolean;
   readonly savedUntilMs: number | null;
   readonly blobsSavedUntilMs: number | null;
-  /** Releases before 0.7 record the time of the snapshot as `blobsSavedUntilMs`, and nothing as unsent. */
-  readonly snapshotMs?: number | null;
+  /** This is no time, because a runner before 0.7 passes on unknown fields unchanged, and a time would grow old. */
+  readonly isSnapshotOverdue?: boolean;
   readonly unsent?: Unsent | undefined;
   readonly error: string | null;
 }
@@ -43,13 +43,27 @@ export function overdueAfterMs({ everyMs }: Progress): number {
   return Math.min(OVERDUE_INTERVALS_COUNT * everyMs, OVERDUE_MAX_MS);
 }
 
+/** Whether something that should succeed at least once a day is overdue. `doneMs` is null if it never has. */
+export function isOverdueForDaily({ sinceMs, everyMs }: Progress, doneMs: number | null, nowMs: number): boolean {
+  return Math.abs(nowMs - (doneMs ?? sinceMs)) > OVERDUE_MAX_MS + everyMs;
+}
+
 export function statusOf(progress: Progress, nowMs: number): ContinuousBackupStatus {
-  const { target, runner, sinceMs, savedUntilMs, blobsSavedUntilMs, snapshotMs, unsent, error } = progress;
+  const {
+    target,
+    runner,
+    sinceMs,
+    savedUntilMs,
+    blobsSavedUntilMs,
+    isSnapshotOverdue = false,
+    unsent,
+    error,
+  } = progress;
   const isoOf = (ms: number | null) => (ms === null ? null : new Date(ms).toISOString());
   // A time in the future comes from a clock that was ahead, and must not hide an outage.
   const lagMsOf = (ms: number | null) => Math.abs(nowMs - (ms ?? sinceMs));
   // Blobs may wait for a search of all replicas, so they get as much time as a snapshot.
-  const slowLagMs = Math.max(lagMsOf(blobsSavedUntilMs), snapshotMs === undefined ? 0 : lagMsOf(snapshotMs));
+  const areBlobsOverdue = isOverdueForDaily(progress, blobsSavedUntilMs, nowMs);
   return {
     target,
     runner: runner?.url ?? null,
@@ -59,7 +73,7 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
     blobs_lag_seconds: Math.round(lagMsOf(blobsSavedUntilMs) / 1_000),
     unsent_bytes: unsent?.bytes ?? 0,
     unsent_blobs: unsent?.blobs ?? 0,
-    overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress) || slowLagMs > OVERDUE_MAX_MS + progress.everyMs,
+    overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress) || areBlobsOverdue || isSnapshotOverdue,
     error,
   };
 }

@@ -3,7 +3,7 @@ import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts"
 import { messageOf } from "../../core/errors.ts";
 import type { MetadataServices } from "../../metadata/replication/replicator.ts";
 import type { ContinuousBackupStatus, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
-import { keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
+import { isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 
 /** The runner renews its record at least once in each interval, within these limits. */
 const RENEW_MIN_MS = 3_000;
@@ -130,7 +130,7 @@ export class BackupScheduler {
   }
 
   private async runRound(): Promise<void> {
-    const { runner, setting, clock } = this.options;
+    const { runner, setting, metastore, clock } = this.options;
     const before = this.own;
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
@@ -142,7 +142,7 @@ export class BackupScheduler {
         isNewTarget: false,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
         blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,
-        snapshotMs,
+        isSnapshotOverdue: isOverdueForDaily(before, snapshotMs, metastore.clock.wallMs()),
       });
     } catch (error) {
       // Even a round that took long to fail is followed by a pause, so that retries never keep the node busy.
