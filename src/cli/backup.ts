@@ -1,6 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
-import { changeMs, listAllChanges } from "../backup/changes/change-file.ts";
+import { listBlobLists, listsAfter } from "../backup/changes/blob-lists.ts";
+import { listAllChanges } from "../backup/changes/change-file.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
@@ -8,7 +9,10 @@ import { assertIntended } from "../backup/new-target.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
+import type { CatalogEntry } from "../backup/snapshots/catalog.ts";
+import { changesUntilOf } from "../backup/snapshots/choice.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
+import type { Target } from "../backup/target.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { parseKeep, targetLabel } from "../config/backup-setting.ts";
 import type { Environment } from "../config/config.ts";
@@ -129,11 +133,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
   const target = openTarget(from, options);
   const entries = await listBackup(target, (text) => terminal.note(text));
   if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
-  const changes = await listAllChanges(target);
-  const changesUntil = (snapshot: string) => {
-    const last = changes.get(snapshot)?.at(-1);
-    return last && new Date(changeMs(last)).toISOString();
-  };
+  const changesUntil = await timesOfLastChanges(target, entries);
   const shown = entries.map(
     ({
       name,
@@ -156,7 +156,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       partial,
       previous,
       encryption_keys: encryptionKeys,
-      changes_until: changesUntil(name),
+      changes_until: changesUntil.get(name),
       problem: error?.message ?? null,
     }),
   );
@@ -190,6 +190,22 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     ],
   );
   await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
+}
+
+/** Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it. */
+async function timesOfLastChanges(
+  target: Target,
+  entries: readonly CatalogEntry[],
+): Promise<Map<string, string | undefined>> {
+  const changes = await listAllChanges(target);
+  const uncounted = new Set(await listBlobLists(target));
+  const times = new Map<string, string | undefined>();
+  for (const entry of entries.toReversed()) {
+    const laterLists = listsAfter(entry, [...uncounted]);
+    for (const list of laterLists) uncounted.delete(list);
+    times.set(entry.name, changesUntilOf({ changes: changes.get(entry.name) ?? [], laterLists }));
+  }
+  return times;
 }
 
 export interface CheckCommandOptions extends Options {

@@ -325,6 +325,7 @@ describe("blobs stored by hash", () => {
     for (const host of site.hosts) await clients.postBlob(host.uuid, host);
     const { savedUntilMs, blobsSavedUntilMs } = await round();
     expect(blobsSavedUntilMs).toBe(savedUntilMs);
+    expect(Date.parse((await restorable(target)).changesUntil ?? "")).toBe(savedUntilMs);
     await clients.postBlob("later").then(round);
     expect(await blobs({ atMs: savedUntilMs })).toEqual(new Set(site.hosts.map(({ uuid }) => sha1(uuid))));
     expect(target.files.has(BLOBS_MARKER)).toBe(true);

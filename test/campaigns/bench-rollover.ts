@@ -14,12 +14,11 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { requestMetadata } from "../../src/backup/cluster-lists.ts";
 import { contentPath } from "../../src/backup/contents.ts";
 import { snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
-import { Cask } from "../../src/client/cask-on-node.ts";
 import { addObjects, BUCKETS, shapeOf } from "../support/aged/generator.ts";
-import { backupStatusOf } from "../support/backup/offsite.ts";
+import { backupStatusOf, clientOf } from "../support/backup/offsite.ts";
 import { DAY_MS } from "../support/backup/site.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-import { CASK, ROOT, Server } from "../support/takeover/server.ts";
+import { CASK, Server } from "../support/takeover/server.ts";
 
 const TIMEOUT_MS = 3_600_000;
 const SETTINGS = { CASK_AAE_INTERVAL: "1h", CASK_LOG_LEVEL: "info" };
@@ -110,8 +109,4 @@ async function measure(server: Server): Promise<void> {
   console.log(
     `for blobs, including the listing after the start: ${blobsLagSeconds} s; load ${loadavg()[1]?.toFixed(1)}`,
   );
-}
-
-function clientOf(server: Server): Cask {
-  return new Cask({ nodes: server.consoleUrl, token: ROOT.secret });
 }

@@ -80,10 +80,15 @@ export function lastAdditionTo({ changes, laterLists }: Pick<Candidate, "changes
     .at(-1);
 }
 
+/** Returns the time of the newest change file or blob list. */
+export function changesUntilOf(files: Pick<Candidate, "changes" | "laterLists">): string | undefined {
+  const name = lastAdditionTo(files);
+  return name && new Date(changeMs({ name })).toISOString();
+}
+
 function describeChoice(entry: Candidate, own: string | undefined): string {
-  const last = lastAdditionTo(entry);
-  if (!last) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
-  const time = new Date(changeMs({ name: last })).toISOString();
+  const time = changesUntilOf(entry);
+  if (!time) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
   return `  --snapshot ${entry.name} --at ${time}  a snapshot of ${describeSnapshot(entry, own)}, plus later changes`;
 }
 

@@ -17,7 +17,7 @@ import {
   sinceAccepted,
   stateMsOf,
 } from "./catalog.ts";
-import { type Candidate, laterThan, nextToTry } from "./choice.ts";
+import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
 import { compare, type NewSnapshot, Totals } from "./comparison.ts";
 
 const SHOWN_COUNT = 20;
@@ -38,7 +38,7 @@ export interface SnapshotQuery<T> {
 
 export interface FoundSnapshot<T> {
   readonly name: string;
-  /** The time of the last change file that the lines include, if they include any. */
+  /** The time of the last change file or blob list that the lines include, if they include any. */
   readonly changesUntil: string | undefined;
   readonly lines: T;
 }
@@ -59,13 +59,13 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
       const listed = await readBlobLists(target, entry.laterLists);
       for (const problem of [...listed.damage, ...describeMissingLists(listed, entry, catalog)])
         query.onDamaged(problem);
-      const found = await readChosen(target, { snapshot: entry.name, chain, blobs: listed.blobs }, query);
+      const lines = await readChosen(target, { snapshot: entry.name, chain, blobs: listed.blobs }, query);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      return found;
+      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
@@ -154,10 +154,9 @@ function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readon
   return [...ahead, ...chosen.changes].sort((a, b) => changeMs(a) - changeMs(b));
 }
 
-async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
+async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<T> {
   const last = state.chain.at(-1);
-  if (!last)
-    return { name: state.snapshot, changesUntil: undefined, lines: await query.read(readState(target, state)) };
+  if (!last) return query.read(readState(target, state));
 
   const totals = new Totals();
   async function* counted() {
@@ -171,7 +170,7 @@ async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQ
   if (query.atMs === undefined) await assertNotShrunk(target, state, { totals, timeMs: changeMs(last) });
   if (!isComplete(last))
     query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
-  return { name: state.snapshot, changesUntil, lines };
+  return lines;
 }
 
 /** Change files save deletions too. A state is compared with its snapshot, so that many small deletions add up. */

@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { backupStatusOf, untilSaved } from "../../support/backup/offsite.ts";
+import { backupStatusOf, clientOf, untilSaved } from "../../support/backup/offsite.ts";
 import { INHERITED, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/server.ts";
@@ -54,7 +54,7 @@ async function vandalize(offsite: Server): Promise<void> {
 }
 
 (hasTools ? test : test.skip)(
-  "with the manual's recipe, objects and users survive the loss of the server and a stolen key for the target",
+  "with the manual's recipe, objects, blobs and users survive the loss of the server and a stolen key for the target",
   async () => {
     const folder = await folders.make();
     const offsite = await Server.start(MINIO, join(folder, "offsite"));
@@ -73,6 +73,7 @@ async function vandalize(offsite: Server): Promise<void> {
     await server.send("PUT /docs/early", "in the snapshot");
     await untilSaved(server);
     await server.send("PUT /docs/late", "in a change file", { "x-amz-server-side-encryption": "AES256" });
+    const blob = await clientOf(server).store("in a blob list");
     const user = JSON.parse((await server.cask("--json", "key", "add", "app", "docs")).stdout);
     await untilSaved(server);
     expect((await server.cask("status")).stdout).toContain(
@@ -90,6 +91,7 @@ async function vandalize(offsite: Server): Promise<void> {
     await shell(recipe().copy.replace(/--rewind \S+/, `--rewind ${beforeAttack}`));
     const { stdout } = await replacement.cask("restore", join(folder, "rescued"), "--keys");
     expect(stdout).toContain("with the changes until");
+    expect(await (await clientOf(replacement).fetch(blob.key))?.text()).toBe("in a blob list");
     expect(String((await replacement.send("GET /docs/early", "", {}, user)).body)).toBe("in the snapshot");
     expect(String((await replacement.send("GET /docs/late", "", {}, user)).body)).toBe("in a change file");
   },

@@ -1,3 +1,4 @@
+import { Cask } from "../../../src/client/cask-on-node.ts";
 import type { ContinuousBackupStatus } from "../../../src/protocol/continuous-backup.ts";
 import { until } from "../processes/processes.ts";
 import { ROOT, type Server } from "../takeover/server.ts";
@@ -11,4 +12,8 @@ export async function backupStatusOf(server: Server): Promise<ContinuousBackupSt
 export async function untilSaved(server: Server, timeoutMs = 60_000): Promise<void> {
   const now = new Date().toISOString();
   await until("all is saved", async () => ((await backupStatusOf(server)).saved_until ?? "") > now, timeoutMs);
+}
+
+export function clientOf(server: Server): Cask {
+  return new Cask({ nodes: server.consoleUrl, token: ROOT.secret });
 }
