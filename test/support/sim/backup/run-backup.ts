@@ -83,6 +83,9 @@ class Run {
       await this.injectFault();
       for (let step = 0; step < STEPS_COUNT; step++) await this.step();
       await this.calmDownAndCompare();
+      // This follows the comparison, because it forces a change file, which would hide an overlooked change.
+      await this.clients.rotate();
+      await this.round(0);
     }
     for (let day = 0; day < CALM_DAYS_COUNT; day++) {
       await site.skip(DAY_MS + HOUR_MS);
@@ -239,7 +242,6 @@ class Run {
     this.isCalm = true;
     await site.heal();
     await this.finishChores();
-    await this.clients.rotate();
     if (!(await this.round(0))) {
       await site.skip(HOUR_MS);
       assert(await this.round(0), "the backup has not recovered an hour after the last fault");
