@@ -12,6 +12,7 @@ import { ClusterLists, requestList } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
 import { Lock } from "../lock.ts";
 import { Saver } from "../saver.ts";
+import { snapshotPath } from "../snapshot.ts";
 import type { CatalogEntry } from "../snapshots/catalog.ts";
 import { type BlobSearch, searchUnsavedBlobs } from "./blob-search.ts";
 import type { RoundContext } from "./change-writer.ts";
@@ -98,15 +99,18 @@ export class BlobWriter {
   }
 
   /** Starts afresh if the target has lost files, as when its disk was swapped, or if the operator has accepted a loss. */
-  private async followTarget({ target }: RoundContext, snapshot: CatalogEntry): Promise<void> {
+  private async followTarget({ target, clock }: RoundContext, snapshot: CatalogEntry): Promise<void> {
     const former = this.snapshot ?? snapshot;
     const isNewSnapshot = snapshot.name !== former.name;
     const mustCheck = isNewSnapshot || this.pending.count > 0;
     const isListGone = mustCheck && this.lastList && !(await target.exists(blobListPath(this.lastList)));
+    const isSnapshotGone = isNewSnapshot && !(await target.exists(snapshotPath(former.name)));
+    const isLossAccepted = isNewSnapshot && snapshot.accepted;
     this.snapshot = snapshot;
     if (isListGone) this.lastList = undefined;
-    if (isNewSnapshot && snapshot.accepted) this.pending = new KeyTable();
-    if (isListGone || (isNewSnapshot && (snapshot.accepted || snapshot.previous !== former.name))) {
+    if (isLossAccepted) this.pending = new KeyTable();
+    if (isListGone || isSnapshotGone || isLossAccepted) {
+      this.searches.postpone(clock, 0);
       this.gapsCount++;
       this.handled = undefined;
     }
