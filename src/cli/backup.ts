@@ -1,13 +1,18 @@
 import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
-import { changeMs, listAllChanges } from "../backup/changes/change-file.ts";
+import { listBlobLists, listsAfter } from "../backup/changes/blob-lists.ts";
+import { listAllChanges } from "../backup/changes/change-file.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
+import { assertIntended } from "../backup/new-target.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
+import type { CatalogEntry } from "../backup/snapshots/catalog.ts";
+import { changesUntilOf } from "../backup/snapshots/choice.ts";
 import { listBackup } from "../backup/snapshots/list.ts";
+import type { Target } from "../backup/target.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { parseKeep, targetLabel } from "../config/backup-setting.ts";
 import type { Environment } from "../config/config.ts";
@@ -16,11 +21,10 @@ import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
+import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { type Terminal, table } from "./terminal.ts";
 import { timeIn } from "./times.ts";
-
-const MB = 1e6;
 
 /** Time to remove unfinished uploads and the lock after Ctrl-C. */
 const CLEAN_UP_MS = 10_000;
@@ -78,6 +82,7 @@ async function saveAndRemove(
   const { signal } = options;
   const rules = options.keep === undefined ? null : parseKeep(options.keep);
   const target = openTarget(to, options);
+  await assertIntended(target, to);
   const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
   const result = await terminal.progress("backup", null, (onProgress) =>
     backUp({
@@ -128,11 +133,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
   const target = openTarget(from, options);
   const entries = await listBackup(target, (text) => terminal.note(text));
   if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
-  const changes = await listAllChanges(target);
-  const changesUntil = (snapshot: string) => {
-    const last = changes.get(snapshot)?.at(-1);
-    return last && new Date(changeMs(last)).toISOString();
-  };
+  const changesUntil = await timesOfLastChanges(target, entries);
   const shown = entries.map(
     ({
       name,
@@ -155,7 +156,7 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
       partial,
       previous,
       encryption_keys: encryptionKeys,
-      changes_until: changesUntil(name),
+      changes_until: changesUntil.get(name),
       problem: error?.message ?? null,
     }),
   );
@@ -189,6 +190,22 @@ export async function runList(terminal: Terminal, from: string, options: Omit<Op
     ],
   );
   await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
+}
+
+/** Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it. */
+async function timesOfLastChanges(
+  target: Target,
+  entries: readonly CatalogEntry[],
+): Promise<Map<string, string | undefined>> {
+  const changes = await listAllChanges(target);
+  const uncounted = new Set(await listBlobLists(target));
+  const times = new Map<string, string | undefined>();
+  for (const entry of entries.toReversed()) {
+    const laterLists = listsAfter(entry, [...uncounted]);
+    for (const list of laterLists) uncounted.delete(list);
+    times.set(entry.name, changesUntilOf({ changes: changes.get(entry.name) ?? [], laterLists }));
+  }
+  return times;
 }
 
 export interface CheckCommandOptions extends Options {
@@ -309,14 +326,14 @@ function notesTo(terminal: Terminal) {
 function intervalIn({ every }: BackupCommandOptions): number | null | undefined {
   if (every === undefined) return undefined;
   if (every === "never") return null;
-  const [, count, unit] = /^([1-9]\d{0,3})([hd])$/.exec(every) ?? [];
-  if (count !== undefined) return Number(count) * (unit === "h" ? 3_600 : 86_400);
-  throw new CaskError("BAD_REQUEST", `--every ${every}: expected hours or days, such as 6h or 1d, or never`);
+  const seconds = Math.round(parseDuration(every) / 1_000);
+  if (seconds >= 60 && Number.isSafeInteger(seconds)) return seconds;
+  throw new CaskError("BAD_REQUEST", `--every ${every}: expected a minute or more, such as 6h or 1d, or never`);
 }
 
 function rateIn({ rate }: Options): number {
-  const megabytes = Number(rate);
-  if (megabytes > 0) return megabytes * MB;
+  const bytesPerSecond = parseMegabyteRate(rate);
+  if (bytesPerSecond > 0) return bytesPerSecond;
   throw new CaskError("BAD_REQUEST", `--rate ${rate}: expected a number of megabytes per second`);
 }
 

@@ -2,11 +2,14 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
+import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
+import { describeUnsent } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
+import { withServerHint } from "./usual-node.ts";
 
 const POLL_MS = 1_000;
 /** `cask drain --wait` prints every ten seconds what it waits for, if that has changed. */
@@ -34,8 +37,8 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     return `${MARKS[level]}: ${nodes.length > 0 ? `${nodes.join(", ")}: ` : ""}${text}`;
   });
   const keys = (status.names?.encryption_keys ?? []).map(({ id, versions, for_new_files }) => {
-    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no file";
-    return `encryption key ${id}: ${for_new_files ? "for new files, " : ""}${need}`;
+    const need = versions > 0 ? `needed by ${formatCount(versions, "version")}` : "needed by no object";
+    return `encryption key ${id}: ${for_new_files ? "for new objects, " : ""}${need}`;
   });
   const text = [
     table([["NODE", "STATE", "ZONE", "FREE", "VERSION", "ADDRESS"], ...rows]),
@@ -52,11 +55,12 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
 }
 
 function describeBackup(backup: ContinuousBackupStatus): string[] {
+  const unsent = describeUnsent(backup);
   const until = (time: string | null, lagSeconds: number) =>
     time === null ? "not complete yet" : `saved until ${time} (${formatSeconds(lagSeconds)} ago)`;
   return [
-    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}`,
-    `backup of blobs stored by hash, once a day: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
+    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${unsent ? `, ${unsent}` : ""}`,
+    `backup of blobs stored by hash: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
   ];
 }
 
@@ -110,11 +114,9 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
 }
 
 export function timeoutMsOf(timeout: string): number {
-  const [, count, unit] = /^(\d+)([smh]?)$/.exec(timeout) ?? [];
-  if (!count) throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
-  if (unit === "h") return Number(count) * 3_600_000;
-  if (unit === "m") return Number(count) * 60_000;
-  return Number(count) * 1_000;
+  const ms = parseDuration(timeout, "s");
+  if (ms >= 0) return ms;
+  throw new CaskError("BAD_REQUEST", "--timeout: expected a duration such as 90s, 10m or 2h");
 }
 
 type Recovery = Partial<StatusOfAll> & { readonly recovering: readonly string[] };
@@ -135,7 +137,7 @@ async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery>
     .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [messageOf(error)] }; // the node may be starting
+      return { recovering: [withServerHint(messageOf(error))] }; // the node may be starting
     });
   if (recovering) return { ...status, recovering };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");

@@ -136,6 +136,12 @@ export class Cluster {
     return this.membership.all();
   }
 
+  /** Returns the UUIDs of the nodes that have a new disk or have lost blobs, and are not refilled yet. */
+  rebuilding(): string[] {
+    const nodes = [this.nodeInfo(), ...this.members().map(({ nodeInfo }) => nodeInfo)];
+    return nodes.filter(({ incomplete }) => incomplete).map(({ uuid }) => uuid);
+  }
+
   member(uuid: string): Member | undefined {
     return this.membership.get(uuid);
   }
@@ -430,10 +436,7 @@ export class Cluster {
       log.error({ err: error }, `could not save the list of members, will try again: ${messageOf(error)}`),
     );
     await withTimeout(clock, REMEMBER_TIMEOUT_MS, saved, late).catch((error: unknown) =>
-      log.warn(
-        { err: error },
-        `the disk is slow, so saving the list of members continues in the background: ${messageOf(error)}`,
-      ),
+      log.warn({ err: error }, `the member list is not saved yet, because the disk is slow: ${messageOf(error)}`),
     );
   }
 

@@ -86,6 +86,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
+    isLocalhostListed: config.CASK_ALLOWED_HOSTS.includes("localhost"),
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,
     get minioCompat() {
       return effectiveCompat(config.CASK_MINIO_COMPAT, base.objects.buckets.minioOrigin);
@@ -106,7 +107,7 @@ export function mainPortContexts(
 ): MainPortContexts {
   const { config, members, replicas, objectLayer, guards, lostBlobs } = parts;
   const { cluster } = members;
-  const { get, put, vouchServer } = parts.blobs;
+  const { get, put, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
@@ -128,6 +129,7 @@ export function mainPortContexts(
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
       vouchServer,
+      journal,
       status,
     },
     operators: {
@@ -150,6 +152,7 @@ export function mainPortContexts(
       }),
       cacheBuckets: [CACHE_BUCKET, ...config.CASK_CACHE_SPACES],
       localPeer: replicas.localPeer,
+      journal,
       get,
       multipart: objectLayer.multipart,
       targets: parts.targets,

@@ -1,11 +1,12 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import { hexOf, type Key } from "../../core/key.ts";
+import { describeMissingLists, listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
-import { readSnapshot, type Saved, snapshotPath } from "../snapshot.ts";
+import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import {
   type CatalogEntry,
@@ -16,7 +17,7 @@ import {
   sinceAccepted,
   stateMsOf,
 } from "./catalog.ts";
-import { type Candidate, laterThan, nextToTry } from "./choice.ts";
+import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
 import { compare, type NewSnapshot, Totals } from "./comparison.ts";
 
 const SHOWN_COUNT = 20;
@@ -37,7 +38,7 @@ export interface SnapshotQuery<T> {
 
 export interface FoundSnapshot<T> {
   readonly name: string;
-  /** The time of the last change file that the lines include, if they include any. */
+  /** The time of the last change file or blob list that the lines include, if they include any. */
   readonly changesUntil: string | undefined;
   readonly lines: T;
 }
@@ -55,13 +56,16 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
     try {
       if (entry.error) throw entry.error;
       const chain = await newestIntactChain(target, changesFor(entry, candidates), query.onDamaged);
-      const found = await readChosen(target, { snapshot: entry.name, chain }, query);
+      const listed = await readBlobLists(target, entry.laterLists);
+      for (const problem of [...listed.damage, ...describeMissingLists(listed, entry, catalog)])
+        query.onDamaged(problem);
+      const lines = await readChosen(target, { snapshot: entry.name, chain, blobs: listed.blobs }, query);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      return found;
+      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
@@ -76,19 +80,24 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
 }
 
 /**
- * Returns the newest snapshot that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
+ * Returns the newest state that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
  * with NOT_FOUND.
  */
 export async function findSnapshotWithBlob(
   target: Target,
   key: Key,
   { wanted, atMs = Number.POSITIVE_INFINITY, onNote }: Pick<SnapshotQuery<unknown>, "wanted" | "atMs" | "onNote">,
-): Promise<string> {
+): Promise<{ readonly snapshot: string; readonly atMs: number | undefined }> {
+  const unread = new Set((await listBlobLists(target)).filter((list) => changeMs(list) <= atMs));
   for (const entry of matchingName(await readCatalog(target), wanted).toReversed()) {
-    if (entry.blobs === 0 || stateMsOf(entry) > atMs) continue;
+    if (stateMsOf(entry) > atMs) continue;
+    const lists = listsAfter(entry, [...unread]);
+    for (const list of lists) unread.delete(list);
+    if ((await readBlobLists(target, lists)).blobs.has(key)) return { snapshot: entry.name, atMs };
+    if (entry.blobs === 0) continue;
     try {
       for await (const saved of readSnapshot(target, entry.name)) {
-        if ("blob" in saved && saved.blob === hexOf(key)) return entry.name;
+        if ("blob" in saved && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
       }
     } catch (error) {
       if (!(error instanceof DamagedFile)) throw error;
@@ -107,12 +116,15 @@ async function candidatesFor(
 ): Promise<Candidate[]> {
   const isTooLate = (ms: number) => atMs !== undefined && ms > atMs;
   const allChanges = wanted === "" || atMs !== undefined ? await listAllChanges(target) : undefined;
+  const allLists = allChanges ? await listBlobLists(target) : [];
   const candidates: Candidate[] = [];
   for (const entry of matchingName(catalog, wanted)) {
-    if (isTooLate(stateMsOf(entry))) continue;
+    // The time in a snapshot's name precedes its state, but whoever gives exactly that time means this snapshot.
+    if (isTooLate(stateMsOf(entry)) && atMs !== snapshotMs(entry.name)) continue;
     const changes = (allChanges?.get(entry.name) ?? []).filter((file) => !isTooLate(changeMs(file)));
-    const isEmpty = entry.isEmpty && !(await addsVersions(target, changes));
-    candidates.push({ ...entry, changes, isEmpty });
+    const laterLists = listsAfter(entry, allLists).filter((list) => !isTooLate(changeMs(list)));
+    const isEmpty = entry.isEmpty && laterLists.length === 0 && !(await addsVersions(target, changes));
+    candidates.push({ ...entry, changes, laterLists, isEmpty });
   }
   return candidates;
 }
@@ -142,10 +154,9 @@ function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readon
   return [...ahead, ...chosen.changes].sort((a, b) => changeMs(a) - changeMs(b));
 }
 
-async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
+async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<T> {
   const last = state.chain.at(-1);
-  if (!last)
-    return { name: state.snapshot, changesUntil: undefined, lines: await query.read(readState(target, state)) };
+  if (!last) return query.read(readState(target, state));
 
   const totals = new Totals();
   async function* counted() {
@@ -159,7 +170,7 @@ async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQ
   if (query.atMs === undefined) await assertNotShrunk(target, state, { totals, timeMs: changeMs(last) });
   if (!isComplete(last))
     query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
-  return { name: state.snapshot, changesUntil, lines };
+  return lines;
 }
 
 /** Change files save deletions too. A state is compared with its snapshot, so that many small deletions add up. */
