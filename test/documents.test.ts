@@ -142,12 +142,12 @@ test.each(pages)("the page in %s names only files that exist", (folder) => {
   expect(names.filter((name) => !places.some((place) => existsSync(place + name)))).toEqual([]);
 });
 
-test("docs/troubleshooting.md lists every worker", () => {
+test("docs/workers.md lists every worker", () => {
   const source = sourceFiles("src")
     .map(({ text }) => text)
     .join("\n");
   const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\bworker\(\s*)"([\w ]+)"/g)].map(([, name]) => name);
-  const [, table = ""] = /^## Workers\n(.*?)\nTrimming/ms.exec(readFileSync("docs/troubleshooting.md", "utf8")) ?? [];
+  const table = readFileSync("docs/workers.md", "utf8");
   expect([...table.matchAll(/^\| `([\w ]+)`/gm)].map(([, name]) => name).sort()).toEqual(made.sort());
 });
 

@@ -35,7 +35,7 @@ export async function verify(cask: Cask, terminal: Terminal, { place = "", recov
 
   if (totals.damaged > 0) {
     const advice = recover ? "copy the damaged objects again, or restore them" : 'try "cask verify --recover"';
-    terminal.note(`${advice}: see "Damaged objects" in docs/troubleshooting.md`);
+    terminal.note(`${advice}: see "Damaged objects" in docs/recovery.md`);
   }
   const { blobs, blobs_unlisted: unlisted } = totals;
   if (blobs?.damaged) terminal.note('restore each damaged blob with "cask restore TARGET sha1:…", or upload it again');

@@ -11,7 +11,7 @@ import type { SimCluster } from "./sim-cluster.ts";
 const BUCKET = "files";
 /** After its start, a node tells all others what it knows within this time. */
 const TELL_MS = 5_000;
-/** As docs/troubleshooting.md promises, one process leaves the bytes of at most so many uploads without a row. */
+/** As docs/recovery.md promises, one process leaves the bytes of at most so many uploads without a row. */
 const LEFT_MAX_COUNT = 32;
 const NAMES = ["a", "b", "c/1", "c/2", "d", "e"];
 

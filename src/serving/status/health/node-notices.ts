@@ -139,11 +139,11 @@ function aboutOrphans({ files_without_names: { found, of, interrupted } }: Statu
     const remedy =
       "A crash during an upload leaves these, and they do no harm. " +
       "If an older copy of the metadata database was put back, they are objects whose metadata was lost. " +
-      "GET /files-found/ lists them; docs/troubleshooting.md describes both.";
+      "GET /files-found/ lists them; docs/recovery.md describes both.";
     return [notice("warn", "orphaned_blobs", summary, remedy)];
   }
   const summary = `Lost metadata: ${replicas} belong to objects that no node lists.`;
-  const remedy = "They are kept. POST /files-found/ restores their metadata; docs/troubleshooting.md describes it.";
+  const remedy = "They are kept. POST /files-found/ restores their metadata; docs/recovery.md describes it.";
   return [notice("bad", "metadata_lost", summary, remedy)];
 }
 
