@@ -2,14 +2,13 @@
 
 import type { KeepRule } from "../config/backup-setting.ts";
 import { CaskError } from "../core/errors.ts";
+import { DAY_MS } from "../core/limits.ts";
 import { type BlobList, folderOf, isIncludedIn } from "./changes/blob-lists.ts";
 import { type ChangeFile, changeMs } from "./changes/change-file.ts";
 import { readSnapshot, snapshotMs } from "./snapshot.ts";
 import { type CatalogEntry, hasGeneratedName, sinceAccepted } from "./snapshots/catalog.ts";
 import { compare, Totals } from "./snapshots/comparison.ts";
 import type { Target } from "./target.ts";
-
-const DAY_MS = 86_400_000;
 
 /**
  * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the

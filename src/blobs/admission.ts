@@ -30,7 +30,7 @@ function refuseIfNoneIsWriteable({ view, writes }: AdmissionOptions): void {
   if (writes.isLow)
     throw new CaskError(
       "NO_SPACE",
-      `the disk of this node is almost full, and no other node accepts new blobs: ${SPACE_ADVICE}`,
+      `the disk of this node is almost full (below CASK_KEEP_FREE), and no other node accepts new blobs: ${SPACE_ADVICE}`,
     );
   const own = writes.reason === null ? "" : ` (this one: ${writes.reason})`;
   throw new CaskError("READ_ONLY", `no node accepts new blobs${own}`);
@@ -53,7 +53,7 @@ function refuseIfTooManyAreFull({ view, needsTwoZones }: AdmissionOptions, quoru
   };
   const problem = `the disks of ${fullCount} of ${nodes.length} nodes are full`;
   if (!suffice((node) => !node.draining && !isFull(node)))
-    throw new CaskError("NO_SPACE", `${problem}: ${SPACE_ADVICE}`);
+    throw new CaskError("NO_SPACE", `${problem} (below CASK_KEEP_FREE): ${SPACE_ADVICE}`);
   if (!suffice(mayStore)) {
     throw new CaskError(
       "TOO_FEW_COPIES",

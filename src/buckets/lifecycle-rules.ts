@@ -1,5 +1,6 @@
 /** Lifecycle rules, and the pure functions that evaluate them. */
 
+import { DAY_MS } from "../core/limits.ts";
 import type {
   DeleteMarker,
   MetadataRow,
@@ -8,8 +9,6 @@ import type {
   ObjectVersion,
   Version,
 } from "../metadata/object-version.ts";
-
-export const DAY_MS = 86_400_000;
 
 export const RULES_MAX_COUNT = 1_000;
 

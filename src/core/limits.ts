@@ -3,6 +3,8 @@
 export const KIB = 1024;
 export const MIB = 1024 * KIB;
 
+export const DAY_MS = 86_400_000;
+
 /**
  * Blobs up to this size are hashed before their first byte is sent. Larger ones are streamed. An object of
  * 1 MiB fits with its footer.

@@ -13,6 +13,7 @@ import { Worker } from "../core/async/worker.ts";
 import { CaskError } from "../core/errors.ts";
 import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import { loadLateModules } from "../core/late.ts";
+import { DAY_MS } from "../core/limits.ts";
 import { memorySizes, setBudget } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
 import { BUILD } from "../core/version.ts";
@@ -54,8 +55,6 @@ export async function loadClusterModules(): Promise<void> {
 
 /** Where a server listens whose real address belongs to the supervisor. */
 const BEHIND_SUPERVISOR = { host: "127.0.0.1", port: 0 };
-
-const DAY_MS = 86_400_000;
 
 /** The workers that poll for changes on other nodes. A node that can't have peers runs them less often. */
 const CLUSTER_WORKERS = [

@@ -3,6 +3,7 @@ import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { isKey, type Key } from "../core/key.ts";
 import { keyAfter } from "../core/key-range.ts";
+import { DAY_MS } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import { verify } from "../replica/verify.ts";
@@ -25,7 +26,6 @@ const SCRUB_PAUSE_MAX_MS = 3_600_000;
  */
 const SMALL_STORE_MAX_BYTES = 10e9;
 const REST_MS_PER_BYTE = 3_600_000 / 1e9;
-const DAY_MS = 86_400_000;
 const PASSES_APART_MAX_MS = 30 * DAY_MS;
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;

@@ -4,6 +4,7 @@ import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts"
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
+import { DAY_MS } from "../../core/limits.ts";
 import type { RoundResult } from "../../protocol/continuous-backup.ts";
 import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
@@ -27,7 +28,6 @@ import { ChangeWriter, type RoundContext } from "./change-writer.ts";
 import { Chore } from "./chore.ts";
 
 const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
 /** The first partial snapshot is repeated this soon, before a brief fault makes the backup overdue. */
 const FIRST_RETRY_MS = 5 * 60_000;
 /** A round logs only this many unreadable objects, because each round meets them again. */

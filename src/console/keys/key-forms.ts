@@ -56,7 +56,7 @@ function creationForm(fields: URLSearchParams, problem: string | undefined, perm
   return html`<form action="${pathTo("keys")}" method="post">${problemNotice(problem)}<div class="topic"><div class="stack">
 ${input("Name", "name", fields, html`maxlength="64" required ${about(/^name:|another name/)}`)}
 <label>Secret key ${secretField}</label>
-${input("Expires after", "for", fields, html`placeholder="never, or a time such as 90d" pattern="[0-9]+[smhd]" ${about(/^for:/)}`)}
+${input("Expires after", "for", fields, html`placeholder="never, or a time such as 90d" ${about(/^for:/)}`)}
 </div><div class="stack">${permissions}</div></div>
 <button class="primary" name="step" value="review">Review access…</button></form>`;
 }

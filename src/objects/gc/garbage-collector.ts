@@ -1,7 +1,8 @@
-import { DAY_MS, endOfUpload } from "../../buckets/lifecycle-rules.ts";
+import { endOfUpload } from "../../buckets/lifecycle-rules.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
+import { DAY_MS } from "../../core/limits.ts";
 import { isMultipartUpload, type MetadataRow } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import { type EndedRow, PURGE_AFTER_MS } from "../../metadata/store/gc.ts";

@@ -1,5 +1,4 @@
 import {
-  DAY_MS,
   type Due,
   endOfMarker,
   endOfNoncurrent,
@@ -10,6 +9,7 @@ import {
 import { LIFECYCLE } from "../../buckets/settings-records.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { ignoring } from "../../core/errors.ts";
+import { DAY_MS } from "../../core/limits.ts";
 import { isDeleteMarker, lockOf, sinceMsOf } from "../../metadata/object-version.ts";
 import { allUploads } from "../../metadata/store/steps.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";

@@ -1,6 +1,5 @@
 import { hash } from "node:crypto";
 import {
-  DAY_MS,
   DAYS_MAX_COUNT,
   endOfUpload,
   expiryByRules,
@@ -10,6 +9,7 @@ import {
   type RuleFilter,
 } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
+import { DAY_MS } from "../../core/limits.ts";
 import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";

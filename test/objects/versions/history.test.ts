@@ -1,4 +1,5 @@
-import { DAY_MS, type LifecycleRule } from "../../../src/buckets/lifecycle-rules.ts";
+import type { LifecycleRule } from "../../../src/buckets/lifecycle-rules.ts";
+import { DAY_MS } from "../../../src/core/limits.ts";
 import { Keyring } from "../../../src/encryption/keyring.ts";
 import { type Version, versionIdOf } from "../../../src/metadata/object-version.ts";
 import { storedFormOf } from "../../../src/metadata/store/codec.ts";

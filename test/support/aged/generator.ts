@@ -4,7 +4,7 @@
  */
 
 import { hash } from "node:crypto";
-import { DAY_MS } from "../../../src/buckets/lifecycle-rules.ts";
+import { DAY_MS } from "../../../src/core/limits.ts";
 import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { raise } from "../../../src/metadata/store/registers.ts";
 import { GONE, LIVE, NONCURRENT } from "../../../src/metadata/store/stored-row.ts";

@@ -5,7 +5,7 @@ import { stripTypeScriptTypes } from "node:module";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { DAY_MS } from "../../../src/buckets/lifecycle-rules.ts";
+import { DAY_MS } from "../../../src/core/limits.ts";
 import { HEADER } from "../../../src/peer/protocol.ts";
 import { alone } from "../machines/commands.ts";
 import type { Fleet } from "../machines/fleet.ts";

@@ -1,6 +1,7 @@
 /** Applies a bucket's versioning and Object Lock settings to a row, in the transaction that publishes it. */
 
 import * as v from "valibot";
+import { DAY_MS } from "../../../core/limits.ts";
 import { collection, json } from "../../collection.ts";
 import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
 import { detailsOf, isObjectSize } from "../codec.ts";
@@ -14,8 +15,6 @@ export const LOCK_ROW = "bucket-lock/";
 const RECORDS = [LOCK_ROW, VERSIONING_ROW].map((prefix) =>
   collection(prefix, { settings: json<Versioning>(v.object({})) }),
 );
-
-const DAY_MS = 86_400_000;
 
 export interface DefaultRetention extends Pick<Retention, "mode"> {
   readonly days?: number | undefined;
