@@ -67,6 +67,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-ignores-silent-member",
     what: "the blobs of a member that does not answer count as saved",
     hunter: "backup",
+    test: "test/blobs/upload-journal",
     edits: [{ file: "src/blobs/upload-journal.ts", from: "hasAllMembers = false", to: "continue" }],
   },
   {

@@ -13,7 +13,7 @@ import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 
 const EPISODES_COUNT = 5;
 const STEPS_COUNT = 6;
-const CALM_DAYS_COUNT = 3;
+const CALM_SNAPSHOTS_COUNT = 3;
 /** Two days of states span four generations of rotating objects. All else must take less than one more. */
 const KEPT_GENERATIONS_MAX_COUNT = 5;
 
@@ -87,10 +87,11 @@ class Run {
       await this.clients.rotate();
       await this.round(0);
     }
-    for (let day = 0; day < CALM_DAYS_COUNT; day++) {
-      await site.skip(DAY_MS + HOUR_MS);
+    for (let i = 0; i < CALM_SNAPSHOTS_COUNT; i++) {
+      // Runners prune only while they keep a snapshot that is two days old, and the outage must meet their pruning.
+      await site.skip(2 * DAY_MS + HOUR_MS);
       await this.round(0);
-      if (day < CALM_DAYS_COUNT - 1) await this.clients.rotate();
+      if (i < CALM_SNAPSHOTS_COUNT - 1) await this.clients.rotate();
     }
     await this.rotateDespiteOutage();
     const sentCount = target.receivedBytes / GENERATION_BYTES;
