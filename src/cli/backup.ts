@@ -327,8 +327,9 @@ function intervalIn({ every }: BackupCommandOptions): number | null | undefined 
   if (every === undefined) return undefined;
   if (every === "never") return null;
   const seconds = Math.round(parseDuration(every) / 1_000);
-  if (seconds >= 60 && Number.isSafeInteger(seconds)) return seconds;
-  throw new CaskError("BAD_REQUEST", `--every ${every}: expected a minute or more, such as 6h or 1d, or never`);
+  // In --keep, "1m" is a month, so it must not pass as a minute here.
+  if (seconds >= 3_600 && Number.isSafeInteger(seconds)) return seconds;
+  throw new CaskError("BAD_REQUEST", `--every ${every}: expected hours or days, such as 6h or 1d, or never`);
 }
 
 function rateIn({ rate }: Options): number {

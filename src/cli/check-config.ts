@@ -8,6 +8,8 @@ import { impliedCommand, previewStart } from "../launch/preview.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const NO_KEYS = "no access keys: everybody who reaches the node may read and write (CASK_ACCESS_KEYS)";
+const GUESSED_SERVER =
+  "this checks the settings for `cask server`. A plain node ignores MINIO_… variables, so they don't protect it: check that with --as node";
 const QUOTED =
   '"docker run --env-file" keeps the quotes in the value. For that command, remove them. Compose and systemd read them correctly';
 
@@ -34,6 +36,9 @@ export async function checkConfig(terminal: Terminal, options: CheckOptions, she
   const command = options.as ?? impliedCommand(given);
   // A server looks for certificates in the home folder.
   const preview = (env: Environment) => previewStart(command, { HOME: shell["HOME"], ...env });
+  // This comes first, because the guess may be why the settings are refused.
+  const ofGuess = command === "server" && !options.as && !given["MINIO_VOLUMES"] ? [GUESSED_SERVER] : [];
+  for (const warning of ofGuess) terminal.note(`warning: ${warning}`);
   const resolved = await preview(given);
   if (file?.warnings.length && !isProtected((await preview(file.verbatim)).config) && isProtected(resolved.config)) {
     throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
@@ -48,13 +53,12 @@ export async function checkConfig(terminal: Terminal, options: CheckOptions, she
   const result = {
     valid: true,
     checked_as: way,
-    warnings: [...ofLines, ...others],
+    warnings: [...ofLines, ...ofGuess, ...others],
     access_keys: keysCount,
     settings: Object.fromEntries(rows.map(({ name, value }) => [name, value])),
     sources: Object.fromEntries(rows.map(({ name, source }) => [name, source])),
   };
   const lines = [report(rows, way)];
-  if (way === "server" && !options.as) lines.push("a plain node ignores MINIO_… variables: check that with --as node");
   if (keysCount === 0) lines.push(NO_KEYS);
   await terminal.result(result, lines.join("\n"));
 }

@@ -1,5 +1,5 @@
 import { type Config, type Environment, type GivenSettings, type LoadedConfig, loadConfig } from "./config.ts";
-import { assertOwnFolder } from "./minio/folder.ts";
+import { assertOwnFolder, folderWarnings } from "./minio/folder.ts";
 import { cannotStart } from "./minio/variables.ts";
 
 /** The pages to which an operator may send browsers. Any other path is meant as a prefix of the console. */
@@ -14,8 +14,10 @@ export interface ResolvedSettings extends LoadedConfig, GivenSettings {}
 export function resolveSettings(given: GivenSettings): ResolvedSettings {
   const { config, warnings } = loadConfig(given.env, given.origins);
   assertDistinctPorts(config);
-  if (!given.isServer && config.CASK_BACKEND === "disk") assertOwnFolder(config.CASK_DISK_BACKEND_ROOT);
-  return { ...given, config, warnings: [...given.warnings, ...warnings, ...hostWarnings(config, given)] };
+  const hasPlainFolder = !given.isServer && config.CASK_BACKEND === "disk";
+  if (hasPlainFolder) assertOwnFolder(config.CASK_DISK_BACKEND_ROOT);
+  const ofFolder = hasPlainFolder ? folderWarnings(config.CASK_DISK_BACKEND_ROOT) : [];
+  return { ...given, config, warnings: [...given.warnings, ...warnings, ...ofFolder, ...hostWarnings(config, given)] };
 }
 
 /** Adds the defaults that `settings` leaves unset or empty. */
@@ -44,7 +46,7 @@ function assertDistinctPorts(config: Config): void {
   }
 }
 
-/** What the service manager, a proxy or the shell expects of the node in vain. */
+/** Warns of setups of the service manager, a proxy or the shell that don't work with cask. */
 function* hostWarnings(config: Config, { env, origins = {} }: GivenSettings): Iterable<string> {
   if (env["NOTIFY_SOCKET"]) {
     yield "cask does not notify systemd that it is ready. If its unit has Type=notify, write Type=exec, or the start never completes";

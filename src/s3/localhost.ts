@@ -6,6 +6,9 @@ import type { IncomingMessage } from "node:http";
 import type { S3Context } from "../serving/context.ts";
 import { hostOf, parseRequest, type S3Request } from "./request.ts";
 
+/** MinIO allows no bucket with these names, so only they may change anything in path style without being listed. */
+const RESERVED_NAMES = ["minio", "s3"];
+
 /** Matches `minio`, `minio1`, `s3-api` and `s3.myapp`, but not the likely buckets `s3-backups` and `photos.minio`. */
 const ENDPOINT_NAME = /^(minio\d*|s3|cask\d*)(-api|-s3)?(\.|$)/;
 
@@ -16,8 +19,9 @@ export function isAmbiguous({ isLocalhostListed }: S3Context, request: S3Request
 
 /** Returns an ambiguous request as its client meant it. Rejects with DONT_KNOW if the bucket in its host may exist. */
 export async function disambiguate(context: S3Context, request: S3Request): Promise<S3Request> {
-  const pathStyle = asPathStyle(context, request);
-  return pathStyle && !(await context.objects.bucketRequests.exists(request.bucket)) ? pathStyle : request;
+  if (!asPathStyle(context, request) || (await context.objects.bucketRequests.exists(request.bucket))) return request;
+  // The read barrier may have revealed that the bucket was deleted.
+  return asPathStyle(context, request) ?? request;
 }
 
 /** Parses a request by the buckets that this node knows now. That is enough for health checks and error messages. */
@@ -31,12 +35,13 @@ export function parseWithKnownBuckets(context: S3Context, http: IncomingMessage)
 function asPathStyle({ s3ApiPath, objects }: S3Context, request: S3Request): S3Request | null {
   const { method, bucket, key, query } = request;
   const isForBucket = key === "" && (["HEAD", "PUT", "DELETE"].includes(method) || query.has("list-type"));
-  if (isForBucket) return null;
+  if (isForBucket || objects.buckets.deleted.named(bucket).length > 0) return null;
   const pathStyle = parseRequest(request.http, { hosts: [], s3ApiPath });
-  if (ENDPOINT_NAME.test(bucket)) return pathStyle;
-  // Any other name may be a mistyped or deleted bucket, whose client must not change the objects of another.
-  const isRead = method === "GET" || method === "HEAD";
-  return isRead && pathStyle.bucket !== "" && objects.buckets.isKnown(pathStyle.bucket) ? pathStyle : null;
+  if (RESERVED_NAMES.includes(bucket)) return pathStyle;
+  // Any other name may be a mistyped bucket, whose client must not change the objects of another.
+  if (method !== "GET" && method !== "HEAD") return null;
+  const namesBucket = pathStyle.bucket !== "" && objects.buckets.isKnown(pathStyle.bucket);
+  return namesBucket || ENDPOINT_NAME.test(bucket) ? pathStyle : null;
 }
 
 export function adviceForEndpoint({ bucket }: S3Request): string {

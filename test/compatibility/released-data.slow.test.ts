@@ -73,7 +73,8 @@ test.each(RELEASES.filter((release) => release !== "0.5.0"))(
   async (release) => {
     const { env, continuousBackup, observed } = dataOf(release);
     const server = await Server.start(CASK, await folders.make(), env);
-    await server.cask("restore", await unpacked(continuousBackup!), "--keys");
+    // A change replaces the largest object of the tiny snapshot, so a restore asks which state is wanted.
+    await server.cask("restore", await unpacked(continuousBackup!), "--keys", "--at", "now");
     expect(await observe(server)).toMatchObject(observed);
   },
 );

@@ -18,7 +18,7 @@ function send(line: string, body = "", url = node.s3Url) {
 }
 
 describe("below localhost", () => {
-  test.each(["minio.localhost", "s3.localhost:9000", "minio.app.localhost", "listed.localhost"])(
+  test.each(["minio.localhost", "s3.localhost:9000", "listed.localhost"])(
     "%s is a path-style endpoint",
     async (host) => {
       expect((await send(`GET ${host}/`)).body).toContain("<Name>docs</Name>");
@@ -32,16 +32,37 @@ describe("below localhost", () => {
     },
   );
 
-  test.each(["missing", "s3-backups", "docs.minio"])("the missing bucket %s changes no other", async (name) => {
-    for (const request of ["PUT HOST/docs/kept", "DELETE HOST/docs/kept", "DELETE HOST/docs", "GET HOST/"]) {
-      const answer = await send(request.replace("HOST", `${name}.localhost`));
-      expect(answer).toMatchObject({ code: "NoSuchBucket", body: expect.stringContaining("CASK_ALLOWED_HOSTS") });
-    }
-    expect((await send("GET localhost/docs/kept")).body).toBe("kept");
-  });
+  test.each(["missing", "s3-backups", "docs.minio", "cask", "minio2", "s3.example.com"])(
+    "the missing bucket %s changes no other",
+    async (name) => {
+      for (const request of [
+        "PUT HOST/docs/kept",
+        "DELETE HOST/docs/kept",
+        "DELETE HOST/docs",
+        "GET HOST/?list-type=2",
+      ]) {
+        const answer = await send(request.replace("HOST", `${name}.localhost`));
+        expect(answer).toMatchObject({ code: "NoSuchBucket", body: expect.stringContaining("CASK_ALLOWED_HOSTS") });
+      }
+      expect((await send("GET localhost/docs/kept")).body).toBe("kept");
+    },
+  );
 
   test("any name serves path-style downloads", async () => {
     expect((await send("GET files.localhost/docs/kept")).body).toBe("kept");
+  });
+
+  test("only names that look like an endpoint list the buckets", async () => {
+    expect((await send("GET minio.app.localhost/")).body).toContain("<Name>docs</Name>");
+    expect((await send("GET missing.localhost/")).code).toBe("NoSuchBucket");
+  });
+
+  test.each(["minio", "photos"])("the client of the deleted bucket %s reaches no other", async (name) => {
+    await send(`PUT ${name}.localhost/`);
+    expect((await send(`DELETE ${name}.localhost/`)).status).toBe(204);
+    for (const method of ["GET", "PUT", "DELETE"]) {
+      expect((await send(`${method} ${name}.localhost/docs/kept`)).code).toBe("NoSuchBucket");
+    }
   });
 
   test("a bucket with the name of an endpoint can be created and used in virtual-hosted style", async () => {

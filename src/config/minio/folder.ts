@@ -60,9 +60,14 @@ export function assertOwnFolder(root: string): void {
     throw cannotStart(
       `${drive} holds the data of a server. Start it with \`cask server ${drive}\`, or choose another folder`,
     );
-  const inner = innerDataFolder(root);
-  if (inner)
-    throw cannotStart(`${inner} is the data folder of a node. Name that folder in place of ${root}, or an empty one`);
+}
+
+/** Warns if a plain node would begin an empty store above the data folder of another. */
+export function folderWarnings(root: string): string[] {
+  const inner = isDataFolder(root) ? undefined : innerDataFolder(root);
+  return inner
+    ? [`${root} starts empty, but ${inner} is the data folder of a node. Name that to serve its objects`]
+    : [];
 }
 
 function isServerDrive(folder: string): boolean {
