@@ -30,7 +30,7 @@ export interface Turn {
   readonly onHeaders: (headers: WholeAnswer["headers"]) => void;
   /** Passes on the chunks of the replica, and counts them. */
   readonly counting: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
-  /** May be called repeatedly. */
+  /** Must be called when the request ends. If no response has ended the turn by then, the replica has not got through. */
   readonly end: () => void;
 }
 
@@ -93,7 +93,7 @@ export class Wire {
     const watch = () => (hasPlace ? this.clock.timer(PEER_STALL_TIMEOUT_MS, () => end(false)) : undefined);
     let cancelWatch = watch();
     return {
-      end,
+      end: () => end(false),
       onHeaders: (headers) => {
         if (headers[HEADER.awaitsBytes] === "true") {
           this.heldUpMs = this.clock.nowMs();

@@ -1,5 +1,5 @@
-import { closeMenu, openMenu } from "./menu.js";
 import { formatNumber } from "../../core/format.ts";
+import { closeMenu, openMenu } from "./menu.js";
 import { showLocalTimes } from "./times.js";
 import { change } from "./update.js";
 
