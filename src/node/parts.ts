@@ -129,6 +129,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
   const view = () => members.cluster.view();
   metastore.room.isQuorumFull = () => isQuorumFull(view(), () => replicator.voting());
+  metastore.room.isJustFilled = () => writes.isJustFilled;
   metastore.room.isLive = (uuid) => view().node(uuid)?.live ?? false;
   metastore.room.onFull = () => {
     log.warn({}, `the disk has no room for the metadata of new objects; ${SPACE_ADVICE}`);

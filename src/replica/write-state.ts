@@ -35,6 +35,9 @@ const TEST_WAIT_MS = 200;
 
 const LACK_REMEMBERED_MS = 60_000;
 
+/** The metadata of an upload usually follows its replica within this time. */
+const ROW_FOLLOWS_MS = 2_000;
+
 /** After a replica was too large to be rebalanced here, peers look for another place for this time. */
 const TOO_LARGE_REMEMBERED_MS = 600_000;
 
@@ -72,6 +75,7 @@ export class WriteState {
   private begunSinceCommit = false;
   private committedMs = Number.NEGATIVE_INFINITY;
   private lackedRoomMs = Number.NEGATIVE_INFINITY;
+  private filledByUploadMs = Number.NEGATIVE_INFINITY;
   private testedMs = Number.NEGATIVE_INFINITY;
   private conflictUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -166,6 +170,11 @@ export class WriteState {
     return this.options.clock.nowMs() < this.lackedRoomMs + LACK_REMEMBERED_MS;
   }
 
+  /** The replica of an upload has just taken the last space for uploads, and perhaps that for its own metadata too. */
+  get isJustFilled(): boolean {
+    return this.options.clock.nowMs() < this.filledByUploadMs + ROW_FOLLOWS_MS;
+  }
+
   /** The drive refuses even small writes, so the node can't confirm metadata changes either. */
   get isFailing(): boolean {
     return this.failure !== null;
@@ -206,6 +215,7 @@ export class WriteState {
     const volume = this.volumeWith(this.unchargedBytes);
     if (!volume || admitsReplica(purpose, sizeBytes, volume)) {
       this.chargedBytes += sizeBytes;
+      if (purpose === "upload") this.filledByUploadMs = this.options.clock.nowMs();
       return;
     }
     if (this.reservedBytes > 0) {

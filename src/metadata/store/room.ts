@@ -22,6 +22,8 @@ export class MetadataRoom {
   /** Whether so many voters are full or down that the others form no quorum. */
   isQuorumFull: () => boolean = () => false;
   isLive: (uuid: string) => boolean = () => true;
+  /** See `WriteState.isJustFilled`. */
+  isJustFilled: () => boolean = () => false;
   /** Called when the database turns out to be full. */
   onFull: () => void = () => undefined;
   /** Brings `isFull` up to date if space has been freed since the last periodic check. Never rejects. */
@@ -63,6 +65,8 @@ export class MetadataRoom {
     const added = versions.filter((version) => isOfObject(version) && !isDeletion(version));
     const addedBytes = added.reduce((sum, version) => sum + storedBytesOf(version), 0);
     const areFew = stagedBytes + addedBytes <= FEW_ROWS_BYTES;
+    // An upload whose replica was accepted must not fail because that replica took the room for its row.
+    if (areFew && !this.isFull && this.isJustFilled()) return 0;
     return areFew && (addedBytes === 0 || versions.some(isDeletion)) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
   }
 

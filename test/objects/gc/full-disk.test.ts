@@ -122,6 +122,17 @@ test("the space of a discarded backlog does not count as new room", async () => 
   expect(metastore.room.isStuck).toBe(false);
 });
 
+test("the upload whose replica has filled the disk gets its row, and later ones don't", async () => {
+  const { metastore, upload, pull } = await setUp();
+  metastore.room.isJustFilled = () => true;
+  upload("second");
+  await pull();
+  metastore.room.isJustFilled = () => false;
+  upload("third");
+  await expect(pull()).rejects.toMatchObject(NO_SPACE);
+  expect(metastore.table.totalsOf("docs").files).toBe(2);
+});
+
 test("a full node catches up if deletions need it for their quorum", async () => {
   const { metastore, upload, pull } = await setUp();
   upload("second");
