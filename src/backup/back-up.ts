@@ -22,6 +22,8 @@ const LOCK_RETRY_MS = 2_000;
 export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;
   readonly bytesPerSecond: number;
+  /** Shares `bytesPerSecond` with other transfers. */
+  readonly rate?: RateLimit;
   readonly clock?: Clock;
   /** See `readCatalog`. */
   readonly knownSnapshots?: readonly CatalogEntry[];
@@ -89,7 +91,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const cached = lists.caching(target);
     const blobLists = (await listBlobLists(target)).filter(({ folder }) => folder === folderOf({ cluster: own }));
     const previousParts = new PreviousPartHashes(cached, ownSnapshots.at(-1)?.name);
-    const saver = new Saver(options, new Contents(target, new RateLimit(options.bytesPerSecond, clock)), {
+    const rate = options.rate ?? new RateLimit(options.bytesPerSecond, clock);
+    const saver = new Saver(options, new Contents(target, rate), {
       previousParts,
     });
     await saver.contents.load();

@@ -119,8 +119,16 @@ export async function planRemoval(
   return {
     old: old.filter(isDispensable),
     withOldChanges: withOldChanges.filter(isDispensable),
-    oldBlobLists: dispensableLists(blobLists, catalog, last),
+    oldBlobLists: dispensableLists(blobLists, catalog, last).filter(
+      (list) => !losses.some((loss) => leadsUpTo(loss, list, own)),
+    ),
   };
+}
+
+/** Whether a list has blobs that were stored between a loss and the snapshot before it, so that no snapshot may have them. */
+function leadsUpTo(loss: CatalogEntry, list: BlobList, snapshots: readonly CatalogEntry[]): boolean {
+  const before = snapshots[snapshots.indexOf(loss) - 1];
+  return before !== undefined && isIncludedIn(loss, list) && !isIncludedIn(before, list);
 }
 
 /** Returns the lists that no state of the last two days needs, and those of clusters whose snapshots are all deleted. */
@@ -129,6 +137,8 @@ function dispensableLists(
   catalog: readonly CatalogEntry[],
   last: CatalogEntry,
 ): BlobList[] {
+  // An unreadable snapshot may belong to any cluster, and need any list.
+  if (catalog.some(({ error }) => error)) return [];
   const own = catalog.filter((entry) => entry.cluster === last.cluster && hasGeneratedName(entry));
   const oldestInUse = own.findLastIndex(
     ({ name, number }) => number < last.number && snapshotMs(last.name) - snapshotMs(name) >= MIN_AGE_MS,

@@ -24,7 +24,10 @@ export class SharedTarget {
     await deletion;
   }
 
-  /** Must not be called during pruning, which does not read the files that were written after its start. */
+  /**
+   * Must not be called while contents wait for the file that names them, or during pruning, which does not read the files
+   * that were written after its start.
+   */
   releaseAll(): void {
     this.reserved = new KeyTable();
   }

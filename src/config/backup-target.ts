@@ -5,14 +5,17 @@ import { join, sep } from "node:path";
 
 /** Returns what is probably wrong with a target, or null. */
 export function mistakeIn(target: string): string | null {
-  const [option] = /[,;?&#|]\s*-*\w+=|\W(endpoint|every|keep|rate)=|[,;]$/.exec(target) ?? [];
+  // The mount points of GNOME's file manager look like lists of options.
+  const text = target.replace(/\/gvfs\/[^/]+/, "");
+  const [option] = /[,;?&#|]\s*-*\w+=|\W(endpoint|every|keep|rate)[=:]|[,;](\d+[smhd])?$/.exec(text) ?? [];
   if (option) return `expected only a space before each option, but "${option}" is part of the target`;
   if (target.startsWith("s3://")) return null;
-  if (/^~|^\$|\$[{(]|%\w+%/.test(target)) return "expected a full path, because ~ and variables are not expanded";
+  if (/^~|^\$|\/\$\w|\$[{(]|%\w+%/.test(target))
+    return "expected a full path, because ~ and variables are not expanded";
   if (sep === "\\") return null;
   if (/\\|^[a-z]:/i.test(target))
     return "expected a folder of this machine, not a Windows path: mount the share, and name its mount point";
-  if (/^[^/]+:(\D|\d+\/|$)|^s3\/\//i.test(target))
+  if (/^[^/]+:(\D|\d+\/|$)|^(s3|https?)?\/\/|^[^/]+\.amazonaws\.com\/|^(\d+\.){3}\d+\//i.test(target))
     return "expected a folder of this machine, or s3://BUCKET/PREFIX: mount a remote folder, and name its mount point";
   return null;
 }

@@ -36,7 +36,9 @@ export class ByteReader {
   async take(length: number): Promise<Buffer> {
     const parts = await this.takeParts(length);
     const [first] = parts;
-    return first && parts.length === 1 ? Buffer.from(first.buffer, first.byteOffset, length) : Buffer.concat(parts);
+    return first && parts.length === 1
+      ? Buffer.from(first.buffer, first.byteOffset, first.length)
+      : Buffer.concat(parts);
   }
 
   /** Waits for the end of a response, so that its connection can be reused. The bytes are complete even if that fails. */

@@ -3,6 +3,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { newestIntactChain } from "../../src/backup/changes/chain.ts";
 import { listChanges } from "../../src/backup/changes/change-file.ts";
 import { checkBackup } from "../../src/backup/check.ts";
+import { removeOld } from "../../src/backup/keep.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../src/backup/snapshot.ts";
 import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-snapshot.ts";
 import { CaskError } from "../../src/core/errors.ts";
@@ -334,6 +335,46 @@ describe("blobs stored by hash", () => {
       onNote: jest.fn(),
     });
     expect(await blobs({ wanted: snapshot, atMs })).toContain(sha1("later"));
+  });
+
+  test("don't delay the changes of objects, and survive a pruning while they wait for their list", async () => {
+    const { site, clients, runner, round, blobs, paths } = await setUp();
+    const { blobsSavedUntilMs } = await round();
+    for (let day = 0; day < 3; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    const waiting = new Set(["before put blobs", "after list contents"]);
+    const resumed = Promise.withResolvers<void>();
+    runner.onPoint = async (point) => {
+      if (waiting.delete(point)) await Promise.race([runner.delayChore(), resumed.promise]);
+    };
+    await clients.postBlob("large").then(round);
+    const result = await clients.put("docs", "a", "urgent").then(round);
+    expect(result).toMatchObject({ savedUntilMs: expect.any(Number), blobsSavedUntilMs, problem: null });
+    expect(waiting.size).toBe(0);
+    resumed.resolve();
+    await runner.finishChore();
+    expect(await blobs()).toContain(sha1("large"));
+    for (const text of ["large", "urgent"]) expect(paths("contents/").join()).toContain(sha1(text));
+  });
+
+  test("of another cluster stay if pruning fails to read its snapshot once", async () => {
+    const { target, clients, round, paths } = await setUp();
+    await clients.postBlob("kept").then(round);
+    const other = await newServer(target, 2);
+    await other.clients.begin();
+    const { snapshot } = await other.site.skip(DAY_MS).then(() => other.runner.backUp());
+    jest.spyOn(target, "get").mockImplementationOnce(failTarget);
+    await removeOld(target, [{ count: 1, unit: "d" }], { after: snapshot, clock: other.site.clock });
+    expect(paths("blobs/")).toHaveLength(1);
+  });
+
+  test("keep their list while it belongs to the last state before a loss", async () => {
+    const { site, clients, round, paths } = await setUp();
+    await clients.put("docs", "large", "x".repeat(10_000));
+    await site.skip(DAY_MS + HOUR_MS).then(round);
+    await clients.postBlob("last").then(round);
+    await clients.remove("docs", "large");
+    for (let day = 0; day < 5; day++) await site.skip(DAY_MS + HOUR_MS).then(round);
+    expect(paths("blobs/")).toHaveLength(1);
   });
 
   test("are found among the replicas if their node has died", async () => {

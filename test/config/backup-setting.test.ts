@@ -43,6 +43,10 @@ test.each([
   ["\\\\nas\\backups", "not a Windows path"],
   ["D:/backups", "not a Windows path"],
   ["me@nas.local:/backups", "mount a remote folder"],
+  ["//nas/backups", "mount a remote folder"],
+  ["192.0.2.5/backups", "mount a remote folder"],
+  ["/disk,2s", "is part of the target"],
+  ["/mnt/$USER/backups", "not expanded"],
   ["~/backups", "not expanded"],
   ["off", "./off"],
   ["true", "./true"],
@@ -66,7 +70,14 @@ test("a target's label is the same for each spelling, and has no credentials", (
   );
 });
 
-test.each(["./backup", "backups/cask", "/mnt/a,b", "/mnt/year=2026", "/mnt/12:00"])("accepts the folder %s", (text) => {
+test.each([
+  "./backup",
+  "backups/cask",
+  "/mnt/a,b",
+  "/mnt/year=2026",
+  "/mnt/12:00",
+  "/run/gvfs/smb-share:server=nas,share=b/cask",
+])("accepts the folder %s", (text) => {
   expect(readBackupSetting(text).target).toBe(resolve(text));
 });
 

@@ -1,11 +1,11 @@
 import type { JournalLine } from "../../blobs/upload-journal.ts";
-import { RateLimit } from "../../core/async/rate-limit.ts";
 import { messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { JournalCursors } from "../../peer/journal-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { KeyTable } from "../../storage/key-table.ts";
+import { Backlog } from "../backlog.ts";
 import { type BlobList, blobListPath, folderOf, writeBlobList } from "../changes/blob-lists.ts";
 import { changeName } from "../changes/change-file.ts";
 import { ClusterLists, requestList } from "../cluster-lists.ts";
@@ -39,6 +39,11 @@ export class BlobWriter {
   /** All blobs that were acknowledged before this time are saved. Null until the first search has ended. */
   savedUntilMs: number | null = null;
   readonly searches = new Chore();
+  /** Blobs are sent beside later rounds, so that they don't delay the changes of objects. */
+  readonly sending = new Chore();
+  readonly backlog = new Backlog();
+  /** The outcome of `sending`, until a round has taken it. */
+  private sent: Promise<boolean> | undefined;
   private readonly id = new SystemRandom().hex(ID_BYTES);
   private cursors: JournalCursors = {};
   /** Hashes to save. Between rounds, these are unreadable, or the target has failed. */
@@ -54,15 +59,18 @@ export class BlobWriter {
 
   /** Why `savedUntilMs` stands still after a round, if the operator can do something about it. */
   get problem(): string | null {
-    if (this.pending.count === 0) return this.searches.problem;
+    if (this.pending.count === 0 || this.sent) return this.searches.problem;
     return `${formatCount(this.pending.count, "blob")} could not be read. Upload or delete what "cask lost" lists`;
   }
 
   /**
    * Saves the blobs that were acknowledged before `atMs`, which must have passed. `snapshot` is the cluster's newest one.
-   * Returns whether it wrote a list. If no blob is new, it sends the target no request.
+   * Returns whether a list was written since the last call, and rejects if that failed.
+   * If no blob is new, it sends the target no request.
    */
   async save(context: RoundContext, snapshot: CatalogEntry, atMs: number): Promise<boolean> {
+    if (this.sending.running) return false;
+    const hadWritten = await this.takeSent();
     const hasAllMembers = this.pending.count < PENDING_MAX_COUNT && (await this.readJournals(context));
     await this.followTarget(context, snapshot);
     const hasAllHashes = () => hasAllMembers && this.closedGapsCount === this.gapsCount;
@@ -74,9 +82,23 @@ export class BlobWriter {
       this.handled = undefined;
       this.searches.problem = null;
     }
-    const hasWritten = this.pending.count > 0 && (await this.writeList(context, snapshot, atMs));
-    if (this.pending.count === 0) this.savedUntilMs = hasAllHashes() ? atMs : (searchedUntilMs ?? this.savedUntilMs);
-    return hasWritten;
+    const untilMs = hasAllHashes() ? atMs : (searchedUntilMs ?? this.savedUntilMs);
+    const send = async () => {
+      const hasWritten = this.pending.count > 0 && (await this.writeList(context, snapshot, atMs));
+      if (this.pending.count === 0) this.savedUntilMs = untilMs;
+      return hasWritten;
+    };
+    const hasEnded = await this.sending.start(context.clock, async () => {
+      this.sent = send();
+      await Promise.allSettled([this.sent]);
+    });
+    return (hasEnded && (await this.takeSent())) || hadWritten;
+  }
+
+  private async takeSent(): Promise<boolean> {
+    const { sent } = this;
+    this.sent = undefined;
+    return sent ?? false;
   }
 
   /** Returns whether all members have answered. */
@@ -144,12 +166,13 @@ export class BlobWriter {
   }
 
   private writeList(context: RoundContext, snapshot: CatalogEntry, atMs: number): Promise<boolean> {
-    const { cask, target, clock, bytesPerSecond, shared } = context;
+    const { cask, target, clock, rate, shared } = context;
     // Names must increase even if the clock goes back, or a snapshot would seem to include a later list.
     this.lastNameMs = Math.max(atMs, this.lastNameMs + 1);
     const list = { folder: folderOf(snapshot), name: changeName(this.lastNameMs, this.id) };
     const write = async (lock: Lock, lists: ClusterLists) => {
-      const saver = new Saver(context, new Contents(target, new RateLimit(bytesPerSecond, clock), shared));
+      this.backlog.bytes = 0;
+      const saver = new Saver({ ...context, backlog: this.backlog }, new Contents(target, rate, shared));
       const lines = await lists.copy(saver.saveBlobs(this.pending));
       const hasBlobs = saver.totals.blobs.count > 0;
       if (hasBlobs) {
@@ -157,6 +180,7 @@ export class BlobWriter {
         this.lastList = list;
       }
       this.pending = saver.unreadableBlobs;
+      this.backlog.bytes = 0;
       return hasBlobs;
     };
     return ClusterLists.use(cask, (lists) =>

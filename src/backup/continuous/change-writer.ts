@@ -1,6 +1,6 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
-import { RateLimit } from "../../core/async/rate-limit.ts";
+import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
@@ -28,7 +28,7 @@ export interface RoundContext extends SaverOptions {
   readonly shared: SharedTarget;
   /** A clock with the cluster's time of day. */
   readonly clock: Clock;
-  readonly bytesPerSecond: number;
+  readonly rate: RateLimit;
   readonly onNote: (text: string) => void;
 }
 
@@ -127,7 +127,7 @@ export class ChangeWriter {
     context: RoundContext,
     { lock, lists, probe }: { readonly lock: Lock; readonly lists: ClusterLists; readonly probe: Probe },
   ): Promise<SavedChanges> {
-    const { target, clock, bytesPerSecond, shared } = context;
+    const { target, clock, rate, shared } = context;
     const { head, snapshot } = this;
     const recent = await listChanges(target, snapshot.name, head?.chain[0]?.name);
     const isInTarget = (file: ChangeFile) => recent.some(({ name }) => name === file.name);
@@ -140,7 +140,7 @@ export class ChangeWriter {
     const file = this.fileAfter(recent.at(-1) ?? head?.chain.at(-1), listedMs);
     const changes = await lists.metadata(base?.position ?? this.snapshotPosition);
     const { position, digest } = (await positionOf(changes)) ?? probe;
-    const contents = new Contents(target, new RateLimit(bytesPerSecond, clock), shared);
+    const contents = new Contents(target, rate, shared);
     const saver = new Saver(context, contents, { savedVersions: this.savedVersions });
     const lines = await lists.copy(saver.saveChanges(changes));
     const saved = {

@@ -2,10 +2,11 @@ import { isDeepStrictEqual } from "node:util";
 import type { Cask } from "../../client/cask-on-node.ts";
 import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts";
 import type { Clock } from "../../core/async/clock.ts";
+import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { DAY_MS } from "../../core/limits.ts";
-import type { RoundResult } from "../../protocol/continuous-backup.ts";
+import type { RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
 import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
@@ -73,9 +74,9 @@ type CatchUp =
 
 /** The rounds of a continuous backup. Each saves the changes and new blobs, and starts a snapshot or pruning if that is due. */
 export class Rounds {
-  /** What the running round has still to send, or what the last one left when it failed. */
-  readonly backlog = new Backlog();
+  private readonly roundBacklog = new Backlog();
   private readonly options: RoundsOptions;
+  private readonly rate: RateLimit;
   private target: Target | undefined;
   private inventory: Inventory | undefined;
   private readonly shared = new SharedTarget();
@@ -87,22 +88,28 @@ export class Rounds {
 
   constructor(options: RoundsOptions) {
     this.options = options;
+    this.rate = new RateLimit(options.setting.bytesPerSecond, options.clock);
+  }
+
+  /** What is still to send, or what the last round left when it failed. */
+  get backlog(): Unsent {
+    const { bytes, blobs } = this.blobs.backlog;
+    return { bytes: bytes + this.roundBacklog.bytes, blobs: blobs + this.roundBacklog.blobs };
   }
 
   /** Runs one round. `isNewTarget`: see `RoundRequest`. Rejects if the target or the cluster fails. */
   async run(isNewTarget: boolean): Promise<RoundResult> {
-    const { cask, setting, signal, onNote, openTarget } = this.options;
+    const { cask, signal, onNote, openTarget } = this.options;
     const { clock, volumes } = await fetchClusterInfo(cask, this.options.clock);
     this.target ??= openTarget();
-    const { target, shared, backlog } = this;
+    const { target, shared, rate, roundBacklog: backlog } = this;
     let problems = 0;
     const onProblem = (problem: string) => {
       if (++problems <= NOTED_PROBLEMS_COUNT) onNote(`could not save ${problem}`);
     };
-    const { bytesPerSecond } = setting;
     try {
       return await this.runWith(
-        { cask, target, shared, backlog, clock, volumes, bytesPerSecond, signal, onNote, onProblem },
+        { cask, target, shared, backlog, clock, volumes, rate, signal, onNote, onProblem },
         isNewTarget,
       );
     } catch (error) {
@@ -113,13 +120,14 @@ export class Rounds {
 
   /** Resolves when the work that rounds have left running has ended. */
   async choresEnded(): Promise<void> {
-    await Promise.all([this.dailySnapshots.running, this.pruning.running, this.blobs.searches.running]);
+    const chores = [this.dailySnapshots, this.pruning, this.blobs.searches, this.blobs.sending];
+    await Promise.all(chores.map(({ running }) => running));
   }
 
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
     // A chore that ends during this round outdates its inventory, so no other one may start from that.
     const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
-    if (!this.pruning.running) this.shared.releaseAll();
+    if (!this.pruning.running && !this.blobs.sending.running) this.shared.releaseAll();
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
@@ -136,7 +144,7 @@ export class Rounds {
       if (!isBusy && hasCode(error, "STORAGE_FAILED")) await this.makeRoom(round, inventory, error);
       throw error;
     }
-    this.backlog.bytes = 0;
+    this.roundBacklog.bytes = 0;
     const isUnfinished = catchUp.state !== "complete" || this.blobs.savedUntilMs === null;
     if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
     const otherProblem =
@@ -247,9 +255,10 @@ export class Rounds {
   }
 
   private async makeSnapshot(round: Round): Promise<void> {
-    const { target, endpoint } = this.options.setting;
+    const { target, endpoint, bytesPerSecond } = this.options.setting;
     const { snapshot, files, sentBytes } = await backUp({
       ...round,
+      bytesPerSecond,
       knownSnapshots: this.inventory?.catalog ?? [],
       label: targetLabel(target, endpoint),
     });

@@ -67,8 +67,8 @@ test("a removed blob is remembered for 90 days, and its version until all member
 test("the marker of a deletion ends when all members have seen it", () => {
   table.putDeleteMarker("docs", "a", "b");
   for (const [own, state] of [
-    [1, "live"],
-    [2, "gone"],
+    [0, "live"],
+    [1, "gone"],
   ] as const) {
     table.endDeleteMarkers({ own });
     expect(table.version("b")?.state).toBe(state);

@@ -123,11 +123,12 @@ test("the space of a discarded backlog does not count as new room", async () => 
 });
 
 test("the upload whose replica has filled the disk gets its row, and later ones don't", async () => {
-  const { metastore, upload, pull } = await setUp();
+  const { metastore, disk, upload, pull } = await setUp();
   metastore.room.isJustFilled = () => true;
   upload("second");
   await pull();
   metastore.room.isJustFilled = () => false;
+  disk.freeBytes = 0;
   upload("third");
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
   expect(metastore.table.totalsOf("docs").files).toBe(2);

@@ -51,11 +51,17 @@ export class BackupProcess {
         this.stopWaiting = undefined;
       };
     };
+    // Unlike the site's time, a monotonic clock never goes back.
+    let latestMs = 0;
+    const nowMs = () => {
+      latestMs = Math.max(latestMs, site.nowMs);
+      return latestMs;
+    };
     this.rounds = new Rounds({
       cask: this.cask,
       setting: readBackupSetting("/backup keep=1d,1w rate=1000000"),
       openTarget: () => this.target,
-      clock: { ...site.clock, timer },
+      clock: { ...site.clock, nowMs, timer },
       signal: new AbortController().signal,
       onNote: (text) => site.cluster.say(`== ${host.uuid}: ${text}`),
     });
