@@ -128,7 +128,7 @@ test("the upload whose replica has filled the disk gets its row, and later ones 
   upload("second");
   await pull();
   metastore.room.isJustFilled = () => false;
-  disk.freeBytes = 0;
+  disk.freeBytes = 20 * KIB;
   upload("third");
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
   expect(metastore.table.totalsOf("docs").files).toBe(2);
