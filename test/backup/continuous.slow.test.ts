@@ -356,6 +356,19 @@ describe("blobs stored by hash", () => {
     for (const text of ["large", "urgent"]) expect(paths("contents/").join()).toContain(sha1(text));
   });
 
+  test("are reported while their sending hangs, and after a failure until a slow retry has succeeded", async () => {
+    const { site, clients, runner, round } = await setUp();
+    interrupt(runner, "before put blobs", () => runner.delayChore().then(failTarget));
+    await clients.postBlob("a").then(round).then(round);
+    expect((await site.skip(HOUR_MS / 4).then(round)).problem).toContain("has stalled");
+    await runner.finishChore();
+    await expect(round()).rejects.toThrow("has failed");
+    interrupt(runner, "before put blobs", () => runner.delayChore());
+    expect((await round()).problem).toContain("has failed");
+    await runner.finishChore();
+    expect((await round()).problem).toBeNull();
+  });
+
   test("of another cluster stay if pruning fails to read its snapshot once", async () => {
     const { target, clients, round, paths } = await setUp();
     await clients.postBlob("kept").then(round);

@@ -24,6 +24,7 @@ const PENDING_MAX_COUNT = 1_000_000;
 /** After a search, the next one waits this many times as long as it took. */
 const SEARCH_PAUSE_FACTOR = 10;
 const SEARCH_PAUSE_MAX_MS = 3_600_000;
+const STALLED_AFTER_MS = 600_000;
 
 interface FinishedSearch extends BlobSearch {
   readonly begunMs: number;
@@ -44,6 +45,9 @@ export class BlobWriter {
   readonly backlog = new Backlog();
   /** The outcome of `sending`, until a round has taken it. */
   private sent: Promise<boolean> | undefined;
+  private hasFailed = false;
+  /** The contents of the last list, and how far they had got when a round last saw them advance. */
+  private transfer: { readonly contents: Contents; progress: number; advancedMs: number } | undefined;
   private readonly id = new SystemRandom().hex(ID_BYTES);
   private cursors: JournalCursors = {};
   /** Hashes to save. Between rounds, these are unreadable, or the target has failed. */
@@ -59,8 +63,17 @@ export class BlobWriter {
 
   /** Why `savedUntilMs` stands still after a round, if the operator can do something about it. */
   get problem(): string | null {
-    if (this.pending.count === 0 || this.sent) return this.searches.problem;
-    return `${formatCount(this.pending.count, "blob")} could not be read. Upload or delete what "cask lost" lists`;
+    return this.sending.problem ?? this.searches.problem;
+  }
+
+  /** Whether blobs are being sent, or no round has learned the outcome yet. */
+  get isSending(): boolean {
+    return this.sent !== undefined;
+  }
+
+  /** Whether an earlier attempt may have left contents in the target that no list names yet. */
+  get isUnfinished(): boolean {
+    return this.savedUntilMs === null || this.hasFailed;
   }
 
   /**
@@ -69,7 +82,10 @@ export class BlobWriter {
    * If no blob is new, it sends the target no request.
    */
   async save(context: RoundContext, snapshot: CatalogEntry, atMs: number): Promise<boolean> {
-    if (this.sending.running) return false;
+    if (this.sending.running) {
+      this.checkProgress(context.clock.nowMs());
+      return false;
+    }
     const hadWritten = await this.takeSent();
     const hasAllMembers = this.pending.count < PENDING_MAX_COUNT && (await this.readJournals(context));
     await this.followTarget(context, snapshot);
@@ -86,13 +102,31 @@ export class BlobWriter {
     const send = async () => {
       const hasWritten = this.pending.count > 0 && (await this.writeList(context, snapshot, atMs));
       if (this.pending.count === 0) this.savedUntilMs = untilMs;
+      const { count } = this.pending;
+      const unreadable = `${formatCount(count, "blob")} could not be read. Upload or delete what "cask lost" lists`;
+      this.sending.problem = count > 0 ? unreadable : null;
+      this.hasFailed = false;
       return hasWritten;
     };
     const hasEnded = await this.sending.start(context.clock, async () => {
       this.sent = send();
-      await Promise.allSettled([this.sent]);
+      await this.sent.catch((error: unknown) => {
+        this.sending.problem = `could not save blobs: ${messageOf(error)}`;
+        this.hasFailed = true;
+      });
     });
     return (hasEnded && (await this.takeSent())) || hadWritten;
+  }
+
+  /** Rounds still succeed while the write of a blob hangs, so the node would not notice it. */
+  private checkProgress(nowMs: number): void {
+    const { transfer, backlog } = this;
+    if (!transfer) return;
+    const progress = transfer.contents.sentBytes - backlog.blobs;
+    if (progress !== transfer.progress) transfer.advancedMs = nowMs;
+    transfer.progress = progress;
+    if (nowMs - transfer.advancedMs >= STALLED_AFTER_MS)
+      this.sending.problem = "the sending of blobs has stalled. Check the target, and restart this node if it works";
   }
 
   private async takeSent(): Promise<boolean> {
@@ -170,9 +204,11 @@ export class BlobWriter {
     // Names must increase even if the clock goes back, or a snapshot would seem to include a later list.
     this.lastNameMs = Math.max(atMs, this.lastNameMs + 1);
     const list = { folder: folderOf(snapshot), name: changeName(this.lastNameMs, this.id) };
+    const contents = new Contents(target, rate, shared);
+    this.transfer = { contents, progress: 0, advancedMs: clock.nowMs() };
     const write = async (lock: Lock, lists: ClusterLists) => {
       this.backlog.bytes = 0;
-      const saver = new Saver({ ...context, backlog: this.backlog }, new Contents(target, rate, shared));
+      const saver = new Saver({ ...context, backlog: this.backlog }, contents);
       const lines = await lists.copy(saver.saveBlobs(this.pending));
       const hasBlobs = saver.totals.blobs.count > 0;
       if (hasBlobs) {

@@ -127,7 +127,7 @@ export class Rounds {
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
     // A chore that ends during this round outdates its inventory, so no other one may start from that.
     const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
-    if (!this.pruning.running && !this.blobs.sending.running) this.shared.releaseAll();
+    if (!this.pruning.running && !this.blobs.isSending) this.shared.releaseAll();
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
@@ -145,7 +145,7 @@ export class Rounds {
       throw error;
     }
     this.roundBacklog.bytes = 0;
-    const isUnfinished = catchUp.state !== "complete" || this.blobs.savedUntilMs === null;
+    const isUnfinished = catchUp.state !== "complete" || this.blobs.isUnfinished;
     if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
     const otherProblem =
       this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.blobs.problem ?? this.pruning.problem;
