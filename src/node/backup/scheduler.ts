@@ -10,7 +10,7 @@ const RENEW_MIN_MS = 3_000;
 const RENEW_MAX_MS = 60_000;
 /** The next node takes over from a runner that is silent or failing for this many renewals. */
 const STALLED_RENEWALS_COUNT = 3;
-/** The pause after a failed round doubles up to this many intervals, because each attempt may send data in vain. */
+/** The pause after a failed round doubles up to this many intervals, because each attempt may waste bandwidth. */
 const PAUSE_MAX_INTERVALS_COUNT = 4;
 const ERROR_MAX_CHARS = 1_000;
 
