@@ -356,6 +356,26 @@ describe("blobs stored by hash", () => {
     for (const text of ["large", "urgent"]) expect(paths("contents/").join()).toContain(sha1(text));
   });
 
+  test("survive a pruning that a later round starts while they wait for their list", async () => {
+    const { site, target, clients, runner, round, paths } = await setUp();
+    for (let day = 0; day < 3; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    // A pruning that fails is repeated after an hour.
+    jest.spyOn(target, "delete").mockImplementation(async (path) => {
+      if (path.startsWith("snapshots/")) await failTarget();
+      target.files.delete(path);
+    });
+    await round();
+    jest.restoreAllMocks();
+    await site.skip(HOUR_MS - 60_000);
+    interrupt(runner, "before put blobs", () => runner.delayChore());
+    await clients.postBlob("large").then(round);
+    expect(await listSnapshots(target)).toHaveLength(4);
+    await site.skip(60_000).then(round);
+    expect(await listSnapshots(target)).toHaveLength(2);
+    await runner.finishChore();
+    expect(paths("contents/").join()).toContain(sha1("large"));
+  });
+
   test("are reported while their sending hangs, and after a failure until a slow retry has succeeded", async () => {
     const { site, clients, runner, round } = await setUp();
     interrupt(runner, "before put blobs", () => runner.delayChore().then(failTarget));

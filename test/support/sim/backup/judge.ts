@@ -46,7 +46,9 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget
   const { lines: freshLines } = await restorable(fresh);
   const isNoBlob = (line: Saved) => !("blob" in line);
   assert.deepEqual(lines.filter(isNoBlob), freshLines.filter(isNoBlob));
-  // Only a snapshot saves the blob of a failed upload, so blobs are judged by `assertBlobsKept`.
+  // Only a snapshot saves the blob of a failed upload, so `assertBlobsKept` judges which ones may be missing.
+  const freshBlobs = blobsIn(freshLines);
+  for (const sha1 of blobsIn(lines)) assert(freshBlobs.has(sha1), `the backup has the extra blob ${sha1}`);
   assert.equal(blobsIn(lines).size, lines.length - lines.filter(isNoBlob).length, "a blob is listed twice");
   return lines;
 }
