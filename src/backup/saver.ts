@@ -177,8 +177,9 @@ export class Saver {
     const { id, bucket, name, details } = object;
     for (const { key } of details.parts) blobs?.delete(key);
     try {
-      const hashes = details.sha1 === "" ? await this.earlier.previousParts?.hashesOf(object) : [details.sha1];
-      const isSaved = this.earlier.savedVersions?.has(object) ?? false;
+      const { previousParts, savedVersions } = this.earlier;
+      const hashes = details.sha1 === "" ? await (previousParts ?? savedVersions)?.hashesOf(object) : [details.sha1];
+      const isSaved = savedVersions?.has(object) ?? false;
       const save = ([i, part]: [number, ObjectPart]) => {
         const work = () => this.savePart(part, hashes?.[i], isSaved);
         return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();

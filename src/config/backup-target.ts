@@ -15,7 +15,9 @@ export function mistakeIn(target: string): string | null {
   if (sep === "\\") return null;
   if (/\\|^[a-z]:/i.test(target))
     return "expected a folder of this machine, not a Windows path: mount the share, and name its mount point";
-  if (/^[^/]+:(\D|\d+\/|$)|^(s3|https?)?\/\/|^[^/]+\.amazonaws\.com\/|^(\d+\.){3}\d+\//i.test(target))
+  if (target.startsWith("//"))
+    return "expected only one slash at the beginning: mount a remote folder, and name its mount point";
+  if (/^[^/]+:(\D|\d+\/|$)|^(s3|https?)\/\/|^[^/]+\.amazonaws\.com\/|^(\d+\.){3}\d+\//i.test(target))
     return "expected a folder of this machine, or s3://BUCKET/PREFIX: mount a remote folder, and name its mount point";
   return null;
 }

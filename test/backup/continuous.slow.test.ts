@@ -74,6 +74,14 @@ describe("a round", () => {
     }
   });
 
+  test("does not ask the node again for the parts of a saved version", async () => {
+    const { site, target, clients, runner, round } = await setUp();
+    await clients.putInParts("a").then(round);
+    runner.isDataUnreadable = true;
+    expect((await clients.tag("docs", "a").then(round)).problem).toBeNull();
+    await assertEqualsFreshSnapshot(site, target);
+  });
+
   test("says what is left to send", async () => {
     const { clients, runner, round } = await setUp();
     runner.isTargetFull = true;
@@ -374,6 +382,29 @@ describe("blobs stored by hash", () => {
     expect(await listSnapshots(target)).toHaveLength(2);
     await runner.finishChore();
     expect(paths("contents/").join()).toContain(sha1("large"));
+  });
+
+  test("don't keep pruning from freeing space if each round leaves some of them sending", async () => {
+    const { site, clients, runner, round, paths } = await setUp();
+    const slowRound = async () => {
+      interrupt(runner, "before put blobs", () => runner.delayChore());
+      await clients.postBlob(`at ${site.nowMs}`).then(round);
+      await runner.finishChore();
+    };
+    await clients.put("docs", "a", "brief").then(slowRound);
+    await clients.remove("docs", "a");
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    expect(paths("contents/").join()).toContain(sha1("brief"));
+    await slowRound();
+    expect(paths("contents/").join()).not.toContain(sha1("brief"));
+  });
+
+  test("that are unreadable are reported together with a loss", async () => {
+    const { clients, runner, round } = await setUp();
+    await clients.put("docs", "large", "x".repeat(10_000)).then(() => runner.backUp());
+    await clients.remove("docs", "large").then(() => runner.backUp());
+    runner.isDataUnreadable = true;
+    expect((await clients.postBlob("a").then(round)).problem).toMatch(/1 blob could not be read.*--accept-loss/);
   });
 
   test("are reported while their sending hangs, and after a failure until a slow retry has succeeded", async () => {

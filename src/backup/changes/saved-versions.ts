@@ -10,11 +10,22 @@ import type { ChangeLine } from "./change-file.ts";
  */
 export class SavedVersions {
   private readonly digests = new KeyTable();
+  /** Only for multipart objects, whose listing lacks the hashes of their contents. */
+  private readonly partHashes = new Map<Key, readonly string[]>();
 
   add(line: Saved | ChangeLine): void {
     if (!("contents" in line)) return;
     const object = "old" in line ? line.old : line.file;
-    if (object && "sha1" in object) this.digests.insert(digestOf(line.id, object));
+    if (!object || !("sha1" in object)) return;
+    const digest = digestOf(line.id, object);
+    this.digests.insert(digest);
+    if (object.sha1 !== "") return;
+    const hashes = line.contents.map(([sha1]) => sha1);
+    this.partHashes.set(digest, hashes);
+  }
+
+  hashesOf({ id, details }: ListedObject): readonly string[] | undefined {
+    return this.partHashes.get(digestOf(id, details));
   }
 
   has({ id, details }: ListedObject): boolean {

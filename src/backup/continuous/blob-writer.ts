@@ -46,6 +46,7 @@ export class BlobWriter {
   /** The outcome of `sending`, until a round has taken it. */
   private sent: Promise<boolean> | undefined;
   private hasFailed = false;
+  private hasStalled = false;
   /** The contents of the last list, and how far they had got when a round last saw them advance. */
   private transfer: { readonly contents: Contents; progress: number; advancedMs: number } | undefined;
   private readonly id = new SystemRandom().hex(ID_BYTES);
@@ -63,12 +64,13 @@ export class BlobWriter {
 
   /** Why `savedUntilMs` stands still after a round, if the operator can do something about it. */
   get problem(): string | null {
+    if (this.hasStalled) return "the sending of blobs has stalled or is very slow. Check the target and the link to it";
     return this.sending.problem ?? this.searches.problem;
   }
 
-  /** Whether blobs are being sent, or no round has learned the outcome yet. */
-  get isSending(): boolean {
-    return this.sent !== undefined;
+  /** Whether blobs are being sent, or that has failed and no round has learned it yet. Pruning must spare them until then. */
+  get needsReservations(): boolean {
+    return this.sending.running !== undefined || (this.sent !== undefined && this.hasFailed);
   }
 
   /** Whether an earlier attempt may have left contents in the target that no list names yet. */
@@ -82,10 +84,8 @@ export class BlobWriter {
    * If no blob is new, it sends the target no request.
    */
   async save(context: RoundContext, snapshot: CatalogEntry, atMs: number): Promise<boolean> {
-    if (this.sending.running) {
-      this.checkProgress(context.clock.nowMs());
-      return false;
-    }
+    this.checkProgress(context.clock.nowMs());
+    if (this.sending.running) return false;
     const hadWritten = await this.takeSent();
     const hasAllMembers = this.pending.count < PENDING_MAX_COUNT && (await this.readJournals(context));
     await this.followTarget(context, snapshot);
@@ -121,12 +121,12 @@ export class BlobWriter {
   /** Rounds still succeed while the write of a blob hangs, so the node would not notice it. */
   private checkProgress(nowMs: number): void {
     const { transfer, backlog } = this;
-    if (!transfer) return;
+    this.hasStalled = false;
+    if (!transfer || !this.sending.running) return;
     const progress = transfer.contents.sentBytes - backlog.blobs;
     if (progress !== transfer.progress) transfer.advancedMs = nowMs;
     transfer.progress = progress;
-    if (nowMs - transfer.advancedMs >= STALLED_AFTER_MS)
-      this.sending.problem = "the sending of blobs has stalled. Check the target, and restart this node if it works";
+    this.hasStalled = nowMs - transfer.advancedMs >= STALLED_AFTER_MS;
   }
 
   private async takeSent(): Promise<boolean> {

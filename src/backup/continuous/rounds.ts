@@ -127,7 +127,7 @@ export class Rounds {
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
     // A chore that ends during this round outdates its inventory, so no other one may start from that.
     const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
-    if (!this.pruning.running && !this.blobs.isSending) this.shared.releaseAll();
+    if (!this.pruning.running && !this.blobs.needsReservations) this.shared.releaseAll();
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
@@ -147,8 +147,10 @@ export class Rounds {
     this.roundBacklog.bytes = 0;
     const isUnfinished = catchUp.state !== "complete" || this.blobs.isUnfinished;
     if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
-    const otherProblem =
-      this.dailySnapshots.problem ?? this.lossIn(inventory) ?? this.blobs.problem ?? this.pruning.problem;
+    // A loss is reported until the operator accepts it, so it must neither hide a failure nor be hidden by one.
+    const failure = this.dailySnapshots.problem ?? this.blobs.problem ?? this.pruning.problem;
+    const loss = this.lossIn(inventory);
+    const otherProblem = failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss);
     return {
       savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
       blobsSavedUntilMs: this.blobs.savedUntilMs,

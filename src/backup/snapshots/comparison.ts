@@ -29,9 +29,11 @@ export class Totals {
   hasVersions = false;
   readonly encryptionKeys = new Set<string>();
   readonly blobs = new KeyTable();
+  /** Includes the empty ones. */
   readonly buckets = new Map<string, Amount>();
 
   add(saved: Saved): void {
+    if ("settings" in saved && !this.buckets.has(saved.bucket)) this.buckets.set(saved.bucket, NOTHING);
     if ("blob" in saved) this.blobs.insert(keyOfHex(saved.blob));
     if ("old" in saved) this.old++;
     const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
@@ -74,7 +76,8 @@ export interface Comparison {
 
 /**
  * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of the
- * same bucket, as when an application rotates its keys, but hide no loss in another bucket.
+ * same bucket, as when an application rotates its keys, and new buckets replace deleted ones. Otherwise, growth hides no loss in
+ * another bucket.
  */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new ListingCursor(versionsIn(now.lines));
@@ -102,6 +105,10 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   }
   const isIncomplete = losses.exceed(1 / 10);
   for (const [bucket, amount] of bucketsBefore) losses.limitToDecrease(bucket, amount, now.totals.buckets.get(bucket));
+  const deleted = [...settings.keys()].filter((bucket) => !now.totals.buckets.has(bucket));
+  const isNew = (bucket: string) => !settings.has(bucket) && !bucketsBefore.has(bucket);
+  const created = [...now.totals.buckets].flatMap(([bucket, amount]) => (isNew(bucket) ? amount : []));
+  losses.replaceBuckets(deleted, created);
   const hasShrunk = losses.exceed(1 / 2);
   const isSmaller = losses.exceed(1 / 10);
   const isUnlike = changes.exceed(1 / 2);
@@ -155,6 +162,20 @@ class Losses {
       const replaced = Math.max(0, lost[unit] - decrease);
       lost[unit] -= replaced;
       this.all.lost[unit] -= replaced;
+    }
+  }
+
+  /** Sets what the created buckets hold against the losses of the deleted ones. */
+  replaceBuckets(deleted: readonly string[], created: readonly Amount[]): void {
+    for (const unit of UNITS) {
+      let available = created.reduce((sum, amount) => sum + amount[unit], 0);
+      for (const bucket of deleted) {
+        const { lost } = this.buckets.get(bucket) ?? noLoss();
+        const replaced = Math.min(lost[unit], available);
+        available -= replaced;
+        lost[unit] -= replaced;
+        this.all.lost[unit] -= replaced;
+      }
     }
   }
 

@@ -109,7 +109,7 @@ export class Clients {
     await this.send("purge", ({ objects }) => objects.history.purgeDeleted());
   }
 
-  private putInParts(name: string): Promise<void> {
+  putInParts(name: string): Promise<void> {
     const part = Buffer.from(`part ${++this.count}`);
     return this.write(`docs/${name}`, hash("sha1", part), async (node) => {
       const id = await node.multipart.begin(newObject("docs", name));
@@ -119,7 +119,7 @@ export class Clients {
     });
   }
 
-  private async tag(bucket: string, name: string): Promise<void> {
+  async tag(bucket: string, name: string): Promise<void> {
     const tags = { number: String(++this.count) };
     await this.send("tags", ({ objects }) => objects.setAttributes(() => objects.find(bucket, name), { tags }));
   }
