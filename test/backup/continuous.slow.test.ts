@@ -384,18 +384,19 @@ describe("blobs stored by hash", () => {
     expect(paths("contents/").join()).toContain(sha1("large"));
   });
 
-  test("don't keep pruning from freeing space if each round leaves some of them sending", async () => {
-    const { site, clients, runner, round, paths } = await setUp();
-    const slowRound = async () => {
-      interrupt(runner, "before put blobs", () => runner.delayChore());
-      await clients.postBlob(`at ${site.nowMs}`).then(round);
-      await runner.finishChore();
+  test("don't keep pruning from freeing space if some are being sent whenever a round begins", async () => {
+    const { site, clients, runner, newProcess, round, paths } = await setUp();
+    runner.onPoint = async (point) => {
+      if (point === "before put changes") await runner.finishChore();
+      if (point === "after put blobs") await runner.delayChore();
     };
-    await clients.put("docs", "a", "brief").then(slowRound);
+    await clients.put("docs", "a", "brief");
+    await clients.postBlob("first").then(round);
     await clients.remove("docs", "a");
-    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => newProcess().backUp());
     expect(paths("contents/").join()).toContain(sha1("brief"));
-    await slowRound();
+    await clients.postBlob("second").then(round);
+    await runner.finishChore();
     expect(paths("contents/").join()).not.toContain(sha1("brief"));
   });
 

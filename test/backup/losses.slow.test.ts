@@ -316,4 +316,12 @@ describe("a snapshot has shrunk", () => {
     const next = { lines: streamOf(...now), totals, timeMs: 5_000 };
     expect(await compare(streamOf(...before), next)).toMatchObject({ hasShrunk });
   });
+
+  test("after a loss, even if a new bucket has grown as large as the deleted one", async () => {
+    const now = files("b", 4);
+    const totals = new Totals();
+    for (const saved of now) totals.add(saved);
+    const next = { lines: streamOf(...now), totals, timeMs: 5_000 };
+    expect(await compare(streamOf(rule({}), ...files("a", 4)), next)).toMatchObject({ isSmaller: true });
+  });
 });

@@ -127,7 +127,7 @@ export class Rounds {
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
     // A chore that ends during this round outdates its inventory, so no other one may start from that.
     const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
-    if (!this.pruning.running && !this.blobs.needsReservations) this.shared.releaseAll();
+    this.releaseReservations();
     let startedMs = round.clock.wallMs();
     let inventory = await this.takeInventory(round);
     this.assertMayWrite(inventory, isNewTarget);
@@ -147,16 +147,21 @@ export class Rounds {
     this.roundBacklog.bytes = 0;
     const isUnfinished = catchUp.state !== "complete" || this.blobs.isUnfinished;
     if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
-    // A loss is reported until the operator accepts it, so it must neither hide a failure nor be hidden by one.
-    const failure = this.dailySnapshots.problem ?? this.blobs.problem ?? this.pruning.problem;
+    const choreProblem = this.dailySnapshots.problem ?? this.blobs.problem ?? this.pruning.problem;
+    const failure = catchUp.state === "complete" ? choreProblem : catchUp.problem;
+    // A loss may be reported for weeks, so it must not hide a failure.
     const loss = this.lossIn(inventory);
-    const otherProblem = failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss);
     return {
       savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
       blobsSavedUntilMs: this.blobs.savedUntilMs,
       snapshotMs: completeSnapshotMs(inventory),
-      problem: catchUp.state === "complete" ? otherProblem : catchUp.problem,
+      problem: failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss),
     };
+  }
+
+  /** Must be called only while no change file is being written. */
+  private releaseReservations(): void {
+    if (!this.pruning.running && !this.blobs.needsReservations) this.shared.releaseAll();
   }
 
   /** Costs one request, unless somebody has added or removed a snapshot. */
@@ -205,6 +210,8 @@ export class Rounds {
     const newest = inventory.own.at(-1);
     if (!newest) return changes;
     const isComplete = changes.state === "complete";
+    // On a busy link, this may be the only moment at which no blobs are being sent.
+    this.releaseReservations();
     const hasBlobs = await this.blobs.save(round, newest, isComplete ? changes.savedUntilMs : startedMs);
     return isComplete && hasBlobs ? { ...changes, hasData: true } : changes;
   }

@@ -62,7 +62,7 @@ export interface NewSnapshot {
 export interface Comparison {
   /** More than half of the objects or bytes are missing and not replaced, in total or in one large bucket. */
   readonly hasShrunk: boolean;
-  /** The same for more than a tenth. */
+  /** The same for more than a tenth, except that new buckets replace nothing. */
   readonly isSmaller: boolean;
   /** More than a tenth of the objects or bytes are missing, even if others have replaced them. */
   readonly isIncomplete: boolean;
@@ -105,12 +105,12 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   }
   const isIncomplete = losses.exceed(1 / 10);
   for (const [bucket, amount] of bucketsBefore) losses.limitToDecrease(bucket, amount, now.totals.buckets.get(bucket));
+  const isSmaller = losses.exceed(1 / 10);
   const deleted = [...settings.keys()].filter((bucket) => !now.totals.buckets.has(bucket));
   const isNew = (bucket: string) => !settings.has(bucket) && !bucketsBefore.has(bucket);
   const created = [...now.totals.buckets].flatMap(([bucket, amount]) => (isNew(bucket) ? amount : []));
   losses.replaceBuckets(deleted, created);
   const hasShrunk = losses.exceed(1 / 2);
-  const isSmaller = losses.exceed(1 / 10);
   const isUnlike = changes.exceed(1 / 2);
   return { hasShrunk, isSmaller, isIncomplete, isUnlike, hasAll: !changes.exceed(0), isSameCluster };
 }
