@@ -12,7 +12,8 @@ version=${1-}
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || fail "name the version: npm run release -- 1.2.3"
 [ -z "$(git status --porcelain)" ] || fail "there are uncommitted changes: commit or remove them"
 [ -z "$(git tag --list "v$version")" ] || fail "v$version exists: choose a later version"
-grep -qx '## Unreleased' CHANGELOG.md || fail 'CHANGELOG.md has no section "## Unreleased": describe the changes there'
+grep -qxE "## (Unreleased|$version)" CHANGELOG.md ||
+  fail 'CHANGELOG.md has no section "## Unreleased": describe the changes there'
 docker buildx version >/dev/null 2>&1 || fail "the images need Docker with buildx: install it"
 
 # All work is done in a clone, so a failure changes nothing here.
@@ -25,7 +26,7 @@ cd "$clone"
 
 npm version "$version" --no-git-tag-version --allow-same-version >/dev/null
 perl -pi -e "s/^export const VERSION = .*/export const VERSION = \"$version\";/" src/core/version.ts
-perl -pi -e "s/^## Unreleased\$/## $version, $(date -u +%F)/" CHANGELOG.md
+perl -pi -e "s/^## (Unreleased|$version)\$/## $version, $(date -u +%F)/" CHANGELOG.md
 perl -pi -e "s/^(version|appVersion): .*/\$1: $version/" deploy/chart/Chart.yaml
 git commit --quiet --all --message "Release $version"
 npm ci
