@@ -16,3 +16,9 @@ test.each([1, 2])("each name is linearizable under the faults of seed %i", async
 test.each([1, 2])("drained voters can be destroyed without loss or outage (seed %i)", async (seed) => {
   expect((await runWithDrains(seed)).problem).toBeNull();
 });
+
+test("a node accepts uploads again after its disk was full", async () => {
+  const { problem, log } = await runSchedule(208_200_004);
+  expect(log.join()).toContain("NO_SPACE");
+  expect(problem).toBeNull();
+});

@@ -48,6 +48,10 @@ export class NamesNode {
     this.table = openTable(":memory:", world.random.hex(6), host.disk);
     const sizes = world.options.hasBacklogs && { backlogSizes: TINY_BACKLOGS };
     const metastore = new MetadataStore({ path: ":memory:", ...parts, ...sizes }, this.table, this.writer());
+    // In a whole node, `FullDisk` notices that there is space again.
+    metastore.room.refresh = async () => {
+      if (!host.isFull) metastore.room.noteRoom();
+    };
     if (isHalfApplied(this.table)) world.backlogs.restartedCount++;
     const buckets = new Buckets(metastore);
     const replicator = new Replicator({
