@@ -67,8 +67,12 @@ function hunt(mutant: Mutant): string | null {
 }
 
 function failureOf(test: string, cwd: string): string | null {
-  const { stderr } = spawnSync(process.execPath, ["node_modules/.bin/jest", "-i", test], { cwd, encoding: "utf8" });
-  const [, count] = /^Tests: +(\d+) failed, \d+ passed/m.exec(stderr) ?? [];
+  // The copy lacks the file that ALLOWED_SKIPS names.
+  const options = { cwd, env: { ...process.env, ALLOWED_SKIPS: "" }, encoding: "utf8", maxBuffer: Infinity } as const;
+  const { stderr } = spawnSync(process.execPath, ["node_modules/.bin/jest", "-i", test], options);
+  const [summary] = /^Tests: .*\d+ passed/m.exec(stderr) ?? [];
+  if (!summary) throw new Error(`no test of ${test} has passed, so it shows nothing: ${stderr}`);
+  const [, count] = /(\d+) failed/.exec(summary) ?? [];
   return count ? `found by ${count} of the tests in ${test}` : null;
 }
 
