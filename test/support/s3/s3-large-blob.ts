@@ -18,7 +18,13 @@ export interface LargeBlobReport {
 export async function largeBlobThrough(s3Url: string, sizeBytes: number): Promise<LargeBlobReport> {
   const cluster = await ProcessCluster.prepare(1);
   const node = cluster.node(0);
-  node.start({ ...s3Settings(s3Url), CASK_STATE_DIR: node.root, CASK_S3_PREFIX: `large-${Date.now()}` });
+  // Without a budget, the amount of garbage that a node keeps depends on the machine's memory.
+  node.start({
+    ...s3Settings(s3Url),
+    CASK_MEMORY: "256MiB",
+    CASK_STATE_DIR: node.root,
+    CASK_S3_PREFIX: `large-${Date.now()}`,
+  });
   await cluster.untilMet();
   const before = node.memoryBytes();
   let most = before;
