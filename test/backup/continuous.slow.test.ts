@@ -421,6 +421,17 @@ describe("blobs stored by hash", () => {
     expect((await round()).problem).toBeNull();
   });
 
+  test("are saved by the first round after an outage that began while they were being sent", async () => {
+    const { clients, runner, round, blobs } = await setUp();
+    interrupt(runner, "before put blobs", () => runner.delayChore().then(failTarget));
+    await clients.postBlob("a").then(round);
+    await runner.finishChore();
+    interrupt(runner, "after list snapshots", failTarget);
+    await expect(round()).rejects.toThrow("has failed");
+    expect((await round()).problem).toBeNull();
+    expect(await blobs()).toContain(sha1("a"));
+  });
+
   test("of another cluster stay if pruning fails to read its snapshot once", async () => {
     const { target, clients, round, paths } = await setUp();
     await clients.postBlob("kept").then(round);

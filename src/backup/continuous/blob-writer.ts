@@ -118,6 +118,11 @@ export class BlobWriter {
     return (hasEnded && (await this.takeSent())) || hadWritten;
   }
 
+  /** Keeps a sending that has failed from failing a later round. `problem` still reports it until a retry succeeds. */
+  dismissFailure(): void {
+    if (this.hasFailed && !this.sending.running) this.sent = undefined;
+  }
+
   /** Rounds still succeed while the write of a blob hangs, so the node would not notice it. */
   private checkProgress(nowMs: number): void {
     const { transfer, backlog } = this;

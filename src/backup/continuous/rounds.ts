@@ -114,6 +114,8 @@ export class Rounds {
       );
     } catch (error) {
       this.target = undefined;
+      // The first round after an outage must not fail with an error from its beginning.
+      this.blobs.dismissFailure();
       throw error;
     }
   }
