@@ -60,6 +60,19 @@ export const STAGED = {
     },
   ],
 
+  "an upload that only the decider has makes no condition fail": [
+    3,
+    2,
+    async ({ links, only, put, putIf, get }) => {
+      // Node 1 can still fetch from the others, but none of its changes reaches them.
+      links((from, to, method) => (to === "1" || (from === "1" && method !== "fetch") ? "lost" : undefined));
+      await put(1, "a", "v1", 20);
+      await putIf(1, "a", ["absent", "v2"]);
+      only("23");
+      await get(2, "a");
+    },
+  ],
+
   "a lease ends earlier for a slow clock than for the fast one that gave it": [
     3,
     2,
@@ -494,7 +507,9 @@ export const STAGED = {
       await put(1, "b", "v2");
       heal();
       // As after an answer of an earlier start of node 3.
-      Object.assign(node(1).replicator.exchange.link("3"), { seen: node(1).table.versionVector(), isLate: false });
+      const link = node(1).replicator.exchange.link("3");
+      link.versionVector = node(1).table.versionVector();
+      link.isLate = false;
       links((a, b, method) => (a === "3" && method === "fetch" && b === "2" ? "lost" : undefined));
       await wait(0);
       await put(1, "c", "v3");
