@@ -22,6 +22,9 @@ const STALL_MAX_MS = 100;
 const COST_MAX_FACTOR = 2;
 const MEMORY_MAX_BYTES = 1_024 * MIB;
 
+/** The cost of the status grows until 200,000 versions have ended. With this share, a million objects come close to that. */
+const CHURN_SHARE = 0.05;
+
 const { values } = parseArgs({
   options: {
     objects: { type: "string", default: "1000000,10000000" },
@@ -46,7 +49,7 @@ function printJob(name: string, { cpuMs, stallMs, threadStallMs, peakBytes }: Re
 
 async function start(fleet: Fleet, objectCount: number): Promise<Measurement> {
   const server = new AgedServer(fleet);
-  const shape = shapeOf(objectCount);
+  const shape = { ...shapeOf(objectCount), churnCount: Math.ceil(objectCount * CHURN_SHARE) };
   if (values.stores) await server.generateOrReuse(shape, join(values.stores, String(objectCount)));
   else await server.generate(shape);
   const databaseBytes = statSync(join(server.dataFolder, "files.sqlite")).size;
