@@ -402,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "repeated completion not spread",
     what: "a repeated completion of an upload succeeds because this node has noted the first one, which failed",
-    seeds: "names",
+    test: "test/objects/multipart/multipart-uploads.test.ts",
     edits: [
       {
         file: "src/objects/multipart/multipart-uploads.ts",
