@@ -2,7 +2,7 @@
  * `npm run campaign aged-store -- [--objects 1000000,10000000] [--seconds 60] [--rounds 7] [--stores FOLDER]`: runs
  * every route and each long job on stores with the past of a year. It fails if anything holds the main thread for more
  * than 100 ms of CPU time, if a request costs more than twice as much in a larger store as in the first one, or if the
- * server needs more than 1 GiB. `--stores` keeps the generated stores for later runs, which doubles the 1.6 GB of disk
+ * server needs more than 1 GiB. `--stores` keeps the generated stores for later runs, which doubles the 1.8 GB of disk
  * space that a million objects need. `--verbose` prints the cost of each request. Needs Linux.
  */
 import { statSync } from "node:fs";
@@ -22,7 +22,7 @@ const STALL_MAX_MS = 100;
 const COST_MAX_FACTOR = 2;
 const MEMORY_MAX_BYTES = 1_024 * MIB;
 
-/** The cost of the status grows until 200,000 versions have ended. With this share, a million objects come close to that. */
+/** The status costs more up to 200,000 deleted or overwritten versions. With this share, a million objects come close. */
 const CHURN_SHARE = 0.05;
 
 const { values } = parseArgs({

@@ -5,6 +5,7 @@ import { stripTypeScriptTypes } from "node:module";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { isDeepStrictEqual } from "node:util";
 import { DAY_MS } from "../../../src/core/limits.ts";
 import { HEADER } from "../../../src/peer/protocol.ts";
 import { alone } from "../machines/commands.ts";
@@ -63,6 +64,8 @@ export class AgedServer {
     if (existsSync(shapeFile)) {
       const saved: Shape = JSON.parse(readFileSync(shapeFile, "utf8"));
       if (shape.nowMs - saved.nowMs > REUSABLE_MS) throw new Error(`the store in ${folder} is too old: delete it`);
+      if (!isDeepStrictEqual({ ...saved, nowMs: shape.nowMs }, shape))
+        throw new Error(`the store in ${folder} has another shape: delete it`);
       cpSync(savedDrive, this.machine.mountPoint(1), { recursive: true });
       return;
     }
