@@ -60,7 +60,7 @@ podSecurityContext: {}
 securityContext: {}
 serviceAccountName: ""
 
-# cask fits itself to a memory limit. Take it from the sizing table in docs/performance.md: for one disk, for example,
+# cask fits itself to a memory limit. Take it from the sizing table in docs/performance.md: for 100,000 objects on one disk,
 # { requests: { memory: 256Mi }, limits: { memory: 256Mi } }. Add 128Mi for each further disk, and for a continuous backup.
 resources: {}
 nodeSelector: {}
