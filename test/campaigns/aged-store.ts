@@ -2,8 +2,8 @@
  * `npm run campaign aged-store -- [--objects 1000000,10000000] [--seconds 60] [--rounds 7] [--stores FOLDER]`: runs
  * every route and each long job on stores with the past of a year. It fails if anything holds the main thread for more
  * than 100 ms of CPU time, if a request costs more than twice as much in a larger store as in the first one, or if the
- * server needs more than 1 GiB. `--stores` keeps the generated stores for later runs, which doubles the 1.8 GB of disk
- * space that a million objects need. `--verbose` prints the cost of each request. Needs Linux.
+ * server needs more than 1 GiB. `--stores` keeps the generated stores for later runs, which doubles the disk space
+ * of about 2 GB for a million objects. `--verbose` prints the cost of each request. Needs Linux.
  */
 import { statSync } from "node:fs";
 import { loadavg } from "node:os";
