@@ -51,6 +51,12 @@ export class DeletedBuckets {
     return this.named(version.bucket).find(({ id }) => version.id < id && idAt(storedMs) < id);
   }
 
+  /** Identifies the last deletion of a bucket with this name, if one is known. */
+  lastId(name: string): string | undefined {
+    const record = this.read(name);
+    return record.state === "present" ? record.value.buckets.at(-1)?.id : undefined;
+  }
+
   /** Whether the bucket was deleted after this upload began. */
   isOrphaned({ bucket, id }: Pick<ObjectVersion, "bucket" | "id">): boolean {
     const record = this.read(bucket);

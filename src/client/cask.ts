@@ -103,6 +103,8 @@ export interface VersionEntry extends Partial<FileEntry> {
   readonly state: "current" | "old" | "ended";
   readonly retention?: { readonly mode: "GOVERNANCE" | "COMPLIANCE"; readonly until: string };
   readonly legal_hold?: true;
+  /** The version's own ACL. Without one, the bucket decides whether it is public. */
+  readonly acl?: "private" | "public-read";
 }
 
 /** An object that has changed since a given time. */

@@ -18,7 +18,7 @@ const OTHERS_WAIT_MS = 500;
 const HURRY_MS = 10_000;
 
 export interface CacheObjectsOptions extends Uses<"metastore" | "clock" | "replicator" | "view"> {
-  readonly objects: Pick<Objects, "find" | "current" | "uploads">;
+  readonly objects: Pick<Objects, "buckets" | "find" | "current" | "uploads">;
 }
 
 /**
@@ -66,7 +66,8 @@ export class CacheObjects {
     checkObjectKey(name);
     if (replicator.staleReads === "never") await replicator.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
-    const upload = { id: metastore.newId(), object, history: {} };
+    const onReceived = (received: NewVersion) => objects.buckets.checkQuota(received, received.sizeBytes);
+    const upload = { id: metastore.newId(), object, history: {}, onReceived };
     const { row } = await objects.uploads.store(upload, { ...body, quorum: 1 }, signal);
     if (isOnce) await this.publishOnce(row);
     else await this.publish(row);

@@ -30,6 +30,8 @@ export interface NewObject extends UploadAttributes {
   readonly expected?: Expected | undefined;
   /** Called with the id of the version before the body is read. */
   readonly onBegin?: (id: string) => void;
+  /** Repeats a check that the caller has made on the local metadata. If it rejects, the object is not published. */
+  readonly afterBarrier?: () => Promise<unknown>;
 }
 
 /** What is known about an upload when its body is complete. */

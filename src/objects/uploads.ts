@@ -4,9 +4,10 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
 import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
-import type { Known } from "../metadata/replication/replicator.ts";
+import type { Begun, Known } from "../metadata/replication/replicator.ts";
 import { decodeObject, liveColumnsOf } from "../metadata/store/codec.ts";
 import { DeferredRows } from "../metadata/store/deferred-rows.ts";
+import { withPendingAcl } from "../metadata/store/details-updates.ts";
 import type { NewVersion } from "../metadata/store/stored-row.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
@@ -45,7 +46,22 @@ interface Prepared {
   readonly history?: Description["history"];
   /** True if only `commit` needs the pending row: see `DeferredRows`. */
   readonly mayDeferRow?: boolean;
+  /** Called when the body has arrived. If it fails, nothing is replicated. */
+  readonly onReceived?: (row: NewVersion) => void | Promise<void>;
 }
+
+/** An upload whose data is stored, with what it assumed before the read barrier. */
+interface PendingUpload {
+  readonly object: NewObject;
+  readonly row: NewVersion;
+  readonly guessedAcl: Acl | undefined;
+  /** The last deletion of the bucket that this node knew when the upload began. */
+  readonly bucketDeletionId: string | undefined;
+}
+
+type AclSubject = Pick<NewObject, "acl" | "bucket" | "name" | "expected">;
+
+type SizedObject = Pick<NewVersion, "bucket" | "name" | "sizeBytes">;
 
 type OpenRow = Pick<ObjectVersion, "bucket" | "name" | "id">;
 
@@ -57,7 +73,7 @@ export interface PublishRequest {
   readonly upload: (known: Known) => Promise<OpenRow>;
 }
 
-/** The upload path: prepare, store, commit. */
+/** The upload path: prepare, store, finalize, commit. */
 export class Uploads {
   private readonly options: UploadsOptions;
   private readonly deferred: DeferredRows;
@@ -67,34 +83,42 @@ export class Uploads {
     this.deferred = new DeferredRows(options.metastore);
   }
 
-  /** Stores and publishes an object. It does not validate the bucket and key, so it can store internal objects. */
+  /**
+   * Stores and publishes an object. It does not validate the bucket and key, so it can store internal objects.
+   *
+   * The read barrier runs while the data is stored, which saves a round trip. Until it has passed, the local metadata may
+   * lack acknowledged writes, so whatever `prepare` and `store` derive from it is only a guess. `finalize` has the last word.
+   */
   async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
-    const { replicator, metastore, lookup, keyring, keySelector } = this.options;
-    const { name, expected } = object;
+    const { replicator, metastore, buckets, lookup, keyring, keySelector } = this.options;
+    const { bucket, name, expected } = object;
     const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
     const needs = expected !== undefined ? "decider" : unconditionalNeeds;
 
     if (metastore.room.isFull) await metastore.room.refresh();
     metastore.room.assertTakesObjects();
-    // Peers are asked for their changes while the bytes are stored.
-    const begun = await replicator.begin({ needs, hasBytes: true });
+    let begun = await replicator.begin({ needs, hasBytes: true });
+    const bucketDeletionId = buckets.deleted.lastId(bucket);
     // Wait for peers: default encryption may have just been enabled through another node.
-    if (!keyring.isEmpty && !keySelector.isRequired(object.bucket)) await begun.silent;
-    // `aclOf` must know whether the object was made private.
-    if (!replicator.isReady) await begun.silent;
-    const upload = this.prepare(object, body);
+    if (!keyring.isEmpty && !keySelector.isRequired(bucket)) await begun.silent;
+    const upload = await this.prepare(object, body, begun);
 
-    const { row, blob } = await this.store(upload, body, signal);
+    const onReceived = (received: NewVersion) => {
+      // The object may have been made private while the body arrived.
+      if (this.inheritsAcl(object)) begun = replicator.renew(begun);
+      return this.checkQuotaEarly(object, received, begun);
+    };
+    const { row, blob } = await this.store({ ...upload, onReceived }, body, signal);
 
     let isRefused = false;
     const admitted = async () => {
-      await replicator.admit(begun);
-      isRefused = !hasEncryption(row.details) && keySelector.isRequired(row.bucket);
-      if (isRefused) keySelector.assertOptional(row.bucket);
-      // An upload must not outlive its bucket. Publishing it would create the bucket again without its restrictions, or
-      // put the object into the bucket of the name's next owner.
-      isRefused = this.options.buckets.deleted.isOrphaned(row);
-      if (isRefused) throw new CaskError("DONT_KNOW", "the bucket was deleted during the upload: try again");
+      const known = await replicator.admit(begun);
+      await this.finalize({ object, row, guessedAcl: upload.object.acl, bucketDeletionId }, known).catch(
+        (error: unknown) => {
+          isRefused = true;
+          throw error;
+        },
+      );
       return this.commit(row, expected);
     };
     const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {
@@ -108,21 +132,57 @@ export class Uploads {
     return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
   }
 
-  /** Throws before the body is read if the object can't be stored. */
-  private prepare(object: NewObject, { sizeBytes = 0 }: Upload): Prepared {
-    const { metastore, buckets } = this.options;
+  /** Rejects before the body is read if the object can't be stored. */
+  private async prepare(object: NewObject, { sizeBytes = 0 }: Upload, begun: Begun): Promise<Prepared> {
+    const { metastore } = this.options;
     const { bucket, name } = object;
     const id = metastore.newId();
     object.onBegin?.(id);
     if (this.needsExactTime(bucket)) metastore.clock.assertExact();
-    if (typeof name === "string" && object.modifiedMs === undefined) buckets.checkQuota({ bucket, name }, sizeBytes);
+    if (typeof name === "string") await this.checkQuotaEarly(object, { bucket, name, sizeBytes }, begun);
     const mayDeferRow = object.expected === undefined && object.nonce === undefined;
-    return { id, object: { ...object, acl: this.aclOf(object) }, mayDeferRow };
+    return { id, object: { ...object, acl: this.aclUnguarded(object) }, mayDeferRow };
+  }
+
+  /** Saves the transfer of an object that does not fit. A refusal awaits the barrier, which may bring deletions. */
+  private async checkQuotaEarly(object: NewObject, sized: SizedObject, begun: Begun): Promise<void> {
+    try {
+      this.checkQuota(object, sized);
+    } catch (error) {
+      if (!hasCode(error, "QUOTA_EXCEEDED")) throw error;
+      await this.options.replicator.admit(begun);
+      this.checkQuota(object, sized);
+    }
+  }
+
+  private checkQuota({ modifiedMs }: NewObject, sized: SizedObject): void {
+    if (modifiedMs === undefined) this.options.buckets.checkQuota(sized, sized.sizeBytes);
+  }
+
+  /**
+   * Decides again what the upload has derived from stored state, now that the read barrier has passed. Versioning and
+   * default retention are not among that, because the transaction that publishes the row applies them.
+   */
+  private async finalize({ object, row, guessedAcl, bucketDeletionId }: PendingUpload, known: Known): Promise<void> {
+    const { metastore, buckets, keySelector } = this.options;
+    await object.afterBarrier?.();
+    if (!hasEncryption(row.details)) keySelector.assertOptional(row.bucket);
+    // An upload must not outlive its bucket. Publishing it would create the bucket again without its restrictions, or
+    // put the object into the bucket of the name's next owner.
+    if (buckets.deleted.isOrphaned(row) || buckets.deleted.lastId(row.bucket) !== bucketDeletionId)
+      throw new CaskError("DONT_KNOW", "the bucket was deleted during the upload: try again");
+    if (this.needsExactTime(row.bucket)) metastore.clock.assertExact();
+    this.checkQuota(object, row);
+
+    const acl = this.aclOf(object, known);
+    if (acl === guessedAcl) return;
+    const corrected = { ...row, details: withPendingAcl(row.details, acl) };
+    if (!this.deferred.replace(corrected)) await metastore.write("finish", row.id, corrected);
   }
 
   /** Replicates the data and records a pending version. The object is not visible until `commit`. */
   async store(upload: Prepared, body: ObjectBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
-    const { metastore, replicator, buckets, put } = this.options;
+    const { metastore, replicator, put } = this.options;
     const { id, object } = upload;
     let received: ReceivedObject | undefined;
     let blob: PutResult | undefined;
@@ -135,7 +195,7 @@ export class Uploads {
       const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
       const blobBytes = (received.encryption ? encryptedSize(received.sizeBytes) : received.sizeBytes) + footer.length;
       const row = rowOf(object, description, { key: staged.key, blobBytes, fingerprint });
-      if (object.modifiedMs === undefined) buckets.checkQuota(row, row.sizeBytes);
+      await upload.onReceived?.(row);
       const isDeferred = upload.mayDeferRow && this.deferred.take(row);
       // Sync the row of a part: after a power cut, it could not be recovered from a footer.
       if (!isDeferred) await metastore.write(isInternal(object) ? "begin" : "note", row);
@@ -224,11 +284,26 @@ export class Uploads {
     return outcome;
   }
 
-  /** The ACL of a new version. In a public bucket, an object that was made private stays so. */
-  aclOf({ acl, bucket, name }: Pick<NewObject, "acl" | "bucket" | "name">): Acl | undefined {
-    const { buckets, lookup } = this.options;
-    if (acl !== undefined || typeof name !== "string" || !buckets.isPublic({ bucket, name })) return acl;
-    return lookup.current(bucket, name)?.details.acl === "private" ? "private" : undefined;
+  /** The ACL of a new version, once its write is admitted. In a public bucket, an object that was made private stays so. */
+  aclOf(object: AclSubject, { silent }: Known): Acl | undefined {
+    // A conditional write is admitted even if the barrier has failed, because its decider may reach more nodes.
+    const mayReplace = object.expected !== undefined && object.expected !== "absent";
+    if (mayReplace && silent.length > 0 && this.inheritsAcl(object)) {
+      const why = "nothing was changed, because nodes that did not respond may know that the object is private";
+      throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
+    }
+    return this.aclUnguarded(object);
+  }
+
+  private aclUnguarded(object: AclSubject): Acl | undefined {
+    if (!this.inheritsAcl(object)) return object.acl;
+    const replaced = this.options.lookup.current(object.bucket, object.name);
+    return replaced?.details.acl === "private" ? "private" : undefined;
+  }
+
+  private inheritsAcl(object: AclSubject): object is AclSubject & { readonly name: string } {
+    const { acl, bucket, name } = object;
+    return acl === undefined && typeof name === "string" && this.options.buckets.isPublic({ bucket, name });
   }
 
   /** The time for an object that is stored now. Throws DONT_KNOW if its bucket needs the exact time. */

@@ -86,6 +86,7 @@ export function versionJson(
       ? { deleted: true }
       : { size: version.sizeBytes, sha1: version.details.sha1, modified: isoOf(version.details.modifiedMs) }),
     ...(isLatest !== undefined && { state: state === "gone" ? "ended" : liveState }),
+    ...(!isDeleteMarker(version) && version.details.acl && { acl: version.details.acl }),
     ...(retention && { retention: { mode: retention.mode, until: isoOf(retention.untilMs) } }),
     ...(legalHold && { legal_hold: true }),
     uncertain: version.isUncertain,

@@ -64,6 +64,8 @@ export interface Preparation {
 export interface Begun extends Preparation {
   readonly begunMs: number;
   readonly silent: Promise<readonly string[]>;
+  /** True until `silent` has a result. */
+  readonly isRunning: boolean;
 }
 
 /** What a change may rely on. */
@@ -177,7 +179,7 @@ export class Replicator {
   /** The first step of `write` and `decide`. An upload calls the steps itself, and stores its data after this one. */
   async begin({ needs, hasBytes = false }: Preparation): Promise<Begun> {
     const { exchange, rounds, freshness } = this;
-    const { metastore, clock } = this.options;
+    const { metastore } = this.options;
     rounds.noteUse();
     // A write needs its bucket's settings and the cluster time, which a node that has just started may lack.
     this.started ??= freshness.readBarrier();
@@ -186,9 +188,21 @@ export class Replicator {
     const knowsTime = () => metastore.clock.newMs() !== null;
     if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, freshness.patienceMs);
     if (metastore.clock.disagreeingMs()) await this.compareClocks();
-    const silent = this.ask(needs);
-    silent.catch(() => undefined); // `admit` rejects with it
-    return { needs, hasBytes, begunMs: clock.nowMs(), silent };
+    return this.startBarrier({ needs, hasBytes });
+  }
+
+  /** Starts the read barrier of a write again, unless it is still running. */
+  renew(begun: Begun): Begun {
+    return begun.isRunning ? begun : this.startBarrier(begun);
+  }
+
+  private startBarrier({ needs, hasBytes = false }: Preparation): Begun {
+    const begun = { needs, hasBytes, begunMs: this.options.clock.nowMs(), silent: this.ask(needs), isRunning: true };
+    const noteEnd = () => {
+      begun.isRunning = false;
+    };
+    begun.silent.then(noteEnd, noteEnd); // `admit` rejects with any error
+    return begun;
   }
 
   /** The step after `begin`. Rejects unless the change may be stored now. */

@@ -289,7 +289,7 @@ export function recount(db: SqliteFile): void {
     INSERT INTO totals_copy SELECT * FROM totals`);
 }
 
-/** Records the content of a multipart upload, which can then be published or completed again. */
+/** Replaces the content of a pending version. A multipart upload can then be published, or completed again. */
 export function finish(
   db: SqliteFile,
   id: string,

@@ -28,6 +28,13 @@ export class DeferredRows {
     return true;
   }
 
+  /** Replaces the row with the same id. Returns false if that was not deferred. */
+  replace(row: NewVersion): boolean {
+    const isDeferred = this.rows.has(row.id);
+    if (isDeferred) this.rows.set(row.id, row);
+    return isDeferred;
+  }
+
   rowOf(id: string): NewVersion | undefined {
     return this.rows.get(id);
   }

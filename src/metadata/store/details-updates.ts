@@ -83,6 +83,15 @@ export function withAttributesFrom(
   return updatedDetails(row, { ...Object.fromEntries(values), setMs: Object.fromEntries(times), usedMs: downloadedMs });
 }
 
+/**
+ * Gives a pending version another ACL. A peer may have pulled the former row, and would publish that if it decides the
+ * write. Of two pending copies, the merge keeps the one that was modified later, so this one gains a millisecond.
+ */
+export function withPendingAcl(details: string, acl: ObjectAttributes["acl"]): string {
+  const former = decodeDetails(details);
+  return encodeDetails({ ...former, acl, modifiedMs: former.modifiedMs + 1 });
+}
+
 export function withAccessTime(row: CheckedColumns, accessMs: number): string {
   return updatedDetails(row, { usedMs: accessMs });
 }

@@ -139,7 +139,10 @@ export class MultipartUploads {
     return id;
   }
 
-  /** Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. */
+  /**
+   * Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. It asks no peer about an upload that
+   * this node knows, although another node may have ended it. So each operation calls it again after its read barrier.
+   */
   async find(id: string): Promise<UnfinishedUpload> {
     const { metastore, replicator } = this.options;
     const query = () => metastore.table.version(id);
@@ -233,8 +236,10 @@ export class MultipartUploads {
   }
 
   /** Lists parts for a client. Rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
-  listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
-    return this.options.replicator.read(() => this.parts(id, afterNumber, limit));
+  async listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
+    const parts = await this.options.replicator.read(() => this.parts(id, afterNumber, limit));
+    await this.find(id); // the read barrier may have revealed that the upload has ended
+    return parts;
   }
 
   async putPart(
@@ -246,10 +251,17 @@ export class MultipartUploads {
       throw new CaskError("BAD_REQUEST", `the part number must be from 1 to ${PARTS_MAX_COUNT}`);
     }
     const upload = await this.find(id);
-    if (!isRestored) this.options.objects.buckets.checkQuota(upload, body.sizeBytes ?? 0);
+    if (!isRestored) this.options.objects.buckets.assertIntact(upload.bucket); // or its quota is unknown
     const modifiedMs = isRestored ? this.options.metastore.clock.wallMs() : undefined; // so no quota refuses it
     const bytes = { ...body, ...this.encrypting(upload, keyed) };
-    return (await this.options.objects.uploads.write({ ...partObject(id, number), modifiedMs }, bytes, signal)).version;
+    return (await this.options.objects.uploads.write({ ...this.partObject(id, number), modifiedMs }, bytes, signal))
+      .version;
+  }
+
+  private partObject(id: string, number: number): NewObject {
+    const location = partsOf(id).at(String(number).padStart(NUMBER_DIGITS, "0"));
+    const afterBarrier = () => this.find(id);
+    return { ...location, type: null, headers: {}, metadata: {}, expiresMs: null, afterBarrier };
   }
 
   /** All parts use the encryption key with which the upload began. */
@@ -270,7 +282,8 @@ export class MultipartUploads {
     return asTransfer(source.sizeBytes, async () => {
       const opened = await (range ? content.openRange(source.sizeBytes, range, signal) : content.open(signal));
       const sized = range ? { ...opened, sizeBytes: range.end - range.start + 1 } : opened;
-      return (await objects.writeOpened(partObject(id, number), sized, { signal, observer, ...encrypting })).version;
+      return (await objects.writeOpened(this.partObject(id, number), sized, { signal, observer, ...encrypting }))
+        .version;
     });
   }
 
@@ -346,7 +359,7 @@ export class MultipartUploads {
       ...(attributes.encryption ? encryptedContent(content, rows, key, random) : content),
       modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
       deletion: metastore.table.knownDeletion(bucket, name),
-      acl: objects.uploads.aclOf({ acl: attributes.acl, bucket, name }),
+      acl: objects.uploads.aclOf({ acl: attributes.acl, bucket, name, expected }, { silent }),
     };
     return metastore.write("finish", id, { sizeBytes, details: encodeDetails(details), expiresMs: null });
   }
@@ -389,11 +402,6 @@ export class MultipartUploads {
 
 function compareUploads(a: UploadCursor, b: UploadCursor): number {
   return compareKeys(a.name, b.name) || compareKeys(a.id, b.id);
-}
-
-function partObject(id: string, number: number): NewObject {
-  const location = partsOf(id).at(String(number).padStart(NUMBER_DIGITS, "0"));
-  return { ...location, type: null, headers: {}, metadata: {}, expiresMs: null };
 }
 
 interface UploadDetails extends ObjectDetails {

@@ -1,4 +1,5 @@
 import { checkUploader } from "../../access/add-only.ts";
+import { hasCode } from "../../core/errors.ts";
 import { parseRange } from "../../http/transfer/byte-range.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { checkNow } from "../../http/transfer/preconditions.ts";
@@ -65,7 +66,7 @@ export function noSuchUpload(): S3Error {
   return new S3Error(404, "NoSuchUpload");
 }
 
-function asNoSuchUpload(error: { code?: string }): never {
+export function asNoSuchUpload(error: { code?: string }): never {
   throw error.code === "NOT_FOUND" ? noSuchUpload() : error;
 }
 
@@ -76,7 +77,9 @@ export const uploadPart: Answer = async (exchange) => {
   checkUploader(exchange, found);
   const upload = bodyOfExchange(exchange, modeOf(found));
   const customerKey = customerKeyIn(exchange);
-  const part = await context.multipart.putPart({ id: found.id, number, customerKey }, upload, closeSignal(response));
+  const part = await context.multipart
+    .putPart({ id: found.id, number, customerKey }, upload, closeSignal(response))
+    .catch(asNoSuchUpload);
   setUploadHeaders(exchange, part);
   confirmEncryption(exchange, found);
   sendEmpty(exchange, 200);
@@ -96,7 +99,12 @@ export const copyPart: Answer = async (exchange) => {
   const observer = mode ? { observer: checksumObserver(mode.algorithm) } : {};
   const setHeaders = () => confirmEncryption(exchange, upload);
   keepAlive(exchange, setHeaders);
-  const part = await context.multipart.copyPart({ ...copy, ...observer }, closeSignal(response));
+  const part = await context.multipart
+    .copyPart({ ...copy, ...observer }, closeSignal(response))
+    .catch(async (error: unknown) => {
+      if (hasCode(error, "NOT_FOUND")) await findUpload(exchange); // either the upload or the source is gone
+      throw error;
+    });
   sendSlowResult(exchange, "CopyPartResult", copyResult(unlocked(exchange, part)), setHeaders);
 };
 
