@@ -18,7 +18,7 @@ const BUCKET_MAX_CHARS = 255;
 
 export interface BucketStatementsOptions extends Services {
   readonly buckets: Pick<Buckets, "statements" | "exists">;
-  readonly replicator: Pick<Replicator, "isComplete" | "isReady" | "read" | "staleReads">;
+  readonly replicator: Pick<Replicator, "provides" | "read" | "staleReads">;
 }
 
 interface Asked {
@@ -42,7 +42,7 @@ export class BucketStatements {
 
   /** False while this node may lack changes of settings. */
   areKnown(): boolean {
-    return this.options.replicator.isReady;
+    return this.options.replicator.provides("localSettings");
   }
 
   statements(bucket: string): readonly Statement[] {
@@ -69,9 +69,9 @@ export class BucketStatements {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
     const { clock, replicator } = this.options;
     const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
-    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && replicator.isComplete);
+    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && replicator.provides("completeCopy"));
     // No writer waits for a node that is behind, so such a node asks for each request.
-    const isTrusted = asked.hasFailed || (replicator.isReady && !asked.ofPeer);
+    const isTrusted = asked.hasFailed || (replicator.provides("localSettings") && !asked.ofPeer);
     if (clock.nowMs() < asked.untilMs && isTrusted && isEnough(asked)) return undefined;
     return (asked.pending ?? this.ask(bucket, asked)).then((answer) => {
       if (isEnough(answer)) return;
@@ -122,7 +122,9 @@ export class BucketStatements {
       viaPeer: { question: questionAbout(locationOf(kind, bucket)), resultOf },
       // A low quorum keeps a node serving by the settings that it knew last, but a new disk has known none.
       stale:
-        replicator.isComplete || replicator.staleReads === "always" ? { api: "s3", mark: () => "stale" } : undefined,
+        replicator.provides("completeCopy") || replicator.staleReads === "always"
+          ? { api: "s3", mark: () => "stale" }
+          : undefined,
     });
   }
 }

@@ -27,7 +27,7 @@ export class MinioOrigin {
    * buckets, so it arrives first.
    */
   get isKnown(): boolean {
-    return this.metastore.isComplete || this.metastore.table.greatestId() !== null;
+    return this.metastore.records.get(ORIGIN).state !== "unknown" || this.metastore.table.greatestId() !== null;
   }
 
   async set(): Promise<void> {

@@ -119,7 +119,7 @@ export class KeySelector {
   /** Contacts peers only while this node's settings differ from the records. */
   async step(): Promise<StepResult> {
     const isDone = () => Object.values(this.changes([])).flat().length === 0;
-    if (!isDone() && this.options.replicator.isComplete)
+    if (!isDone() && this.options.replicator.provides("completeCopy"))
       await this.comparing.run().catch(ignoring("DONT_KNOW", "TOO_FEW_COPIES"));
     return isDone() ? "idle" : { afterMs: RETRY_MS };
   }
@@ -144,7 +144,7 @@ export class KeySelector {
   private async compare(): Promise<void> {
     const { metastore, replicator, view, clock } = this.options;
     // A new node does not know all members yet.
-    for (let waitedMs = 0; !replicator.isComplete; waitedMs += POLL_MS) {
+    for (let waitedMs = 0; !replicator.provides("completeCopy"); waitedMs += POLL_MS) {
       if (waitedMs >= WAIT_MS)
         throw new CaskError("DONT_KNOW", "this node has not met all others yet, so it can't encrypt");
       await clock.sleep(POLL_MS);

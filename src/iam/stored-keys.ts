@@ -144,7 +144,8 @@ export class StoredKeys {
     if (!this.refresh()) return false;
     // Without keys, the lease is not renewed. Others announce the first one, and a node that returns fetches it.
     return (
-      replicator.hasPulledIamWithin(LEASE_MS) || (!this.needsLease && replicator.isReady && replicator.areMostLive)
+      replicator.hasPulledIamWithin(LEASE_MS) ||
+      (!this.needsLease && replicator.provides("localSettings") && replicator.areMostLive)
     );
   }
 

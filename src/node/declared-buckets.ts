@@ -22,7 +22,7 @@ interface DeclaredOptions extends Services {
   >;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
   readonly hasGossip: boolean;
-  readonly replicator: Pick<Replicator, "isComplete" | "read">;
+  readonly replicator: Pick<Replicator, "provides" | "read">;
   readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
@@ -72,7 +72,7 @@ export class DeclaredBuckets {
   /** An empty node may be a member with a new disk. With a bucket of its own, its cluster would refuse it. */
   private get knowsCluster(): boolean {
     const { cluster, replicator, hasGossip } = this.options;
-    if (!cluster.joined || !replicator.isComplete) return false;
+    if (!cluster.joined || !replicator.provides("completeCopy")) return false;
     return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
   }
 

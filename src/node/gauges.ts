@@ -95,7 +95,7 @@ function addCluster(metrics: Metrics, sources: StatusContext): void {
   );
   const readSpace = async () => {
     const facts = await readFacts();
-    return facts && sources.replicator.isComplete ? spaceOf(facts.survey) : null;
+    return facts && sources.replicator.provides("completeCopy") ? spaceOf(facts.survey) : null;
   };
   addSpace(metrics, sources, readSpace);
   const help = "Severity of each notice of `cask status`: 0 is ok, 1 a note, 2 a problem";

@@ -42,7 +42,7 @@ export function buildLossSearches(parts: NodeParts) {
 async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
   // Lists are uncertain exactly when so many nodes are down that objects may be unavailable.
   const buckets = await objects.bucketRequests.list().catch((error: unknown) => {
-    if (!hasCode(error, "DONT_KNOW") || !objects.metadataStatus.isComplete) throw error;
+    if (!hasCode(error, "DONT_KNOW") || !objects.metadataStatus.provides("completeCopy")) throw error;
     return objects.buckets.listInSteps();
   });
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {

@@ -212,9 +212,9 @@ function conditionOf(status: StatusContext): Condition {
   const isReady = notReadyBecause(status, "s3") === null;
   return {
     isReady,
-    isHealthy: isReady && replicator.isReady && writes.isWriteable,
+    isHealthy: isReady && replicator.provides("localSettings") && writes.isWriteable,
     hasDriveFailed: writes.isFailing,
-    isCatchingUp: replicator.catchUp !== null || writes.isMetadataStuck,
+    isCatchingUp: !replicator.provides("clientService") || writes.isMetadataStuck,
     isShortOfSpace: writes.isLow || writes.hasLackedRoom,
     liveCount: cluster.view().nodes.filter(({ live }) => live).length,
   };
@@ -273,7 +273,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
   const needsStandIn = () =>
-    status.writes.isFailing || status.writes.isMetadataStuck || status.replicator.catchUp !== null;
+    status.writes.isFailing || status.writes.isMetadataStuck || !status.replicator.provides("clientService");
   const refusesUploads = () => needsStandIn() || status.writes.hasLackedRoom;
   const dashboard = new Dashboard(status);
   const contexts = mainPortContexts(parts, base, status, dashboard);

@@ -112,7 +112,7 @@ export function buildObjects(options: ObjectPartsOptions) {
   };
   const fetching = worker("names", ROUND_EVERY_MS, rounds);
   // Pull at once: if a node fails while all metadata databases are still new, the others can't list objects.
-  cluster.onMeeting = () => replicator.isComplete || fetching.wake();
+  cluster.onMeeting = () => replicator.provides("completeCopy") || fetching.wake();
   exchange.onPeerReady = cluster.onMeeting;
   const workers = [
     fetching,

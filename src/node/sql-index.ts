@@ -4,6 +4,7 @@ import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
 import { isInternal } from "../metadata/object-version.ts";
+import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import { describeReplica } from "../replica/describe.ts";
@@ -26,17 +27,26 @@ export interface SqlIndexDependencies extends Required<NodeDependencies> {
   readonly replicas: Pick<Replicas, "backend">;
   readonly members: Pick<Members, "cluster">;
   readonly metastore: MetadataStore;
+  readonly objectLayer: { readonly replicator: Pick<Replicator, "provides"> };
   readonly foreground: ForegroundLoad;
 }
 
 /** Connects the index with what it copies. Null without CASK_INDEX. */
-export function buildIndex({ config, members, replicas, metastore, foreground, ...parts }: SqlIndexDependencies) {
+export function buildIndex({
+  config,
+  members,
+  replicas,
+  metastore,
+  objectLayer,
+  foreground,
+  ...parts
+}: SqlIndexDependencies) {
   if (config.CASK_INDEX === undefined) return null;
   const { cluster } = members;
   const index = new SqlIndex({
     url: config.CASK_INDEX,
     replicas: replicaSource(replicas.backend),
-    files: fileSource(metastore),
+    files: fileSource(metastore, objectLayer.replicator),
     self: () => ({
       node: cluster.uuid,
       url: cluster.baseUrl,
@@ -101,9 +111,9 @@ function replicaSource(backend: Inventory): Source {
   };
 }
 
-function fileSource(metastore: MetadataStore): Source {
+function fileSource(metastore: MetadataStore, replicator: Pick<Replicator, "provides">): Source {
   return {
-    isReady: () => metastore.table.isComplete(),
+    isReady: () => replicator.provides("completeCopy"),
     list: (after, limit, last) => metastore.table.liveIds(after, limit, last),
     reach: (after) => metastore.table.idAhead(after, SEARCHED_MAX_COUNT),
     rows: async (id) => {

@@ -97,7 +97,8 @@ export class Lookup {
   async answer(asker: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
     const { replicator } = this.options;
     const { kind, bucket, prefix } = asker;
-    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
+    if (!replicator.provides("barrierReads"))
+      throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
     if (kind !== "file") {
       const listing = await replicator.read(() => this.listHere(kind, bucket, { ...asker, signal }), { scope });

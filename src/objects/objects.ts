@@ -56,8 +56,8 @@ interface Deletion extends Pick<ObjectVersion, "bucket" | "name">, Pick<NewObjec
   readonly by?: string | undefined;
 }
 
-/** The state of the local metadata. Only `missingChanges` may send requests. */
-export type MetadataStatus = Pick<Replicator, "isComplete" | "isReady" | "mayBeNewer" | "missingChanges">;
+/** What the APIs may ask about the state of the local metadata. */
+export type MetadataStatus = Pick<Replicator, "provides" | "awaitSettings" | "missingChanges">;
 
 /** Stores, finds, lists and deletes objects. Their data is in blobs, and their metadata in the `MetadataStore`. */
 export class Objects {

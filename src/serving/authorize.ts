@@ -59,7 +59,7 @@ export async function publicObject(
   // While a peer answers, only the object's own ACL can make it public: the bucket's grants are unknown.
   const isUndecided = () =>
     acl === undefined || (acl !== "private" && !access.decide(caller, { ...question, file: { acl } }).statement);
-  if (!objects.metadataStatus.isReady && isUndecided()) {
+  if (!objects.metadataStatus.provides("localSettings") && isUndecided()) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   access.admit(req, caller, { ...question, file: { acl } });

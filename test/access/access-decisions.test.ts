@@ -102,7 +102,7 @@ test.each([
 
 test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
-    const objects = { find, metadataStatus: { isReady } };
+    const objects = { find, metadataStatus: { provides: () => isReady } };
     return publicObject(
       stub({ objects, access: { admit: () => undefined, may: () => false, decide: () => ({ statement: {} }) } }),
       stub({ bucket, scope: "a" }),

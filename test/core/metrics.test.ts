@@ -28,7 +28,7 @@ function metricsOf(sources: object = {}): Metrics {
   const given = {
     clock: new ManualClock(),
     cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, DEAD] }) },
-    replicator: { isComplete: false },
+    replicator: { provides: () => false },
     writes: { isWriteable: true, freeBytes: 1234 },
     gossip: () => null,
     antiEntropy: { status: () => REPAIR },

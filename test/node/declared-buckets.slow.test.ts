@@ -98,7 +98,7 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
-      replicator: { isComplete, read: async (query: () => unknown) => query() },
+      replicator: { provides: () => isComplete, read: async (query: () => unknown) => query() },
       objects: {
         buckets: { assertIntact: jest.fn(), exists: () => false, settings: () => settings },
         bucketRequests: { set },

@@ -206,7 +206,7 @@ test("the metrics show the figures of all parts", async () => {
     metrics,
     stub({
       cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, { live: false }] }) },
-      replicator: { isComplete: false },
+      replicator: { provides: () => false },
       writes: { isWriteable: true, freeBytes: 2 },
       cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
       clock: new ManualClock(),

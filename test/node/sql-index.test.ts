@@ -88,6 +88,7 @@ describe("what the index copies", () => {
         config: { CASK_INDEX: ":memory:" },
         members: { cluster: { uuid: "self", members } },
         replicas: { backend: {} },
+        objectLayer: { replicator: { provides: () => true } },
         metastore: { table: { versionVector: jest.fn(), ...table } },
         clock,
       }),

@@ -40,6 +40,6 @@ test("a list of large and expired entries lets other requests go on, and still h
 });
 
 test.each(["file", "list"])("a node answers others about a %s only if its own list is ready", async (kind) => {
-  const lookup = new Lookup(stub({ replicator: { ...replicatorStub(new Steps()), isReady: false } }));
+  const lookup = new Lookup(stub({ replicator: { ...replicatorStub(new Steps()), provides: () => false } }));
   await expect(lookup.answer(stub({ kind }))).rejects.toThrow("not complete");
 });

@@ -139,7 +139,9 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     budget: new ScanBudget(context.clock, PASSED_ROWS_MAX),
   };
   const replaced =
-    isDeleted && context.objects.metadataStatus.isReady ? await visible.list(ofReplaced, samePart) : null;
+    isDeleted && context.objects.metadataStatus.provides("barrierReads")
+      ? await visible.list(ofReplaced, samePart)
+      : null;
   // The page ends where the first of its two lists does.
   const ends = [next === null ? [] : last, replaced?.next ? replaced.last : []].flat().sort(compareKeys);
   const nextAfter = ends[0] ?? null;
@@ -148,7 +150,7 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
   const more = replaced && replaced.files.length > 0 && { replaced: replaced.files.filter(isOnPage).map(versionJson) };
   // A node that is out of date gets the objects from another one, but not the settings.
   const isHidden =
-    context.objects.metadataStatus.mayBeNewer() ||
+    !context.objects.metadataStatus.provides("barrierReads") ||
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(objectJson), ...more, folders, next: nextAfter });

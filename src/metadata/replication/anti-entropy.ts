@@ -26,7 +26,7 @@ const START: ObjectLocation = { bucket: "", name: "" };
 
 export interface MetadataAntiEntropyOptions {
   readonly metastore: MetadataStore;
-  readonly replicator: Pick<Replicator, "isReady">;
+  readonly replicator: Pick<Replicator, "provides">;
   readonly view: () => ClusterView;
   readonly random: Random;
   readonly log: Logger;
@@ -60,7 +60,7 @@ export class MetadataAntiEntropy {
     const { nodes, self } = view();
     const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
-    if (!replicator.isReady || !peer?.member) return { afterMs: RETRY_MS };
+    if (!replicator.provides("barrierReads") || !peer?.member) return { afterMs: RETRY_MS };
     metastore.records.assertNoneLost();
     const page = await this.page(this.after, PAGE_COUNT);
     const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
@@ -86,7 +86,8 @@ export class MetadataAntiEntropy {
   /** Returns this node's rows in a peer's range, or null if their digests match. */
   async answer({ after, until, digest }: MetadataComparison): Promise<readonly VersionRecord[] | null> {
     const { replicator } = this.options;
-    if (!replicator.isReady) throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
+    if (!replicator.provides("barrierReads"))
+      throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
     const own = await this.page(after, COMPARED_MAX_COUNT, until);
     return digestOf(own) === digest ? null : own;
   }

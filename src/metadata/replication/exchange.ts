@@ -207,6 +207,7 @@ export class Exchange {
       this.noteAnswer(uuid, confirmation.header, { ...seen, ...confirmation.seen }).isLate = false;
       link.tookMs.announcement = clock.nowMs() - sentMs;
       link.confirmedRecordChanges = recordChanges;
+      link.confirmedUntilMs = sentMs;
       if (confirmation.hasReturnedLease) link.noteLeaseReturned(sentMs);
       return confirmation;
     } catch (error) {

@@ -43,7 +43,7 @@ export class IncomingChanges {
   /** Members that have announced changes after this node last asked them. */
   private readonly announcers = new Set<string>();
   /** All members would send the same rows, so only one long answer is stored at a time. */
-  private long: ({ readonly uuid: string } & PromiseWithResolvers<void>) | undefined;
+  private long: ({ readonly uuid: string; readonly begunMs: number } & PromiseWithResolvers<void>) | undefined;
   /** The wait for the sender of an interrupted backlog, and what its rows were worth when that began. */
   private grace: { readonly worthMs: number; readonly untilMs: number } | undefined;
 
@@ -51,7 +51,12 @@ export class IncomingChanges {
     this.options = options;
   }
 
-  private get hasBacklog(): boolean {
+  /** For how long this node has been storing a long answer, or 0. */
+  get longAnswerAgeMs(): number {
+    return this.long ? this.options.clock.nowMs() - this.long.begunMs : 0;
+  }
+
+  get hasBacklog(): boolean {
     return this.long !== undefined || this.options.metastore.backlog.isHalfApplied;
   }
 
@@ -173,7 +178,7 @@ export class IncomingChanges {
     received.waitsFor = this.long?.promise;
     if (this.long || this.awaitsOtherSender(uuid))
       throw new CaskError("DONT_KNOW", "another node is sending the same metadata");
-    this.long = { uuid, ...Promise.withResolvers<void>() };
+    this.long = { uuid, begunMs: this.options.clock.nowMs(), ...Promise.withResolvers<void>() };
   }
 
   /** Whether to keep an interrupted download rather than start over. The wait restarts only after progress. */

@@ -74,6 +74,8 @@ export class Link {
   isFetching = false;
   /** This node's `MetadataStore.recordChanges` at the last announcement that the peer has confirmed. */
   confirmedRecordChanges = -1;
+  /** When that announcement was sent. The peer has stored all that this node had then. */
+  confirmedUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Clock;
   private returnedMs = Number.NEGATIVE_INFINITY;
   private givenMs = Number.NEGATIVE_INFINITY;
@@ -101,7 +103,7 @@ export class Link {
     return this.unansweredMs > LATELY_MS;
   }
 
-  private get unansweredMs(): number {
+  get unansweredMs(): number {
     return this.askedMs === undefined ? 0 : this.clock.nowMs() - this.askedMs;
   }
 

@@ -5,10 +5,12 @@ import type { KeyScope } from "../store/version-vectors.ts";
 import type { Freshness, FreshnessOptions } from "./freshness.ts";
 import { askPeers, type Question } from "./remote-reads.ts";
 import type { Settling } from "./settling.ts";
+import type { Sync } from "./sync-state.ts";
 
 export interface ReadsOptions extends FreshnessOptions {
   readonly freshness: Freshness;
   readonly settling: Settling;
+  readonly sync: Sync;
   readonly staleReads: () => StaleReads;
 }
 
@@ -36,19 +38,14 @@ export class Reads {
     this.options = options;
   }
 
-  /** False while the local metadata is incomplete, or this node knows of changes that it has not stored. */
-  get isReady(): boolean {
-    return this.options.members.isComplete && !this.options.exchange.incoming.mayBeNewer();
-  }
-
   async read<T>(query: Query<T>, options: ReadOptions<T>): Promise<T> {
-    const { freshness, settled, settling } = this.options;
+    const { freshness, settled, settling, sync } = this.options;
     const { viaPeer, what, scope } = options;
-    const wasReady = this.isReady;
+    const wasReady = sync.provides("barrierReads");
     let silent: Awaited<ReturnType<typeof freshness.readBarrier>> | undefined;
     if (wasReady || !viaPeer) silent = freshness.isCurrent ? [] : await freshness.readBarrier();
     // The read barrier may just have revealed that this node is far behind, or can't store changes.
-    if (viaPeer && silent?.length !== 0 && (!wasReady || !this.isReady)) {
+    if (viaPeer && silent?.length !== 0 && (!wasReady || !sync.provides("barrierReads"))) {
       const answer = await this.askOrWait(viaPeer.question);
       if (answer) return viaPeer.resultOf(answer);
       silent = undefined;

@@ -1,7 +1,6 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
-import { formatCount } from "../../core/format.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import { type Capability, lacks } from "../../peer/capabilities.ts";
@@ -16,6 +15,7 @@ import { Exchange } from "./exchange.ts";
 import { Freshness, PATIENCE_MS, type PullScope } from "./freshness.ts";
 import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
+import { laggingVoters } from "./lagging-voters.ts";
 import type { Link } from "./link.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import type { PeerSpeedsOptions } from "./peer-speeds.ts";
@@ -24,6 +24,7 @@ import { askPeers, type Question } from "./remote-reads.ts";
 import { Rounds, type RoundsOptions } from "./rounds.ts";
 import { Settled } from "./settled.ts";
 import { Settling } from "./settling.ts";
+import { type Need, Sync } from "./sync-state.ts";
 
 /** The dashboard and `/readyz` mention stale answers for this time. */
 const STALE_SHOWN_MS = 60_000;
@@ -100,7 +101,10 @@ export class Replicator {
   readonly rounds: Rounds;
   /** Resolves with what a drain of this node waits for, or null. */
   readonly pendingHandover: () => Promise<string | null>;
+  /** See `laggingVoters`. */
+  readonly lagging: (cutoffMs: number, patienceMs: number) => Promise<string[]>;
   private readonly options: ReplicatorOptions;
+  private readonly sync: Sync;
   private readonly members: Members;
   private readonly freshness: Freshness;
   private readonly delegation: Delegation;
@@ -119,7 +123,8 @@ export class Replicator {
     const below = { ...options, members, settled, exchange, delegation };
     const freshness = new Freshness(below);
     const settling = new Settling({ ...below, isStrict: () => this.staleReads === "never" || members.needsMajority });
-    const rounds = new Rounds({ ...below, freshness, settling });
+    const sync = new Sync({ ...below, freshness });
+    const rounds = new Rounds({ ...below, freshness, settling, sync });
     delegation.isBusy = () => rounds.isBusy;
     exchange.forLearners = {
       async readBarrier(isOften) {
@@ -129,9 +134,11 @@ export class Replicator {
       settle: () => settling.settle("majority"),
     };
     this.pendingHandover = () => pendingHandover(below);
+    this.lagging = (cutoffMs, patienceMs) => laggingVoters({ ...below, freshness, sync }, cutoffMs, patienceMs);
+    this.sync = sync;
     this.delegation = delegation;
     this.decider = new Decider({ ...below, freshness, settling });
-    this.reads = new Reads({ ...below, freshness, settling, staleReads: () => this.staleReads });
+    this.reads = new Reads({ ...below, freshness, settling, sync, staleReads: () => this.staleReads });
     this.members = members;
     this.exchange = exchange;
     this.freshness = freshness;
@@ -181,14 +188,21 @@ export class Replicator {
     const { exchange, rounds, freshness } = this;
     const { metastore } = this.options;
     rounds.noteUse();
-    // A write needs its bucket's settings and the cluster time, which a node that has just started may lack.
-    this.started ??= freshness.readBarrier();
-    await this.started;
-    await exchange.incoming.afterLongAnswers(() => freshness.pull("all"));
+    await this.awaitSettings();
     const knowsTime = () => metastore.clock.newMs() !== null;
     if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, freshness.patienceMs);
     if (metastore.clock.disagreeingMs()) await this.compareClocks();
     return this.startBarrier({ needs, hasBytes });
+  }
+
+  /**
+   * A write needs its bucket's settings and the cluster time, which a node may lack if it has just started or has a
+   * backlog. Rejects with DONT_KNOW if the backlog takes too long.
+   */
+  async awaitSettings(): Promise<void> {
+    this.started ??= this.freshness.readBarrier();
+    await this.started;
+    await this.exchange.incoming.afterLongAnswers(() => this.freshness.pull("all"));
   }
 
   /** Starts the read barrier of a write again, unless it is still running. */
@@ -253,12 +267,18 @@ export class Replicator {
     return scope === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(scope);
   }
 
+  /** Like `pull`, for workers that act on what is absent. Resolves with whether the local metadata can now show that. */
+  async catchUpWith(scope: "quorum" | "majority"): Promise<boolean> {
+    // The pull may reveal that the database is an old copy.
+    return this.members.isComplete && (await this.pull(scope)).length === 0 && this.members.isComplete;
+  }
+
   /**
    * Pushes this node's changes to a peer, then pulls the peer's. If the peer was removed or has lost its metadata, any
    * node may have its changes, so all are asked. Resolves with the nodes that did not answer.
    */
   async exchangeWith(uuid: string): Promise<readonly string[]> {
-    if (uuid === this.self) return this.isComplete ? [] : this.pull("all");
+    if (uuid === this.self) return this.members.isComplete ? [] : this.pull("all");
     const node = this.members.everyone.find((each) => each.uuid === uuid);
     if (!node) return this.pull("all");
     const link = this.exchange.link(uuid);
@@ -314,24 +334,9 @@ export class Replicator {
     return this.members.isComplete && this.members.everyone.length === 0 && this.members.others.length === 0;
   }
 
-  /** False until a new, lost or restored metadata database has caught up. */
-  get isComplete(): boolean {
-    return this.members.isComplete;
-  }
-
-  /** Whether the metadata is complete, and this node has stored every change that it knows of. */
-  get isReady(): boolean {
-    return this.reads.isReady;
-  }
-
-  /** Says how far this node has come with a backlog that holds up its writes, or returns null. */
-  get catchUp(): string | null {
-    const progress = this.options.metastore.backlog.progress();
-    if (!progress) return null;
-    const rows = formatCount(progress.rowCount, "row");
-    const { appliedShare } = progress;
-    const done = appliedShare === null ? `${rows} received` : `${Math.floor(100 * appliedShare)} % of ${rows} applied`;
-    return `is fetching metadata: ${done}`;
+  /** Whether the local metadata is current enough for a need. */
+  provides(need: Need): boolean {
+    return this.sync.provides(need);
   }
 
   /** Whether `pull("keys")` would have succeeded within this time. */
@@ -353,9 +358,9 @@ export class Replicator {
     return this.members.areMostLive;
   }
 
-  /** Whether a known change to this object is not stored yet. Without arguments, a change to any object. */
-  mayBeNewer(bucket?: string, name?: string): boolean {
-    return this.exchange.incoming.mayBeNewer(bucket, name);
+  /** Whether this node may lack a change to one record, which is more precise than `provides("localSettings")`. */
+  mayBeNewer(bucket: string, name: string): boolean {
+    return !this.provides("clientService") || this.exchange.incoming.mayBeNewer(bucket, name);
   }
 
   /** Returns the URLs of the nodes that are known to lack a capability. */
@@ -427,12 +432,13 @@ export class Replicator {
   }
 
   status() {
-    const { members, freshness, reads, catchUp } = this;
+    const { members, freshness, reads } = this;
+    const { progress } = this.sync;
     const { metastore, view, clock } = this.options;
     const slow = view().nodes.filter(({ uuid, live }) => live && this.exchange.speeds.isSlow(uuid));
     return {
       complete: members.isComplete,
-      ...(catchUp !== null && { catching_up: catchUp }),
+      ...(progress !== null && { catching_up: progress }),
       majority: members.needsMajority,
       learners: members.learners.toSorted(),
       quorum: members.quorum,

@@ -9,6 +9,7 @@ import type { Link } from "./link.ts";
 import type { RoundStart } from "./members.ts";
 import { Reconfiguration, type ReconfigurationOptions } from "./reconfiguration.ts";
 import type { Settling } from "./settling.ts";
+import type { Sync } from "./sync-state.ts";
 
 /** Rounds renew the leases. */
 export const ROUND_EVERY_MS = 600;
@@ -42,6 +43,7 @@ export interface RoundsOptions extends ReconfigurationOptions {
   readonly spareSeriesCount?: number | undefined;
   readonly freshness: Pick<Freshness, "pull" | "isCutOff">;
   readonly settling: Pick<Settling, "spread" | "count">;
+  readonly sync: Sync;
 }
 
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
@@ -103,12 +105,12 @@ export class Rounds {
   }
 
   private hasReason(): boolean {
-    const { metastore, exchange, freshness, members, view, clock } = this.options;
+    const { metastore, exchange, freshness, members, sync, view, clock } = this.options;
     const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
     const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
     if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
     this.liveNodes = liveNodes;
-    if (!members.isComplete) return true;
+    if (sync.state === "starting" || !members.isComplete) return true;
     const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer() || freshness.isCutOff;
     if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
     if (this.isBusy) return true;

@@ -116,7 +116,7 @@ export class BackupScheduler {
   private async takeOver(): Promise<boolean> {
     const { replicator, view, setting, url, log } = this.options;
     await this.fetchRecord();
-    if (this.isOutOfTouch || !replicator.isComplete || !this.isOwnTurn()) return false;
+    if (this.isOutOfTouch || !replicator.provides("completeCopy") || !this.isOwnTurn()) return false;
     log.info({}, `this node runs the backup to ${this.target}`);
     this.own = this.stored();
     this.nextRoundMs = 0;

@@ -119,7 +119,7 @@ export class GarbageCollector {
   /** Pulls once after the start, because stale metadata may list blobs as deleted that are allowed again. */
   private async catchUp(): Promise<boolean> {
     const { replicator } = this.options;
-    this.hasCaughtUp ||= replicator.isComplete && (await replicator.pull("quorum")).length === 0;
+    this.hasCaughtUp ||= await replicator.catchUpWith("quorum");
     return this.hasCaughtUp;
   }
 

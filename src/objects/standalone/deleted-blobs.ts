@@ -48,7 +48,7 @@ export class DeletedBlobs {
       if (endsWithFooter(tail.bytes)) throw belongsToObject(blobHash, readFooter(tail.bytes));
       return;
     }
-    const knowsAllObjects = silent.length === 0 && replicator.isComplete;
+    const knowsAllObjects = silent.length === 0 && replicator.provides("completeCopy");
     const object = (await findReferences(metastore, [blobHash], signal)).get(blobHash);
     if (object) throw belongsToObject(blobHash, object);
     if (knowsAllObjects || hasCode(tail.error, "NOT_FOUND")) return;

@@ -158,7 +158,7 @@ export class LostBlobs {
   /** Returns whether this node now knows all acknowledged objects and deletions. */
   private async fetchDeletions(): Promise<boolean> {
     const { replicator } = this.options;
-    return (await replicator.pull("quorum")).length === 0 && replicator.isComplete;
+    return replicator.catchUpWith("quorum");
   }
 
   /** A full disk must neither hide a loss nor stop a backup. The witnesses stay, so the next attempt makes up for it. */

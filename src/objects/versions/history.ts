@@ -174,7 +174,11 @@ export class History {
   get beginsInFuture(): boolean {
     const { table, clock } = this.options.metastore;
     const nowMs = clock.newMs();
-    return nowMs !== null && table.isComplete() && table.bornMs(nowMs) > nowMs + DIFFERENCE_MAX_MS;
+    return (
+      nowMs !== null &&
+      this.options.replicator.provides("completeCopy") &&
+      table.bornMs(nowMs) > nowMs + DIFFERENCE_MAX_MS
+    );
   }
 
   /** Makes all nodes garbage-collect what is deleted by now. Resolves with how many nodes know it. */

@@ -50,9 +50,9 @@ export class LifecycleWorker {
   async step(signal?: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, isFirst } = this.options;
     const ruled = await this.ruledBuckets(signal);
-    if (ruled.length === 0 || !replicator.isComplete || !isFirst()) return "idle";
+    if (ruled.length === 0 || !isFirst()) return "idle";
     // Pull from a majority first: the rules may have been changed through another node.
-    const nowMs = (await replicator.pull("majority")).length === 0 ? metastore.clock.certainMs() : null;
+    const nowMs = (await replicator.catchUpWith("majority")) ? metastore.clock.certainMs() : null;
     if (nowMs === null || !(await replicator.canSettle())) return "idle";
     const pacer = metastore.pacer(signal);
     const passes = new Map<string, Pass>();

@@ -74,7 +74,7 @@ export class Sidecars {
   async step(signal: AbortSignal): Promise<StepResult> {
     const { replicator, isFirst } = this.options;
     if (!this.pass) {
-      if (!replicator.isComplete || (await replicator.pull("majority")).length > 0) return { afterMs: RETRY_MS };
+      if (!(await replicator.catchUpWith("majority"))) return { afterMs: RETRY_MS };
       if (!isFirst()) return "idle";
       this.pass = this.pages(signal);
     }

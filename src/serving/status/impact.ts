@@ -12,6 +12,8 @@ export interface NodeState {
   readonly isFailing: boolean;
   readonly isRebuilding: boolean;
   readonly hasMetadata: boolean;
+  /** Metadata that it must fetch before it can confirm a write. `unknown`: it has not shown that it has caught up. */
+  readonly backlog?: "present" | "unknown" | undefined;
   readonly isLearner: boolean;
   readonly isDraining: boolean;
   readonly isDrained: boolean;
@@ -65,7 +67,7 @@ export interface Impact {
 /** Answers "what still works without these nodes?". Nodes that are down are missing in any case. */
 export function impactOf(cluster: ClusterState, without: readonly string[] = []): Impact {
   const left = cluster.nodes.filter(({ uuid, isUp }) => isUp && !without.includes(uuid));
-  const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster);
+  const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster, without.length > 0);
   const blobs = blobsOn(left, cluster);
   const uploads = writes && canStoreBlobs(left, cluster);
   const conditionalWrites = uploads && lists && decides;
@@ -82,18 +84,21 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
 }
 
 /** Returns which metadata operations the remaining nodes can serve. It must count as `Freshness` and `Settling` do. */
-function metadataOn(left: readonly NodeState[], cluster: ClusterState) {
+function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecast: boolean) {
+  // A doubt is enough to keep a machine running, but not to report an outage.
+  const confirms = ({ isFailing, backlog }: NodeState) =>
+    !isFailing && (isForecast ? backlog === undefined : backlog !== "present");
   const { nodes, voters, quorum, leastQuorum, needsMajority, staleReads } = cluster;
   const responding = left.filter(({ uuid }) => voters.includes(uuid));
   const holders = responding.filter(({ hasMetadata }) => hasMetadata);
   const witnesses = holders.filter(({ isLearner }) => !isLearner);
-  const confirmingCount = witnesses.filter(({ isFailing }) => !isFailing).length;
+  const confirmingCount = witnesses.filter(confirms).length;
   const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
   const overlaps = ({ length }: readonly NodeState[]) => length > 0 && voters.length - length < leastQuorum;
   const lists = allRespond || overlaps(witnesses);
   const isStrict = needsMajority || staleReads === "never";
   const countsNewNodes = !isStrict && (allRespond || 2 * quorum !== voters.length + 1);
-  const copies = countsNewNodes ? left.filter((node) => !node.isLearner && !node.isFailing).length : confirmingCount;
+  const copies = countsNewNodes ? left.filter((node) => !node.isLearner && confirms(node)).length : confirmingCount;
   const isQuorumLow = !isStrict && 2 * leastQuorum <= voters.length;
   const writes = copies >= quorum && (lists || isQuorumLow);
   return {

@@ -31,7 +31,8 @@ export function* outOfServiceConditions({ cluster, join, writes, replicator }: S
   // A single node stays in service, because no other could serve its downloads.
   if (writes.isMetadataStuck && cluster.members().length > 0)
     yield { code: "metadata_stuck", reason: "can't write metadata, because its disk is full" };
-  if (replicator.catchUp) yield { code: "fetching_metadata", reason: replicator.catchUp };
+  if (!replicator.provides("clientService"))
+    yield { code: "fetching_metadata", reason: replicator.status().catching_up ?? "is fetching metadata" };
 }
 
 /** Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody. */

@@ -18,7 +18,7 @@ export function ownReport(context: StatusContext) {
     acceptsBlobs: writes.isWriteable,
     isFailing: writes.isFailing || writes.isMetadataStuck,
     isRebuilding: incomplete,
-    hasMetadata: replicator.isComplete,
+    hasMetadata: replicator.provides("completeCopy"),
     isLearner: replicator.isLearner,
     isDraining: writes.isDraining,
     isCaughtUp: reconcile.caughtUp,
@@ -67,7 +67,7 @@ function unfinishedWork(context: StatusContext, voters: string[]): Condition | n
   if (awaited.length > 0)
     return { code: "node_down", reason: `waits for ${awaited.map(({ base_url }) => base_url).join(", ")}` };
   if (writes.isFailing) return { code: "drive_failing", reason: "can't write to its drive" };
-  if (!replicator.isComplete) return { code: "fetching_metadata", reason: "is fetching metadata" };
+  if (!replicator.provides("completeCopy")) return { code: "fetching_metadata", reason: "is fetching metadata" };
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return { code: "rebuilding", reason: "is being rebuilt" };
   return antiEntropy.progress().untilMs === null ? { code: "comparing", reason: COMPARING } : null;
 }

@@ -80,7 +80,8 @@ async function measureConclusively(context: StatusContext, cutoff: Cutoff): Prom
     const { reports, nodes } = facts.survey;
     const isTesting = [...reports.values()].some(({ isTestingDrive }) => isTestingDrive);
     const isComparing =
-      nodes.every(({ isCaughtUp }) => isCaughtUp) && nodes.some(({ isBehindCutoff }) => isBehindCutoff);
+      nodes.every(({ isCaughtUp }) => isCaughtUp) &&
+      nodes.some(({ isBehindCutoff, isUp, backlog }) => isBehindCutoff || (isUp && backlog === "unknown"));
     const patienceMs = Math.max(isTesting ? DRIVE_TEST_WAIT_MS : 0, isComparing ? COMPARISON_WAIT_MS : 0);
     if (clock.nowMs() >= begunMs + patienceMs) return facts;
     await clock.sleep(RETRY_MS);

@@ -37,7 +37,8 @@ export function cutoffNow({ clock }: StatusContext): Cutoff {
 export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(context)): Promise<Survey> {
   const { cluster, replicator, clock } = context;
   const asking = Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
-  const [answers] = await Promise.all([asking, context.writes.testDrive()]);
+  const comparing = replicator.lagging(cutoff.atMs, ASK_TIMEOUT_MS);
+  const [answers, lagging] = await Promise.all([asking, comparing, context.writes.testDrive()]);
   const overviews = new Map(answers.flat().map(({ uuid, overview }) => [uuid, overview]));
   const askedMs = clock.nowMs();
   const { report: own } = ownReport(context);
@@ -50,8 +51,9 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
   const infos = [cluster.nodeInfo(), ...cluster.members().map(({ nodeInfo }) => nodeInfo)];
   const { learners } = replicator.status();
   const nodes = infos.map((info) => {
-    const assumed = assumedState(context, info, learners, overviews.get(info.uuid));
     const report = reports.get(info.uuid);
+    const backlog = backlogOf(report, lagging.includes(info.uuid));
+    const assumed = { ...assumedState(context, info, learners, overviews.get(info.uuid)), backlog };
     if (!report) return assumed;
     // Gossip must have delivered the spread, because it is needed when that node is down.
     const isOmitted = !info.spread && context.clock.wallMs() > info.started_ms + SPREAD_WAIT_MS;
@@ -65,6 +67,11 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
   const { needsMajority, staleReads } = replicator;
   const settings = { replication, writeQuorum, leastReplicas, needsMajority, staleReads };
   return { nodes, ...settings, ...votingOf(own, reports), machines: machinesOf(infos), reports, overviews };
+}
+
+function backlogOf(report: NodeReport | undefined, isLagging: boolean): NodeState["backlog"] {
+  if (report?.health?.unready.some(({ code }) => code === "fetching_metadata")) return "present";
+  return isLagging ? "unknown" : undefined;
 }
 
 /** Asks the nodes whose watermark is behind to compare their replicas now, so that a later survey knows more. */

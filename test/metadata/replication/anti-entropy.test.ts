@@ -22,7 +22,7 @@ async function setUp(names: readonly string[]) {
     const view = () => ({ self: "own", nodes }) as unknown as ClusterView;
     return new MetadataAntiEntropy({
       metastore,
-      replicator: { isReady: true },
+      replicator: { provides: () => true },
       view,
       random: new SeededRandom(1),
       log,
@@ -115,8 +115,8 @@ test("a large database is compared page by page", async () => {
 
 test("a node whose metadata is out of date neither asks nor answers", async () => {
   const { own, comparison, asked } = await setUp([]);
-  const options = (comparison as unknown as { options: { replicator: { isReady: boolean } } }).options;
-  options.replicator.isReady = false;
+  const options = (comparison as unknown as { options: { replicator: { provides: () => boolean } } }).options;
+  options.replicator.provides = () => false;
   expect(await comparison.step()).toEqual({ afterMs: expect.any(Number) });
   expect(asked).toEqual([]);
   const start = { bucket: "", name: "" };
@@ -154,7 +154,7 @@ test("continues 50 ms later after the last key of an answer that may lack the re
   const comparison = new MetadataAntiEntropy(
     stub({
       metastore: await openMetadataStore(":memory:"),
-      replicator: { isReady: true },
+      replicator: { provides: () => true },
       view: () => ({ self: "own", nodes }),
       random: { next: () => 0.9 },
     }),

@@ -48,7 +48,7 @@ test.each([
   expect(await replicator.pull("all")).toEqual(silent);
   expect(sent).toEqual(expected);
   expect(metastore.table.totals()).toMatchObject([{ files: FILES_COUNT }]);
-  expect(replicator.mayBeNewer()).toBe(false);
+  expect(replicator.exchange.incoming.mayBeNewer()).toBe(false);
 });
 
 test("changes wait only for the lease of a member that is fetching many rows", async () => {
@@ -69,8 +69,8 @@ test("requests that no other node answers wait for the catch-up, for 20 seconds"
   const release = holdBack();
   const fetched = replicator.exchange.fetchFrom("b").catch((error) => error.code);
   await clock.advance(0);
-  expect(replicator.mayBeNewer()).toBe(true);
-  expect(replicator.isReady).toBe(false);
+  expect(replicator.exchange.incoming.mayBeNewer()).toBe(true);
+  expect(replicator.provides("barrierReads")).toBe(false);
   const change = () => replicator.write({ needs: "order", store: async () => addObject(metastore, "docs", "new") });
   const early = change().catch((error) => error.code);
   await clock.advance(23_000);

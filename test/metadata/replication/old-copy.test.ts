@@ -21,5 +21,5 @@ test.each([
   await wait(5_000);
   expect([...whileAway, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW", "third"]);
   expect(onOldCopy.mock.calls.length > 0).toBe(true);
-  expect(node(1).replicator.isComplete).toBe(true);
+  expect(node(1).replicator.provides("completeCopy")).toBe(true);
 });

@@ -176,7 +176,7 @@ describe("a row with a wrong checksum", () => {
         const view = () => ({ self: "own", nodes });
         const random = { next: () => 0 };
         return new MetadataAntiEntropy(
-          stub({ metastore, replicator: { isReady: true }, view, random, log: silentLogger() }),
+          stub({ metastore, replicator: { provides: () => true }, view, random, log: silentLogger() }),
         );
       };
       const second = damaged(filled(), '"key":"key-a"', to);

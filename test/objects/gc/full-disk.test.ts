@@ -177,7 +177,7 @@ test("the update of a record may spend the ballast, so that an access key can be
 
 test("a single node that is stuck stays ready, because no other could serve its downloads", () => {
   const cluster = { joined: true, members: () => [] };
-  const others = { replicator: {}, declaredBuckets: {}, put: { outcomes: {} } };
+  const others = { replicator: { provides: () => true }, declaredBuckets: {}, put: { outcomes: {} } };
   expect(notReadyBecause(stub({ cluster, writes: { isMetadataStuck: true }, ...others }), "s3")).toBeNull();
 });
 

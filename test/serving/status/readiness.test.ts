@@ -8,7 +8,12 @@ function voterAmong(others: string[], { needsMajority = true, staleReads = "auto
   const members = new Map(others.map((state, i) => [`node${i}`, { state }]));
   return stub({
     cluster: { joined: true, member: (uuid: string) => members.get(uuid) },
-    replicator: { needsMajority, staleReads, voting: () => ({ voters: ["self", ...members.keys()] }) },
+    replicator: {
+      needsMajority,
+      staleReads,
+      provides: () => true,
+      voting: () => ({ voters: ["self", ...members.keys()] }),
+    },
     writes: {},
     put: { outcomes: {} },
     declaredBuckets: {},

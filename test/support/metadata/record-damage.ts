@@ -27,7 +27,7 @@ const BLOB = keyOfBytes(Buffer.from("deleted"));
 /** Shared, because deriving its key is slow on purpose. */
 const seals = new Seals(["secret"], new SeededRandom(1));
 const replicator = {
-  isReady: true,
+  provides: () => true,
   hasPulledIamWithin: () => true,
   pull: async () => [],
   write: async () => 9,

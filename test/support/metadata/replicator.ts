@@ -19,14 +19,18 @@ export function replicatorStub(steps: Steps) {
   };
   const settle = (quorum: Write["quorum"]) => steps.take("spread", [quorum], 2);
   const propose = (change: object) => steps.take("decide", [change], 2);
+  const pull = async (whom: string) =>
+    whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], []);
   return {
-    isReady: true,
+    provides: (_need: string) => true,
     isAlone: true,
-    isComplete: true,
     staleReads: "auto",
     mayBeNewer: jest.fn((_bucket?: string, _name?: string) => false),
     askPeers: (question: unknown) => steps.take("ask", [question], null),
-    pull: async (whom: string) => (whom === "quorum" ? catchUp() : whom === "keys" ? [] : steps.take(whom, [], [])),
+    pull,
+    async catchUpWith(whom: string) {
+      return this.provides("completeCopy") && ((await pull(whom)) as string[]).length === 0;
+    },
     hasPulledIamWithin: () => true,
     finishDecisions: async () => undefined,
     canSettle: jest.fn(async () => true),

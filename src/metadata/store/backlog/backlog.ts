@@ -73,12 +73,15 @@ export class Backlog {
     return this.isReceiving || this.isHalfApplied;
   }
 
-  /** Returns how far a backlog has come that keeps this node from serving clients for a while, or null. */
-  progress(): { readonly rowCount: number; readonly appliedShare: number | null } | null {
+  /**
+   * Returns how far a backlog has come that keeps this node from serving clients for a while, or null. With `isOverdue`,
+   * any running download counts as such.
+   */
+  progress(isOverdue = false): { readonly rowCount: number; readonly appliedShare: number | null } | null {
     if (!this.state) return null;
     const { rowCount, batchCount, progress } = this.state;
     if (this.isHalfApplied) return { rowCount, appliedShare: (progress?.mergedCount ?? 0) / (batchCount + 1) };
-    const isHeldUp = !this.store.isComplete || (this.isReceiving && rowCount > this.sizes.atOnceCount);
+    const isHeldUp = !this.store.isComplete || (this.isReceiving && (isOverdue || rowCount > this.sizes.atOnceCount));
     return isHeldUp ? { rowCount, appliedShare: null } : null;
   }
 

@@ -7,11 +7,13 @@ import type { HealthFacts, ShownNode } from "../snapshot.ts";
 export function recoveryOfAll({ nodes, survey }: HealthFacts): string[] {
   const gone = survey.nodes.flatMap(({ uuid, isUp, isDrained }) => (isDrained && !isUp ? uuid : []));
   const behind = survey.nodes.flatMap(({ uuid, isBehindCutoff }) => (isBehindCutoff ? uuid : []));
+  const lagging = survey.nodes.flatMap(({ uuid, backlog }) => (backlog ? uuid : []));
   const ofNodes = nodes
     .filter(({ uuid }) => !gone.includes(uuid))
     .flatMap((node) => {
       const work = unfinishedWorkOf(node);
       if (work !== null) return `${node.name} ${work}`;
+      if (lagging.includes(node.uuid)) return `${node.name} has not stored the latest metadata`;
       return behind.includes(node.uuid) ? `${node.name} has not confirmed all replicas of its latest blobs` : [];
     });
   return ofNodes.length > 0 ? ofNodes : reasonsToWait(survey, survey.machines);

@@ -81,7 +81,8 @@ export class Site {
 
   untilComplete(): Promise<void> {
     return this.until(
-      () => this.world.hosts.some(({ node }) => !node?.replicator.isComplete) && "a list stays incomplete",
+      () =>
+        this.world.hosts.some(({ node }) => !node?.replicator.provides("completeCopy")) && "a list stays incomplete",
     );
   }
 

@@ -62,7 +62,9 @@ export class RepeatingClients {
     change?.tryBegins();
     if (change) {
       change.isDatedAhead ||= this.mayDateAhead(run, isForwarded);
-      change.hasMetLostList ||= cluster.running().some(({ objects }) => !objects.metadataStatus.isComplete);
+      change.hasMetLostList ||= cluster
+        .running()
+        .some(({ objects }) => !objects.metadataStatus.provides("completeCopy"));
     }
     const lost = run.ended.then((): Reply<T> => ({ kind: "unknown", code: "lost connection" }));
     const sent = Promise.race([replyTo(() => send(run)), lost]);

@@ -36,7 +36,7 @@ export class Judge {
   /** All requests must be answered while all nodes run with complete lists and right clocks. */
   mayFail(what: string, error: CaskError): void {
     const { hosts, wrong, hasOldCopy } = this.machines;
-    if (wrong.length > 0 || hasOldCopy || !hosts.every(({ node }) => node?.replicator.isComplete)) return;
+    if (wrong.length > 0 || hasOldCopy || !hosts.every(({ node }) => node?.replicator.provides("completeCopy"))) return;
     throw new Breach(`${what} fails without a fault: ${error.code} ${error.message}`);
   }
 

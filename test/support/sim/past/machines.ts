@@ -67,7 +67,9 @@ export class Machines {
   }
 
   get hasQuorum(): boolean {
-    return this.running.filter(({ node }) => node?.replicator.isComplete).length >= this.world.options.quorum;
+    return (
+      this.running.filter(({ node }) => node?.replicator.provides("completeCopy")).length >= this.world.options.quorum
+    );
   }
 
   chance(share: number): boolean {
@@ -147,7 +149,7 @@ export class Machines {
   async gather(): Promise<void> {
     this.start(this.stopped);
     await this.exchange();
-    for (let ms = 50; !this.hosts.every(({ node }) => node?.replicator.isComplete); ms *= 1.5) {
+    for (let ms = 50; !this.hosts.every(({ node }) => node?.replicator.provides("completeCopy")); ms *= 1.5) {
       if (ms > ANSWER_WITHIN_MS) throw new Breach("a list does not become complete");
       await this.world.pass(ms);
     }

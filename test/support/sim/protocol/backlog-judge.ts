@@ -51,7 +51,7 @@ function canRead({ metastore }: NamesNode): boolean {
 
 /** Returns a node that claims the same changes as the first one, but has other versions. */
 export function divergenceIn({ hosts }: World): string | null {
-  const nodes = hosts.flatMap(({ node }) => (node?.replicator.isReady ? node : []));
+  const nodes = hosts.flatMap(({ node }) => (node?.replicator.provides("barrierReads") ? node : []));
   const versionsOf = ({ table }: NamesNode) => table.all("SELECT id FROM versions WHERE state IN (1, 7) ORDER BY id");
   const [first, ...others] = nodes as [NamesNode, ...NamesNode[]];
   const diverging = others

@@ -71,7 +71,7 @@ export class NamesNode {
     this.objects = new Objects({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as ObjectsOptions);
     this.removal = new GarbageCollector({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
     const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => replicator.rounds.step() });
-    replicator.exchange.onPeerReady = () => replicator.isComplete || fetching.wake();
+    replicator.exchange.onPeerReady = () => replicator.provides("completeCopy") || fetching.wake();
     fetching.start();
     const { removeEveryMs } = world.options;
     const step = (signal: AbortSignal) => this.removal.step(signal);

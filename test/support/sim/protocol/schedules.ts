@@ -285,7 +285,9 @@ export class Schedule {
     const { hosts } = this.world;
     const hasRecovered = ({ node }: Host) => {
       const { members = [] } = node?.table.recall<{ members: string[] }>("members") ?? {};
-      return node?.replicator.isComplete && members.every((uuid) => hosts.some((host) => host.uuid === uuid));
+      return (
+        node?.replicator.provides("completeCopy") && members.every((uuid) => hosts.some((host) => host.uuid === uuid))
+      );
     };
     if (hosts.every(hasRecovered)) this.lostCount = 0;
     if (this.lostCount + 1 >= this.quorums.least) return false;

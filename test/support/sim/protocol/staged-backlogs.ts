@@ -23,7 +23,7 @@ async function expectCaughtUp({ world, host, node, heal, wait, expect }: Stage):
   heal();
   world.start(host(3));
   await wait(8_000);
-  expect(node(3).replicator.isReady, "node 3 does not catch up");
+  expect(node(3).replicator.provides("barrierReads"), "node 3 does not catch up");
   expect(divergenceIn(world) === null, "node 3 has other versions");
   expect(!node(3).table.get("SELECT 1 FROM staged UNION ALL SELECT 1 FROM scratch"), "the backlog is not removed");
 }
@@ -80,7 +80,7 @@ export const WITH_BACKLOGS = {
       only("12");
       host(3).isFull = true;
       world.start(host(3));
-      expect(!node(3).replicator.isReady, "node 3 says that it is ready");
+      expect(!node(3).replicator.provides("barrierReads"), "node 3 says that it is ready");
       expect((await get(3, "n0")).answer === "DONT_KNOW", "half a backlog has answered");
       host(3).isFull = false;
       let endedCount = 0;

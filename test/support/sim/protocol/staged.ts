@@ -298,7 +298,7 @@ export const STAGED = {
       only("12 13 23");
       join();
       await wait(4_000);
-      expect(!node(4).replicator.isComplete, "a node has founded a cluster of its own");
+      expect(!node(4).replicator.provides("completeCopy"), "a node has founded a cluster of its own");
     },
   ],
 
