@@ -1,5 +1,5 @@
 import { createHash, createHmac } from "node:crypto";
-import { request } from "node:http";
+import { type RequestOptions, request } from "node:http";
 
 /**
  * Signs requests as Amazon documents it, without the library that the node uses: a mistake there
@@ -104,14 +104,22 @@ export function sendSigned(url: string, toSend: ToSend, credentials: Credentials
   return sendRaw(url, { ...toSend, ...(options.change?.(signed) ?? signed) });
 }
 
-export function sendRaw(url: string, { method, path, headers = {}, body = "" }: ToSend): Promise<Answered> {
+export function sendRaw(
+  url: string,
+  { method, path, headers = {}, body = "" }: ToSend,
+  transport: Pick<RequestOptions, "agent" | "createConnection"> = { agent: false },
+): Promise<Answered> {
   const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {
     const length = { "content-length": String(Buffer.byteLength(body)) };
-    const sent = request({ hostname, port, method, path, headers: { ...length, ...headers }, agent: false });
+    const sent = request({ hostname, port, method, path, headers: { ...length, ...headers }, ...transport });
     sent.on("response", async (answer) => {
       const parts: Buffer[] = [];
-      for await (const part of answer) parts.push(part as Buffer);
+      try {
+        for await (const part of answer) parts.push(part as Buffer);
+      } catch (error) {
+        return reject(error);
+      }
       const bytes = Buffer.concat(parts);
       const text = bytes.toString();
       const code = /<Code>(\w+)<\/Code>/.exec(text)?.[1] ?? "";

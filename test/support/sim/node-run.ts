@@ -11,6 +11,7 @@ import { LogRing, silentLogger } from "../../../src/core/log.ts";
 import type { Random } from "../../../src/core/random.ts";
 import type { ObjectVersion, StaleReads } from "../../../src/metadata/object-version.ts";
 import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
+import { BACKLOG_SIZES, type BacklogSizes } from "../../../src/metadata/store/backlog/backlog.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { callAlone } from "../../../src/metadata/store/writer/thread.ts";
@@ -75,6 +76,7 @@ export interface SimSettings {
   };
   /** Whether the metadata database takes space on the disk. */
   readonly chargesForMetadata?: boolean;
+  readonly backlogSizes?: BacklogSizes;
   /** Further settings, which override those that the simulator chooses. */
   readonly variables?: Readonly<Record<string, string | number | boolean>>;
 }
@@ -151,7 +153,7 @@ export class NodeRun implements ServingNode {
   store = "";
   /** By the ids of uploads: whether this process has written their row, or only tried to write an open one. */
   readonly rows = new Map<string, "tried" | "written">();
-  private parts!: NodeParts;
+  parts!: NodeParts;
   private statusContext: StatusContext | undefined;
   private sleeping: Array<() => void> = [];
 
@@ -401,7 +403,8 @@ export class NodeRun implements ServingNode {
     metastore.onOpen(table);
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
-    return new MetadataStore({ path: ":memory:", clock, random, log: silentLogger() }, table, {
+    const { backlogSizes = BACKLOG_SIZES } = this.settings;
+    return new MetadataStore({ path: ":memory:", clock, random, backlogSizes, log: silentLogger() }, table, {
       call: (call) => {
         const id =
           call.name === "note" ? (call.args[0] as ObjectVersion).id : call.name === "publish" && String(call.args[0]);

@@ -54,6 +54,8 @@ export interface SimOptions {
   readonly seed: number;
   readonly nodes: number;
   readonly settings: SimSettings;
+  /** Lets two clusters run side by side. */
+  readonly time?: SimTime;
 }
 
 /**
@@ -61,7 +63,7 @@ export interface SimOptions {
  * hashed.
  */
 export class SimCluster {
-  readonly time = new SimTime();
+  readonly time: SimTime;
   readonly network: SimNetwork;
   readonly hosts: Host[] = [];
   readonly oracle: Oracle;
@@ -82,7 +84,8 @@ export class SimCluster {
   /** Called when a process has started. Clients that waited for it ask it at once. */
   onReady: (run: NodeRun) => void = (run) => this.files.getAll(run);
 
-  constructor({ seed, nodes, settings }: SimOptions) {
+  constructor({ seed, nodes, settings, time = new SimTime() }: SimOptions) {
+    this.time = time;
     this.settings = settings;
     this.random = (stream) => new SeededRandom(seedOf(seed, stream));
     this.network = new SimNetwork(this.time, this.random("network"));

@@ -52,6 +52,8 @@ export class SimNetwork {
   linkChanges = 0;
   /** How long a replica takes on a link, beyond the usual delay. */
   replicaMs: (from: string, to: string) => number = () => 0;
+  /** How long every message takes on a link, beyond the usual delay. */
+  latencyMs: (from: string, to: string) => number = () => 0;
 
   constructor(time: SimTime, random: Random) {
     this.time = time;
@@ -153,10 +155,10 @@ export class SimNetwork {
       this.counts.lost++;
       return;
     }
-    this.time.at(this.time.nowMs + this.delayMs(), arrive);
+    this.time.at(this.time.nowMs + this.latencyMs(from, to) + this.delayMs(), arrive);
     if (this.random.next() < this.faults.duplication) {
       this.counts.duplicated++;
-      this.time.at(this.time.nowMs + this.delayMs(), arrive);
+      this.time.at(this.time.nowMs + this.latencyMs(from, to) + this.delayMs(), arrive);
     }
   }
 

@@ -1,0 +1,64 @@
+import { createServer, type Server } from "node:http";
+import { duplexPair } from "node:stream";
+import { createRequestHandler } from "../../../../src/api/request-handler.ts";
+import { Dashboard } from "../../../../src/console/dashboard/dashboard.ts";
+import { Seals } from "../../../../src/iam/seal.ts";
+import { buildAccess } from "../../../../src/node/access.ts";
+import { baseContext, mainPortContexts, type Parts, s3Context } from "../../../../src/node/contexts.ts";
+import { buildEvents } from "../../../../src/node/events.ts";
+import { s3Handler } from "../../../../src/s3/handler.ts";
+import { SeededRandom } from "../../fakes/seeded-random.ts";
+import { type Answered, type Credentials, sendRaw, signedHeaders, type ToSend } from "../../s3/signed-request.ts";
+import type { NodeRun } from "../node-run.ts";
+
+/** Only names the host in requests and signatures. No socket is opened. */
+const URL = "http://localhost";
+
+/** Shared by all nodes, because deriving the key is slow on purpose. */
+const SEALS = new Seals(["simulated"], new SeededRandom(1));
+
+export interface Request extends ToSend {
+  readonly port: "s3" | "main";
+  /** Null for an anonymous request. */
+  readonly who: Credentials | null;
+  readonly body?: string;
+}
+
+/** The production handlers and access layer of a simulated node, behind HTTP connections in memory. */
+export class Endpoint {
+  private readonly run: NodeRun;
+  private readonly servers: Record<Request["port"], Server>;
+
+  constructor(run: NodeRun) {
+    const guards = buildAccess(run.parts);
+    guards.storedKeys.seals = SEALS;
+    guards.keysWorker.start();
+    const parts = { ...run.parts, ...buildEvents(run.parts), guards, bound: { port: 0 } } as Parts;
+    const base = baseContext(parts);
+    const status = { ...run.status, ...base };
+    this.run = run;
+    this.servers = {
+      s3: createServer(s3Handler(s3Context(parts, base, status))),
+      main: createServer(createRequestHandler(mainPortContexts(parts, base, status, new Dashboard(status)))),
+    };
+  }
+
+  send(request: Request): Promise<Answered> {
+    const [clientEnd, serverEnd] = duplexPair();
+    // Socket timeouts would follow the real clock.
+    Object.assign(serverEnd, { remoteAddress: "127.0.0.1", setTimeout: () => serverEnd });
+    serverEnd.once("close", () => clientEnd.push(null));
+    this.servers[request.port].emit("connection", serverEnd);
+    const headers = { host: "localhost", ...request.headers, ...this.authorization(request) };
+    return sendRaw(URL, { ...request, headers }, { createConnection: () => clientEnd }).finally(() =>
+      serverEnd.destroy(),
+    );
+  }
+
+  private authorization(request: Request): Record<string, string> {
+    const { who, port } = request;
+    if (!who) return {};
+    if (port === "s3") return signedHeaders(URL, request, who, this.run.clock.wallMs());
+    return { authorization: `Basic ${btoa(`${who.name}:${who.secret}`)}` };
+  }
+}

@@ -1,0 +1,64 @@
+import { DAY_MS } from "../../../../src/core/limits.ts";
+import type { Answered } from "../../s3/signed-request.ts";
+import { WALL_START_MS } from "../sim-clock.ts";
+import type { Request } from "./endpoint.ts";
+
+/** Version and upload ids begin with their time, whose first digits stay the same throughout a simulation. */
+const ID = new RegExp(`\\b${WALL_START_MS.toString(16).padStart(12, "0").slice(0, 4)}[0-9a-f]{28}\\b`, "g");
+const LABEL = /@id(\d+)/g;
+const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z|\w{3}, \d\d \w{3} \d{4} [\d:]+ GMT/g;
+const NODE_URL = /http:\/\/n\d+/g;
+/** Without versioning, a worker ends a delete marker at some time after all nodes have it. Only `/files/` lists that. */
+const MARKER_STATE = /(?<="deleted":true),"state":"(current|ended)"/g;
+
+/** These describe the request or the connection, not what is stored. */
+const IGNORED_HEADERS = new Set(["date", "connection", "transfer-encoding", "x-amz-request-id", "x-amz-id-2"]);
+
+/** An answer in a form that is equal on all servers with the same state. */
+export interface Outcome {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  /** Of an error, only the code. */
+  readonly body: string;
+}
+
+/**
+ * Normalizes one side's answers about one bucket. Each side invents its own ids, so they become the labels `@id0`,
+ * `@id1` and so on, in the order of their first appearance. Times become days, which still shows a wrong retention.
+ */
+export class Normalizer {
+  private readonly ids: string[] = [];
+
+  /** Replaces the labels in a request with this side's ids. */
+  resolve(request: Request): Request {
+    return JSON.parse(JSON.stringify(request).replaceAll(LABEL, (label, index) => this.ids[index] ?? label));
+  }
+
+  outcomeOf({ method }: Request, answer: Answered): Outcome {
+    const { status } = answer;
+    const isError = status >= 400;
+    const headers: Record<string, string> = {};
+    for (const name of Object.keys(answer.headers).sort()) {
+      const isLengthOfBody = name === "content-length" && (isError || method !== "HEAD");
+      if (!IGNORED_HEADERS.has(name) && !isLengthOfBody) headers[name] = this.normalize(String(answer.headers[name]));
+    }
+    return { status, headers, body: isError ? errorCodeOf(answer) : this.normalize(answer.body) };
+  }
+
+  private normalize(text: string): string {
+    return text
+      .replaceAll(NODE_URL, "http://node")
+      .replaceAll(MARKER_STATE, "")
+      .replaceAll(ID, (id) => this.labelOf(id))
+      .replaceAll(TIME, (time) => `day ${Math.round((Date.parse(time) - WALL_START_MS) / DAY_MS)}`);
+  }
+
+  private labelOf(id: string): string {
+    if (!this.ids.includes(id)) this.ids.push(id);
+    return `@id${this.ids.indexOf(id)}`;
+  }
+}
+
+function errorCodeOf({ code, body }: Answered): string {
+  return code || (/"code":"(\w+)"/i.exec(body)?.[1] ?? body);
+}
