@@ -21,7 +21,7 @@ export async function buildReplicas(
     isAlone,
     metrics,
     metastore,
-  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "isDeleted" | "backlog" | "room"> },
+  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "deletionOf" | "backlog" | "room"> },
 ) {
   const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -61,7 +61,7 @@ export async function buildReplicas(
       gaps.noteUnknown();
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
-    isDeleted: (key) => metastore.isDeleted(key),
+    deletionOf: (key) => metastore.deletionOf(key),
     clock,
     log,
   });

@@ -48,8 +48,18 @@ export interface PutReceipt {
   readonly outcome: "stored" | "known" | "replaced";
 }
 
-/** `inTransit`: the node is receiving the blob, or sending the replicas of its upload. */
-export type ReplicaStatus = StoredStatus & { readonly inTransit?: true };
+/** Why a node refuses replicas of a blob. Garbage collection is final, whereas an operator can lift a ban. */
+export type Deletion = "collected" | "banned";
+
+export type ReplicaStatus = StoredStatus & {
+  /** The node is receiving the blob, or sending the replicas of its upload. */
+  readonly inTransit?: true;
+  /**
+   * The node has no replica and would refuse one. Older nodes never say so. This is not a state of its own, because they
+   * would read that as "unknown": they would answer 503 instead of 404, and send the blob to a spare node.
+   */
+  readonly deleted?: Deletion;
+};
 
 /** `verifiedAtMs`: wall clock, or null if it was not hashed since the node started. */
 type StoredStatus =

@@ -19,8 +19,12 @@ export function parseHasRequest(json: Json): Key[] {
 
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
   return listIn(json, "holdings", expected).map((value) => {
-    const status = parseStatus(value);
-    return fieldsOf(value)["inTransit"] === true ? { ...status, inTransit: true } : status;
+    const { inTransit, deleted } = fieldsOf(value);
+    return {
+      ...parseStatus(value),
+      ...(inTransit === true && { inTransit }),
+      ...((deleted === "collected" || deleted === "banned") && { deleted }),
+    };
   });
 }
 

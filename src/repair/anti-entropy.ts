@@ -148,6 +148,8 @@ export class AntiEntropy {
     const reconcile = new Reconcile({
       ...shared,
       own,
+      deletionOf: (key) => own.knownDeletion(key),
+      isInTransit: (key) => own.inTransit.has(key),
       isReady: () => backend.ready,
       queue,
       onSurplus,

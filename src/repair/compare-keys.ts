@@ -121,6 +121,6 @@ export async function lackingOf(
   return found;
 }
 
-function inParts<T>(list: readonly T[], size: number): T[][] {
+export function inParts<T>(list: readonly T[], size: number): T[][] {
   return Array.from({ length: Math.ceil(list.length / size) }, (_, i) => list.slice(i * size, (i + 1) * size));
 }

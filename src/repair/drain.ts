@@ -10,7 +10,7 @@ import type { Services } from "../core/services.ts";
 import { isShortOf } from "../core/space-policy.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { askForVouches } from "./ask-nodes.ts";
+import { askForReplicas, askForVouches } from "./ask-nodes.ts";
 import { drainRefusal } from "./drain-refusal.ts";
 import type { Repair } from "./repair.ts";
 import { ownersOf } from "./repair-plan.ts";
@@ -40,8 +40,8 @@ export interface DrainOptions extends Services {
 
 /**
  * Moves all blobs off a node before it is shut down. From the start the node is read-only and
- * vouches for nothing. Complete when CASK_REPLICATION other volumes have vouched for each blob,
- * and the node has handed over its vote and its metadata. Nothing is deleted.
+ * vouches for nothing. Complete when CASK_REPLICATION other volumes have vouched for each blob or
+ * garbage-collected it, and the node has handed over its vote and its metadata. Nothing is deleted.
  */
 export class Drain {
   private readonly options: DrainOptions;
@@ -196,8 +196,17 @@ export class Drain {
         log,
         signal,
       });
-      for (const [node, reason] of vouches.refusals) this.refusals.set(node.baseUrl, reason);
       for (const key of vouches.confirmedBy(view.replication)) good.add(key);
+
+      // An owner that has garbage-collected a blob never takes it again. Waiting for this node's own collection would
+      // not help, because under steady deletions each pass meets other such blobs.
+      const unconfirmed = group.map(([key]) => key).filter((key) => !good.has(key));
+      for (const [key, answers] of await askForReplicas(unconfirmed, nodesOf, { log, signal })) {
+        const collectedCount = [...answers.values()].filter(({ deleted }) => deleted === "collected").length;
+        if (vouches.confirmedBy(view.replication - collectedCount).has(key)) good.add(key);
+      }
+      if (unconfirmed.every((key) => good.has(key))) continue;
+      for (const [node, reason] of vouches.refusals) this.refusals.set(node.baseUrl, reason);
     }
     return good;
   }

@@ -36,6 +36,8 @@ interface Replica {
   readonly sizeBytes: number;
   readonly holders: readonly ViewNode[];
   readonly lacking: readonly ViewNode[];
+  /** The nodes that report the blob as deleted. Older nodes reveal that only by refusing an upload. */
+  readonly refusing: readonly ViewNode[];
 }
 
 /**
@@ -104,7 +106,7 @@ export class Handover {
     for (const replica of replicas.toSorted((a, b) => b.sizeBytes - a.sizeBytes)) {
       if (movedBytes >= wantedBytes) break;
       const keepers = keepersOf(replica, view);
-      if (!keepers) continue;
+      if (!keepers || keepers.some((node) => replica.refusing.includes(node))) continue;
       const targets = keepers.filter((node) => !replica.holders.includes(node));
       if (targets.length > 0 && !mayCopy) continue;
       const outcomes = await Promise.all(targets.map((node) => this.offer(replica, node, signal)));
@@ -152,11 +154,12 @@ export class Handover {
   }
 
   private async offer(
-    { key, sizeBytes }: Replica,
+    { key, sizeBytes, refusing }: Replica,
     node: ViewNode,
     signal: AbortSignal,
   ): Promise<"stored" | "deleted" | "failed"> {
     const { rate, log } = this.options;
+    if (refusing.includes(node)) return "deleted";
     try {
       await node.peer.put(key, { sizeBytes, read: () => this.read(key, signal) }, signal, "repair");
       await rate.take(sizeBytes, signal); // only now, because a refusal comes before most of the bytes
@@ -195,7 +198,8 @@ function replicaOf(key: Key, statuses: ReplicaStatuses, view: ClusterView): Repl
   if (candidates.some(({ uuid }) => !statuses.has(uuid))) return null;
   const holders = candidates.filter(({ uuid }) => statuses.get(uuid)?.state === "present");
   const lacking = candidates.filter(({ uuid }) => lacks(statuses.get(uuid)));
-  return { key, sizeBytes: own.sizeBytes, holders, lacking };
+  const refusing = lacking.filter(({ uuid }) => statuses.get(uuid)?.deleted);
+  return { key, sizeBytes: own.sizeBytes, holders, lacking, refusing };
 }
 
 /** Prefers nodes that have a replica already, and then those that repair would choose. */

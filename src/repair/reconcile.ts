@@ -1,19 +1,26 @@
-import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { type KeyDigest, sameDigest, splitRange } from "../core/key-range.ts";
-import { DIGEST_RANGES_MAX_COUNT } from "../core/limits.ts";
+import { DIGEST_RANGES_MAX_COUNT, HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import type { Peer, ReplicaStatus } from "../peer/peer.ts";
-import { groupByNode } from "./ask-nodes.ts";
-import { compareKeys, type Difference, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "./compare-keys.ts";
+import type { Deletion, Peer } from "../peer/peer.ts";
+import { askForReplicas, groupByNode } from "./ask-nodes.ts";
+import {
+  compareKeys,
+  type Difference,
+  eachPage,
+  inParts,
+  lackingOf,
+  RECONCILE_FINDINGS_MAX_COUNT,
+} from "./compare-keys.ts";
 import { Division, type Part } from "./division.ts";
 import type { Refusals } from "./refusals.ts";
-import { planFor } from "./repair-plan.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import { ReplicationWatermark } from "./replication-watermark.ts";
+import { evenShortfall, needsReplica, plannedShortfall, type Shortfall } from "./shortfall.ts";
 
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
 export const RECONCILE_RETRY_MS = 2_000;
@@ -26,6 +33,10 @@ const HURRIED_PASSES_COUNT = 30;
 export interface ReconcileOptions extends Services {
   readonly view: () => ClusterView;
   readonly own: Pick<Peer, "digests" | "keysIn">;
+  /** What this node's own metadata says about a blob. */
+  readonly deletionOf?: (key: Key) => Deletion | null;
+  /** Whether this node is receiving a blob, or sending the replicas of its upload. */
+  readonly isInTransit?: (key: Key) => boolean;
   readonly isReady: () => boolean;
   readonly queue: Pick<RepairQueue, "add" | "isFull" | "isBusy">;
   /** Reports a possible surplus replica. Returns whether it was accepted. */
@@ -48,8 +59,11 @@ const SURPLUS_AGAIN_PASSES = 32;
 
 const PIECES_COUNT = 16;
 
-const PRESENT: ReplicaStatus = { state: "present", sizeBytes: null, verifiedAtMs: null, store: "" };
-const ABSENT: ReplicaStatus = { state: "absent" };
+/**
+ * A pass stops asking owners why they lack blobs once it has found so many missing replicas, or postponed ones. The
+ * warning is then true in any case, and repair asks for itself before it sends anything.
+ */
+const CONFIRMED_MAX_COUNT = 1_000;
 
 interface PeerDigest {
   readonly node: ViewNode;
@@ -83,6 +97,8 @@ interface Pass extends Findings {
   complete: boolean;
   unanswered: boolean;
   missing: number;
+  /** Those of the missing replicas that are new and in transit. They hold the watermark back, but raise no warning. */
+  arriving: number;
   /** This node is being rebuilt, and expects replicas soon. */
   expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
@@ -91,6 +107,15 @@ interface Pass extends Findings {
 
 /** The owners that lack each key. */
 type LackingOwners = ReadonlyMap<Key, readonly ViewNode[]>;
+
+/** A blob of this node that a comparison did not find on some owners. */
+interface Discrepancy {
+  readonly key: Key;
+  readonly shortfall: Shortfall;
+  readonly isInTransit?: boolean;
+}
+
+type ShortfallOf = (key: Key, lacking: readonly ViewNode[]) => Shortfall;
 
 function addFindings(pass: Pass, { postponed, extra, spread }: Findings): void {
   pass.postponed += postponed;
@@ -193,6 +218,7 @@ export class Reconcile {
       complete: view.joined && view.nodes.every((node) => node.live),
       unanswered: false,
       missing: 0,
+      arriving: 0,
       ...NO_FINDINGS,
       expectsReplicas: false,
       lacking: new Set(),
@@ -211,7 +237,7 @@ export class Reconcile {
     this.lastPass = pass;
     this.passes++;
     this.pass = null;
-    this.lastMissing = pass.missing;
+    this.lastMissing = pass.missing - pass.arriving;
     this.lastPassSeconds = (this.options.clock.nowMs() - pass.begunMs) / 1_000;
     // Members that joined during the pass were not compared with.
     if (!pass.complete || pass.view !== this.options.view()) return;
@@ -280,8 +306,7 @@ export class Reconcile {
     const areAllSame = answered.every(({ digest }) => sameDigest(own, digest));
     if (part.isUneven && !areAllSame && mostKeys >= RECONCILE_FINDINGS_MAX_COUNT) {
       // Differences that are meant to stay would use up the limit in every pass, and hide those behind them.
-      const pieces = splitRange(part.range, PIECES_COUNT).map((range) => ({ ...part, range }));
-      return this.compareAll(pass, pieces, signal);
+      return this.compareInPieces(pass, part, signal);
     }
     const stateOf = ({ node, digest }: PeerDigest) => `${nameOf(digest)} ${node.writeable} ${node.shortage}`;
     const state = [{ node: pass.view.ownNode, digest: own }, ...answered].map(stateOf).join(" ");
@@ -297,6 +322,7 @@ export class Reconcile {
     const lacking = new Map<Key, ViewNode[]>();
     const compared = [pass.view.ownNode];
     let isMissingHere = false;
+    let isTruncated = false;
     let inOrder = all;
     for (const { node, digest } of answered) {
       const difference = await this.differenceWith(node, part, { own, peer: digest }, signal);
@@ -310,9 +336,16 @@ export class Reconcile {
       if (difference.truncated) inOrder = false;
       if (!part.owners.has(node)) continue;
       compared.push(node);
+      isTruncated ||= difference.truncated;
       for (const key of difference.missingThere) lacking.set(key, [...(lacking.get(key) ?? []), node]);
     }
-    if (isMissingHere && (await this.needsReplicas(pass.view, { part, own, answered }, signal))) {
+    const shortfallOf: ShortfallOf = part.isUneven
+      ? (key, nodes) => plannedShortfall(key, { compared, lacking: nodes }, pass.view, this.options.refusals)
+      : (_key, nodes) => evenShortfall(nodes, 1 + answered.length);
+    const { confirmed, hasDismissed } = await this.confirm(pass, lacking, shortfallOf, signal);
+    // Deleted blobs have used up the limit, and may hide replicas that are really missing.
+    if (isTruncated && hasDismissed) return this.compareInPieces(pass, part, signal);
+    if (isMissingHere && (await this.needsReplicas(pass, { part, own, answered }, signal))) {
       pass.complete = false;
       if (this.isHurried) {
         pass.expectsReplicas = true;
@@ -320,29 +353,36 @@ export class Reconcile {
       }
     }
     const missingBefore = pass.missing;
-    const findings = { ...NO_FINDINGS };
-    if (part.isUneven) this.queuePlanned(pass, findings, lacking, compared);
-    else this.queueAll(pass, lacking, 1 + answered.length);
+    const findings = this.queueRepairs(pass, confirmed);
     if (!part.isPreferred) findings.extra = countExtra(own.count, lacking, compared.length - pass.view.replication);
     addFindings(pass, findings);
     // Trimming must not wait for postponed replicas: it may be what makes room for them.
     const needsOffer = part.maybeSurplus && !isUnchanged;
     const isOffered =
       inOrder && pass.missing === missingBefore && (!needsOffer || (await this.offerSurplus(part, signal)));
-    if (isOffered) this.settled.set(part.range.from, { state, findings });
+    // The same digests can mean a missing replica later, for example after a ban was lifted.
+    if (isOffered && !hasDismissed) this.settled.set(part.range.from, { state, findings });
     else this.settled.delete(part.range.from);
   }
 
+  private compareInPieces(pass: Pass, part: Part, signal: AbortSignal): Promise<void> {
+    const pieces = splitRange(part.range, PIECES_COUNT).map((range) => ({ ...part, range }));
+    return this.compareAll(pass, pieces, signal);
+  }
+
   /**
-   * Whether this node needs any of the blobs that only its peers have. Among uneven owners it needs only those with too
-   * few replicas. Finding them takes another comparison, which is worth it only to end a rebuild.
+   * Whether this node needs any of the blobs that only its peers have. It needs none that it has garbage-collected, and
+   * among uneven owners only those with too few replicas. Finding them takes another comparison, which is worth it only
+   * to end a rebuild.
    */
   private async needsReplicas(
-    view: ClusterView,
+    pass: Pass,
     { part, own, answered }: { part: Part; own: KeyDigest; answered: readonly PeerDigest[] },
     signal: AbortSignal,
   ): Promise<boolean> {
-    if (!part.isUneven || !this.options.isRebuilding?.()) return true;
+    const { isRebuilding, deletionOf } = this.options;
+    if (!isRebuilding?.()) return true;
+    if (!part.isUneven && !pass.complete) return true;
     const replicaCounts = new Map<Key, number>();
     for (const { node, digest } of answered) {
       const reversed = { own: node.peer, peer: this.options.own };
@@ -352,7 +392,8 @@ export class Reconcile {
       if (!difference || difference.truncated) return true;
       for (const key of difference.missingThere) replicaCounts.set(key, (replicaCounts.get(key) ?? 0) + 1);
     }
-    return [...replicaCounts.values()].some((count) => count < view.replication);
+    const enoughCount = part.isUneven ? pass.view.replication : Number.POSITIVE_INFINITY;
+    return [...replicaCounts].some(([key, count]) => count < enoughCount && deletionOf?.(key) !== "collected");
   }
 
   private get isHurried(): boolean {
@@ -388,31 +429,52 @@ export class Reconcile {
     }
   }
 
-  /** For owners that all take replicas: each one that lacks a blob gets it. */
-  private queueAll(pass: Pass, lacking: LackingOwners, nodesCount: number): void {
-    for (const [key, nodes] of lacking) {
-      pass.missing += nodes.length;
-      noteLacking(pass, key);
-      this.options.queue.add(key, nodesCount - nodes.length);
+  /**
+   * Asks the owners about the blobs that they lack, and dismisses those that they have deleted or just received. Each node
+   * collects garbage by its own timer, so the inventories of a healthy cluster differ most of the time.
+   */
+  private async confirm(pass: Pass, lacking: LackingOwners, shortfallOf: ShortfallOf, signal: AbortSignal) {
+    const { deletionOf, isInTransit, log } = this.options;
+    const confirmed: Discrepancy[] = [];
+    let hasDismissed = false;
+    let missingCount = pass.missing;
+    let postponedCount = pass.postponed;
+    const isWorthAsking = ({ shortfall }: Discrepancy) =>
+      (shortfall.missingCount > 0 && missingCount < CONFIRMED_MAX_COUNT) ||
+      (shortfall.isPostponed && postponedCount < CONFIRMED_MAX_COUNT);
+    for (const batch of inParts([...lacking], HAS_KEYS_MAX_COUNT)) {
+      const found = batch.map(([key, nodes]) => ({ key, shortfall: shortfallOf(key, nodes) }));
+      confirmed.push(...found.filter((discrepancy) => !isWorthAsking(discrepancy)));
+      const asked = found.filter(isWorthAsking).map(({ key }) => key);
+      const sending = new Set(asked.filter((key) => isInTransit?.(key))); // first, because uploads may end meanwhile
+      const ownersLacking = (key: Key) => lacking.get(key) ?? [];
+      for (const [key, statuses] of await askForReplicas(asked, ownersLacking, { log, signal })) {
+        const ownDeletion = deletionOf?.(key) ?? null;
+        const nodes = ownersLacking(key).filter(({ uuid }) => needsReplica(statuses.get(uuid), ownDeletion));
+        hasDismissed ||= nodes.length < ownersLacking(key).length;
+        if (nodes.length === 0) continue;
+        const shortfall = shortfallOf(key, nodes);
+        const areReceiving = nodes.every(({ uuid }) => statuses.get(uuid)?.inTransit);
+        confirmed.push({ key, shortfall, isInTransit: sending.has(key) || areReceiving });
+        missingCount += shortfall.missingCount;
+        postponedCount += Number(shortfall.isPostponed);
+      }
     }
+    return { confirmed, hasDismissed };
   }
 
-  /** For uneven owners: queues only what the repair would act on, or every pass would find the same keys again. */
-  private queuePlanned(pass: Pass, findings: Findings, lacking: LackingOwners, compared: readonly ViewNode[]): void {
-    for (const [key, nodes] of lacking) {
-      const statuses = new Map(compared.map((node) => [node.uuid, nodes.includes(node) ? ABSENT : PRESENT]));
-      const { targets, postponed, holders } = planFor(key, pass.view, statuses, this.options.refusals);
-      if (targets.length > 0) {
-        pass.missing += Math.max(targets.length, pass.view.replication - holders.length);
-        this.options.queue.add(key, holders.length);
-      }
-      // A node that has refused the blob is offered it again now and then, but nothing may rely on that.
-      const likely = targets.map(({ node }) => node).filter((node) => !this.options.refusals?.hasEver(key, node));
-      if (likely.length > 0) noteLacking(pass, key);
-      if (postponed.length > 0 || likely.length < targets.length) findings.postponed++;
-      const places = [...holders, ...likely];
-      findings.spread = Math.min(findings.spread, new Set(places.map(failureDomainOf)).size);
+  private queueRepairs(pass: Pass, discrepancies: readonly Discrepancy[]): Findings {
+    const findings = { ...NO_FINDINGS };
+    for (const { key, shortfall, isInTransit } of discrepancies) {
+      const isNew = this.caughtUpWith === pass.view && !this.watermark.wasLacking(key);
+      pass.missing += shortfall.missingCount;
+      if (isInTransit && isNew) pass.arriving += shortfall.missingCount;
+      if (shortfall.missingCount > 0) this.options.queue.add(key, shortfall.replicaCount);
+      if (shortfall.expectsRepair) noteLacking(pass, key);
+      if (shortfall.isPostponed) findings.postponed++;
+      findings.spread = Math.min(findings.spread, shortfall.spread);
     }
+    return findings;
   }
 
   /** Returns whether all of them were accepted. If so, they need not be reported again. */

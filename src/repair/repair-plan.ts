@@ -63,6 +63,9 @@ export function planFor(
  * `replication` replicas are counted: a holder counts, whether read-only or not; a node without a
  * replica gets one if it has room; draining nodes are skipped. A node that is expected to return counts
  * too, unless replicas of the key are known to be lost and only one is left.
+ *
+ * A node that has deleted the blob counts as well, so neither it nor a substitute gets a replica. It speaks only for
+ * itself: its metadata or its clock may be wrong, so the other owners still get theirs.
  */
 export function planRepair(situation: RepairSituation): RepairPlan {
   const { order, self, keptReplicas } = situation;
@@ -116,6 +119,7 @@ function walkOwners(situation: RepairSituation, holders: readonly ViewNode[], aw
     if (node.draining) return false;
     if (node.awaited) return awaitedCount;
     if (holds(situation, node)) return true;
+    if (statuses.get(node.uuid)?.deleted) return true;
     if (!lacks(statuses.get(node.uuid))) {
       unsure = true;
       // it is asked again before an extra replica is made

@@ -33,7 +33,7 @@ export interface RepairOptions extends Services {
 export interface RepairOutcome {
   readonly key: Key;
   /**
-   * - `whole`: every owner already had a replica, or has no room for one.
+   * - `whole`: every owner already had a replica, has no room for one, or has deleted the blob.
    * - `repaired`: replicas were made, and now every owner has one.
    * - `failed`: some owner still lacks a replica, or some node did not respond.
    * - `in transit`: an upload or another repair is sending the blob, so it must be checked again later.

@@ -15,6 +15,11 @@ export class ReplicationWatermark {
   private lackingSinceMs = new Map<Key, number>();
   private lastBegunMs = NEVER;
 
+  /** Whether the last comparison missed a replica of this blob. */
+  wasLacking(key: Key): boolean {
+    return this.lackingSinceMs.has(key);
+  }
+
   /** `lacking` must be the complete result of a comparison with all owners. */
   advance(begunMs: number, lacking: ReadonlySet<Key>): void {
     const before = this.lackingSinceMs;

@@ -16,6 +16,7 @@ import type {
   BlobBody,
   BlobSource,
   ByteRange,
+  Deletion,
   KeysPage,
   Peer,
   PutReceipt,
@@ -53,8 +54,8 @@ export interface LocalPeerOptions {
   readonly isIncomplete: () => boolean;
   readonly writes: Pick<WriteState, "assertAccepts" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
-  /** Whether the blob was deleted, so that no replica of it may be stored. */
-  readonly isDeleted?: (key: Key) => boolean;
+  /** Returns why no replica of the blob may be stored, or null if one may. */
+  readonly deletionOf?: (key: Key) => Deletion | null;
   readonly fingerprints?: Fingerprints;
   readonly clock: Clock;
   readonly log: Logger;
@@ -166,7 +167,8 @@ export class LocalPeer implements Peer {
         const key = keys[at] as Key;
         const inTransit = this.inTransit.has(key); // first, because the transfer may end during the lookup
         const status = await this.statusOf(key);
-        statuses[at] = inTransit ? { ...status, inTransit } : status;
+        const deleted = status.state === "present" ? null : this.knownDeletion(key);
+        statuses[at] = { ...status, ...(inTransit && { inTransit }), ...(deleted && { deleted }) };
       }
     };
     // A disk answers immediately; a remote store needs a round trip or two for each key.
@@ -245,7 +247,17 @@ export class LocalPeer implements Peer {
 
   /** Throws DELETED if no replica of the blob may be stored. */
   checkDeleted(key: Key): void {
-    if (this.options.isDeleted?.(key)) throw new CaskError("DELETED", `${key} was deleted`);
+    if (this.options.deletionOf?.(key)) throw new CaskError("DELETED", `${key} was deleted`);
+  }
+
+  /** Returns null if the metadata can't be read, because downloads by hash and repair must work without it. */
+  knownDeletion(key: Key): Deletion | null {
+    try {
+      return this.options.deletionOf?.(key) ?? null;
+    } catch (error) {
+      this.options.log.debug({ key, err: error }, "could not look up whether a blob was deleted");
+      return null;
+    }
   }
 
   /** Deletes the replica of a deleted blob. Resolves when it is certainly gone. */

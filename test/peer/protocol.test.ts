@@ -274,3 +274,9 @@ describe("a replica status", () => {
     },
   );
 });
+
+test("a replica status keeps the known kinds of deletion, and drops others", () => {
+  const holdings = ["collected", "banned", "other", true].map((deleted) => ({ state: "absent", deleted }));
+  const kinds = parseStatuses({ holdings }, 4).map(({ deleted }) => deleted);
+  expect(kinds).toEqual(["collected", "banned", undefined, undefined]);
+});

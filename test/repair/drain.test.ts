@@ -323,3 +323,22 @@ test("reports nothing as done or lacking after a restart, and lists every node t
   });
   expect(peers[1].vouchRequests[0]?.nonce).toHaveLength(32);
 });
+
+test.each([
+  { deleted: "collected", otherVouches: true, state: "done" },
+  { deleted: "collected", otherVouches: false, state: "draining" },
+  { deleted: "banned", otherVouches: true, state: "draining" },
+] as const)(
+  "an owner's garbage collection replaces only its own vouch: %j",
+  async ({ deleted, otherVouches, state }) => {
+    const { peers, drain } = setUp({ keys: 1 });
+    const refuse = () => ({ vouched: false, reason: "has no replica" }) as const;
+    peers[1].has = async () => [{ state: "absent", deleted }];
+    peers[1].onVouch = refuse;
+    if (!otherVouches) peers[2].onVouch = refuse;
+    const draining = drain();
+    await draining.begin();
+    await run(draining);
+    expect(draining.status().state).toBe(state);
+  },
+);

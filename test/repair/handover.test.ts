@@ -116,6 +116,17 @@ describe("a node that can't write metadata", () => {
     expect(own.blobs.size).toBe(0);
   });
 
+  test("removes the replicas that its peers report as deleted, without sending them", async () => {
+    const { own, b, c, step } = setUp(STUCK);
+    for (const peer of [b, c]) {
+      peer.blobs.clear();
+      for (const bytes of BLOBS) peer.deletions.set(keyOfBytes(bytes), "collected");
+    }
+    await step();
+    expect(own.blobs.size).toBe(0);
+    expect(b.puts + c.puts).toBe(0);
+  });
+
   test.each<[string, Partial<ViewOptions>]>([
     ["are down", { dead: ["c", "spare"] }],
     ["have no room for metadata either", { shortages: { c: "metadata", spare: "metadata" } }],

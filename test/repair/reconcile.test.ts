@@ -1,6 +1,7 @@
 import type { ClusterView } from "../../src/cluster/cluster-view.ts";
 import type { Key } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
+import type { Deletion } from "../../src/peer/peer.ts";
 import type { Segment } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
 import { RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
@@ -53,6 +54,7 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
     refusals,
     view: () => state.view,
     own: peers[0] as Peer,
+    deletionOf: (key) => peers[0]?.deletions.get(key) ?? null,
     isReady: () => state.ready,
     queue,
     onSurplus: (key) => {
@@ -507,4 +509,89 @@ describe("among owners that are short of space", () => {
     await pass();
     expect(state.completed).toBe(1);
   });
+});
+
+describe("blobs that an owner has deleted", () => {
+  const deleteOn = (peer: Peer, keys: readonly Key[], deletion: Deletion = "collected") => {
+    for (const key of keys) peer.deletions.set(key, deletion);
+  };
+
+  test.each<[string, Partial<ViewOptions>]>([
+    ["have room", {}],
+    ["are full", { readOnly: ["b", "c"], shortages: { b: "rescue", c: "rescue" } }],
+  ])("lack no replicas if the owners %s", async (_what, seen) => {
+    const { peers, pass, reconcile, queue } = setUp(seen);
+    peers[0].hold(KEYS);
+    deleteOn(peers[1], KEYS);
+    deleteOn(peers[2], KEYS);
+    expect(await pass()).toBe("idle");
+    expect(reconcile.status()).toMatchObject({ missingCopies: 0, postponedBlobs: 0, caughtUp: true });
+    expect(queue.size).toBe(0);
+  });
+
+  test("are still missing on an owner that has not deleted them", async () => {
+    const { peers, pass, reconcile } = setUp();
+    peers[0].hold(KEYS);
+    deleteOn(peers[1], KEYS);
+    await pass();
+    expect(reconcile.status().missingCopies).toBe(KEYS.length);
+  });
+
+  test("are missing if that owner does not respond", async () => {
+    const { peers, pass, reconcile } = setUp({ count: 2 });
+    peers[0].hold(KEYS);
+    deleteOn(peers[1], KEYS);
+    jest.spyOn(peers[1], "has").mockRejectedValue(new Error("timeout"));
+    await pass();
+    expect(reconcile.status().missingCopies).toBe(KEYS.length);
+  });
+
+  test("are missing as soon as this node knows that their ban was lifted", async () => {
+    const { peers, pass, reconcile } = setUp({ count: 2 });
+    peers[0].hold(KEYS);
+    for (const peer of peers) deleteOn(peer, KEYS, "banned");
+    await pass();
+    expect(reconcile.status().missingCopies).toBe(0);
+
+    peers[0].deletions.clear();
+    await pass();
+    expect(reconcile.status().missingCopies).toBe(KEYS.length);
+  });
+
+  test("hide no missing replica, even if they exceed the limit of a comparison", async () => {
+    const { peers, pass, queue } = setUp({ count: 2 });
+    const keys = Array.from({ length: RECONCILE_FINDINGS_MAX_COUNT + 1 }, (_, i) => numberedKey(i)).sort();
+    peers[0].hold(keys);
+    deleteOn(peers[1], keys.slice(0, -1));
+    await pass();
+    expect(queue.take(10, 0)).toEqual(keys.slice(-1));
+  });
+
+  test("don't hold up that owner's rebuild", async () => {
+    const { peers, pass, state, isRebuilding } = setUp();
+    isRebuilding.mockReturnValue(true);
+    peers[1].hold(KEYS);
+    deleteOn(peers[0], KEYS.slice(1));
+    await pass();
+    expect(state.completed).toBe(0);
+
+    deleteOn(peers[0], KEYS);
+    await pass();
+    expect(state.completed).toBe(1);
+  });
+});
+
+test("a replica in transit holds the watermark back, and is reported when a second pass misses it", async () => {
+  const { peers, pass, reconcile, clock } = setUp({ count: 2 });
+  await pass();
+  const { untilMs } = reconcile.progress();
+  await clock.advance(1_000);
+  peers[0].hold(KEYS.slice(0, 1));
+  jest.spyOn(peers[1], "has").mockResolvedValue([{ state: "absent", inTransit: true }]);
+  await pass();
+  expect(reconcile.status().missingCopies).toBe(0);
+  expect(reconcile.progress().untilMs).toBe(untilMs);
+
+  await pass();
+  expect(reconcile.status().missingCopies).toBe(1);
 });

@@ -251,3 +251,22 @@ test("a refused rescue is tried again after 30 seconds, but only once", async ()
     expect(refusals.has(KEY, ownNode, "rescue")).toBe(isRemembered);
   }
 });
+
+test.each(["collected", "banned"] as const)(
+  "sends nothing to an owner that has %s the blob, nor to a substitute, but repairs the other owner",
+  async (deletion) => {
+    const { peers, one, hold } = setUp();
+    hold(KEY, SMALL, peers[0]);
+    peers[1].deletions.set(KEY, deletion);
+    expect(await one()).toMatchObject({ result: "repaired", sentBytes: SMALL.length });
+    expect(peers.map(({ puts }) => puts)).toEqual([0, 0, 1, 0]);
+  },
+);
+
+test("does not fetch a blob that this node has garbage-collected", async () => {
+  const { peers, one, hold } = setUp();
+  hold(KEY, SMALL, peers[1], peers[2]);
+  peers[0].deletions.set(KEY, "collected");
+  expect(await one()).toMatchObject({ result: "whole" });
+  expect(peers.map(({ gets }) => gets)).toEqual([0, 0, 0, 0]);
+});

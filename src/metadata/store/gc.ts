@@ -3,6 +3,7 @@
 import { isKey, type Key } from "../../core/key.ts";
 import { isRewritten } from "../../peer/encryption-protocol.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import type { Deletion } from "../../peer/peer.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { collection } from "../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
@@ -350,8 +351,12 @@ export function* deletedByKey(db: SqliteFile): Generator<Key> {
 }
 
 export function isDeleted(db: SqliteFile, blobHash: Key): boolean {
-  const isRemoved = db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", blobHash) !== undefined;
-  return isRemoved || readRecord(db, DELETED_BLOBS, blobHash).state === "present";
+  return deletionOf(db, blobHash) !== null;
+}
+
+export function deletionOf(db: SqliteFile, blobHash: Key): Deletion | null {
+  if (db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", blobHash) !== undefined) return "collected";
+  return readRecord(db, DELETED_BLOBS, blobHash).state === "present" ? "banned" : null;
 }
 
 /** Ends the unversioned delete markers that all members have. Returns how many. */

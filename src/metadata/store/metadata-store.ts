@@ -7,6 +7,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
+import type { Deletion } from "../../peer/peer.ts";
 import {
   type Bookmark,
   type ChangesEnd,
@@ -402,8 +403,12 @@ export class MetadataStore {
   }
 
   isDeleted(blobHash: Key): boolean {
+    return this.deletionOf(blobHash) !== null;
+  }
+
+  deletionOf(blobHash: Key): Deletion | null {
     this.known.hasDeletedBlobs ??= this.table.hasDeletedBlobs();
-    return this.known.hasDeletedBlobs && this.table.isDeleted(blobHash);
+    return this.known.hasDeletedBlobs ? this.table.deletionOf(blobHash) : null;
   }
 }
 

@@ -31,7 +31,7 @@ const QUERIES = {
   ...pick(lists, "claimNames", "usedBuckets", "totalsOf", "lastEnded", "currentById"),
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedByKey", "isDeleted", "hasEnded"),
-  ...pick(gc, "nextDeletedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
+  ...pick(gc, "deletionOf", "nextDeletedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
   ...pick(outgoing, "answer", "changes"),
   ...pick(rowRepair, "page", "isDamaged"),
@@ -72,6 +72,7 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   // A blob may be refused as soon as its ban has arrived.
   "hasDeletedBlobs",
   "isDeleted",
+  "deletionOf",
   // No answer depends on these.
   "greatestId",
   "leastUsedMs",

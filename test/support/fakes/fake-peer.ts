@@ -6,6 +6,7 @@ import type {
   BlobBody,
   BlobSource,
   ByteRange,
+  Deletion,
   KeysPage,
   PutReceipt,
   RemotePeer,
@@ -24,6 +25,8 @@ export class FakePeer implements RemotePeer {
   isGo = false;
   unreachableBecause: string | null = null;
   readonly blobs = new Map<string, Buffer>();
+  /** The blobs that this peer reports as deleted. */
+  readonly deletions = new Map<Key, Deletion>();
   store: string;
   onGet: Behaviour = "good";
   /** If set, fetched blobs arrive in a buffer of this pool, as from a disk. */
@@ -99,7 +102,8 @@ export class FakePeer implements RemotePeer {
     if (this.onHas === "unknown") return keys.map(() => ({ state: "unknown", reason: "told to" }));
     return keys.map((key) => {
       const bytes = this.blobs.get(key);
-      if (!bytes) return { state: "absent" };
+      const deleted = this.deletions.get(key);
+      if (!bytes) return { state: "absent", ...(deleted && { deleted }) };
       return { state: "present", sizeBytes: bytes.length, verifiedAtMs: null, store: this.store };
     });
   }
