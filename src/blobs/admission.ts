@@ -1,7 +1,7 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
 import { isShortOf } from "../core/space-policy.ts";
-import { spreadReplicas } from "../placement/failure-domains.ts";
+import { meetsQuorum, writeQuorumOf } from "../placement/write-quorum.ts";
 import type { WriteState } from "../replica/write-state.ts";
 
 export interface AdmissionOptions {
@@ -45,12 +45,13 @@ function refuseIfTooManyAreFull({ view, needsTwoZones }: AdmissionOptions, quoru
   const fullCount = nodes.filter(isFull).length;
   if (fullCount === 0) return;
 
-  const { zoneCount } = spreadReplicas(nodes, (node) => !node.draining);
-  const neededZoneCount = needsTwoZones && quorum === undefined ? Math.min(2, replication, zoneCount) : 1;
-  const suffice = (isEligible: (node: ViewNode) => boolean) => {
-    const spread = spreadReplicas(nodes, isEligible);
-    return spread.chosen.length >= (quorum ?? writeQuorum) && spread.zoneCount >= neededZoneCount;
-  };
+  const staying = nodes.filter(({ draining }) => !draining);
+  const needed = writeQuorumOf(staying, {
+    replication,
+    writeQuorum: quorum ?? writeQuorum,
+    needsTwoZones: needsTwoZones === true && quorum === undefined,
+  });
+  const suffice = (isEligible: (node: ViewNode) => boolean) => meetsQuorum(nodes.filter(isEligible), needed);
   const problem = `the disks of ${fullCount} of ${nodes.length} nodes are full`;
   if (!suffice((node) => !node.draining && !isFull(node)))
     throw new CaskError("NO_SPACE", `${problem} (below CASK_KEEP_FREE): ${SPACE_ADVICE}`);

@@ -1,10 +1,11 @@
-import { failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import type { ViewNode } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, type ErrorCode, SPACE_ADVICE } from "../core/errors.ts";
 import { type Key, keyOfBytes } from "../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
 import { isLargeTransfer, TRANSFERS, type Transfer } from "../core/memory/transfers.ts";
 import type { BlobSource } from "../peer/peer.ts";
+import { countFailureDomains } from "../placement/failure-domains.ts";
 import {
   type ReceivedBody,
   type ReceivedUpload,
@@ -123,8 +124,7 @@ export class Put {
   /** Counts failure domains, because a machine that is cut off still reaches all of its own drives. */
   private reachesHalf(): boolean {
     const { nodes } = this.options.view();
-    const countDomains = (some: readonly ViewNode[]) => new Set(some.map(failureDomainOf)).size;
-    return 2 * countDomains(nodes.filter(isReached)) >= countDomains(nodes);
+    return 2 * countFailureDomains(nodes.filter(isReached)) >= countFailureDomains(nodes);
   }
 
   /** A new blob is often read soon. Bytes that were in a file in the meantime are hashed again. */

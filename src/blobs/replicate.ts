@@ -1,10 +1,12 @@
-import { type ClusterView, failureDomainOf, type ViewNode, zoneOf } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { type CaskError, hasCode, messageOf, withAddress } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../core/limits.ts";
 import type { BlobSource, PutReceipt } from "../peer/peer.ts";
+import { failureDomainOf, zoneOf } from "../placement/failure-domains.ts";
+import { meetsQuorum, spansEnoughZones, type WriteQuorum, writeQuorumOf } from "../placement/write-quorum.ts";
 import type { InTransit } from "../replica/in-transit.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 import { isSmall } from "../replica/verify.ts";
@@ -92,12 +94,9 @@ class Copying {
   private readonly deferred: ViewNode[] = [];
   private readonly queue: ViewNode[];
   private readonly wanted: number;
-  private readonly quorum: number;
+  private readonly quorum: WriteQuorum;
   private readonly copies = new Map<string, Copy>();
   private readonly holders: ViewNode[] = [];
-  /** The zones that have a replica so far. */
-  private readonly zones = new Set<string>();
-  private readonly zonesNeeded: number;
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
   private readonly controller = new AbortController();
   private readonly running = new Map<Promise<Timing>, ViewNode>();
@@ -115,14 +114,18 @@ class Copying {
     this.options = options;
     this.services = services;
     this.wanted = options.view.replication;
-    this.quorum = options.quorum ?? options.view.writeQuorum;
-    const staying = options.needsTwoZones ? options.view.nodes.filter(({ draining }) => !draining) : [];
-    this.zonesNeeded = Math.min(2, this.wanted, new Set(staying.map(zoneOf)).size);
+    const staying = options.view.nodes.filter(({ draining }) => !draining);
+    this.quorum = writeQuorumOf(staying, {
+      replication: this.wanted,
+      writeQuorum: options.quorum ?? options.view.writeQuorum,
+      needsTwoZones: options.needsTwoZones === true,
+    });
     this.begunMs = options.clock.nowMs();
     const order = options.view.writeOrder(options.upload.key);
     const silent = order.filter((node) => options.isSilent?.(node));
     this.queue = [...order.filter((node) => !silent.includes(node)), ...silent];
-    if (this.queue.length < this.quorum) this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
+    if (this.queue.length < this.quorum.replicaCount)
+      this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
   }
 
   /** Gossip reports a node as dead if its gossip port is blocked, although it still answers HTTP requests. */
@@ -190,7 +193,10 @@ class Copying {
   /** Whether replicas on these nodes make it needless to wait for a slow one. Two drives of one machine do not. */
   private canDoWithout(slow: ViewNode, holders: readonly ViewNode[]): boolean {
     const domains = new Set(holders.map(failureDomainOf));
-    return holders.length >= Math.max(2, this.quorum) && (domains.size > 1 || domains.has(failureDomainOf(slow)));
+    return (
+      holders.length >= Math.max(2, this.quorum.replicaCount) &&
+      (domains.size > 1 || domains.has(failureDomainOf(slow)))
+    );
   }
 
   private deferSlowOwners(): void {
@@ -218,11 +224,11 @@ class Copying {
   }
 
   private get hasEnoughZones(): boolean {
-    return this.zones.size >= this.zonesNeeded;
+    return spansEnoughZones(this.holders, this.quorum);
   }
 
   private get isEnough(): boolean {
-    return this.copies.size >= this.quorum && this.hasEnoughZones;
+    return meetsQuorum(this.holders, this.quorum);
   }
 
   private get hasSucceeded(): boolean {
@@ -248,7 +254,7 @@ class Copying {
   private takeNext(isHedge: boolean): ViewNode | undefined {
     if (!isHedge && this.failures.length > 0) this.preferUnusedZone();
     if (this.hasEnoughZones) return this.queue.shift();
-    const used = new Set([...this.zones, ...(isHedge ? [] : [...this.running.values()].map(zoneOf))]);
+    const used = new Set([...this.holders, ...(isHedge ? [] : this.running.values())].map(zoneOf));
     const other = used.size === 1 ? this.queue.findIndex((node) => !used.has(zoneOf(node))) : 0;
     if (other >= 0) return this.queue.splice(other, 1)[0];
     return this.copies.size < this.wanted ? this.queue.shift() : undefined;
@@ -280,7 +286,6 @@ class Copying {
       if (same) throw new Error(`has a copy of the data folder of ${same.node}, which counts as the same replica`);
       const wasEnough = this.isEnough;
       this.holders.push(node);
-      this.zones.add(zoneOf(node));
       this.copies.set(store, { node: node.uuid, store, outcome });
       if (!wasEnough && this.isEnough) this.limitExtraWait();
       return { node, tookMs: this.options.clock.nowMs() - this.begunMs };
@@ -339,14 +344,14 @@ class Copying {
   /** A transfer is on time while it moves and is within its uncapped allowance. */
   private isOnTime(node: ViewNode): boolean {
     // Another replica would only add to the load of a busy link. It helps if the quorum needs a node that alone is slow.
-    if (node.peer.isLinkBusy && !(this.isSlow(node) && this.quorum >= this.wanted)) return true;
+    if (node.peer.isLinkBusy && !(this.isSlow(node) && this.quorum.replicaCount >= this.wanted)) return true;
     const sinceMs = this.options.clock.nowMs() - PUT_HEDGE_MS;
     return (this.progressMs.get(node) ?? sinceMs) > sinceMs && sinceMs < this.begunMs + this.transferMs;
   }
 
   private result(): Replicated {
     const copies = [...this.copies.values()];
-    const needed = this.quorum;
+    const needed = this.quorum.replicaCount;
     return {
       copies,
       wanted: this.wanted,

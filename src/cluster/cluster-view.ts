@@ -32,16 +32,6 @@ export interface ViewNode {
   readonly knownStore: string;
 }
 
-/** Nodes of one failure domain may fail together. */
-export function failureDomainOf({ zone, machine, uuid }: Pick<ViewNode, "zone" | "machine" | "uuid">): string {
-  return zone || machine || uuid;
-}
-
-/** A node without a zone is its own. */
-export function zoneOf({ zone, uuid }: ViewNode): string {
-  return zone || `node ${uuid}`;
-}
-
 /** Whether a node says that it takes replicas for this purpose. It checks its space again when one arrives. */
 export function accepts(node: ViewNode, purpose: ReplicaPurpose): boolean {
   if (isShortOf(purpose, node.shortage)) return false;

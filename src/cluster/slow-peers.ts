@@ -1,5 +1,6 @@
 import type { Clock } from "../core/async/clock.ts";
-import { failureDomainOf, type ViewNode } from "./cluster-view.ts";
+import { failureDomainOf } from "../placement/failure-domains.ts";
+import type { ViewNode } from "./cluster-view.ts";
 
 /** A node lags if it takes this multiple of the majority's time, and at least LAG_MIN_MS more. */
 const LAG_FACTOR = 2;

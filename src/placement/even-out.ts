@@ -1,5 +1,6 @@
+import { zoneOf } from "./failure-domains.ts";
 import type { PlacedNode } from "./placement.ts";
-import { fairShares, type ZoneRule, zoneOf, zoneRules } from "./shares.ts";
+import { fairShares, type ZoneRule, zoneRules } from "./shares.ts";
 
 /** For each partition, the UUIDs of its nodes in their order of preference. */
 export type Partitions = ReadonlyArray<readonly string[]>;

@@ -1,8 +1,31 @@
-/** The rule by which uploads, repair, trimming and admission spread the replicas of a blob over machines. */
+/** Which nodes may fail together, and how uploads, repair and trimming spread the replicas of a blob over them. */
 
 export interface LocatedNode {
+  readonly uuid: string;
   /** Empty if the node has none. `cask server` gives each machine its own. */
-  readonly zone: string;
+  readonly zone?: string | undefined;
+  readonly machine?: string | undefined;
+}
+
+/** Nodes of one failure domain may fail together. The result is the name that operators see. */
+export function failureDomainOf({ zone, machine, uuid }: LocatedNode): string {
+  return zone || machine || uuid;
+}
+
+/**
+ * The unit that placement and the write quorum count. A node without a zone is its own, even if it shares a machine:
+ * every release must compute the same placement, and that knows only zones.
+ */
+export function zoneOf({ zone, uuid }: LocatedNode): string {
+  return zone ? `zone ${zone}` : `node ${uuid}`;
+}
+
+export function countFailureDomains(nodes: readonly LocatedNode[]): number {
+  return new Set(nodes.map(failureDomainOf)).size;
+}
+
+export function countZones(nodes: readonly LocatedNode[]): number {
+  return new Set(nodes.map(zoneOf)).size;
 }
 
 export interface Spread<Node> {
@@ -10,8 +33,6 @@ export interface Spread<Node> {
   readonly chosen: Node[];
   /** The chosen nodes and those that were passed over for them, in the order in which they were considered. */
   readonly considered: Node[];
-  /** The number of zones among the chosen nodes. A node without a zone is its own. */
-  readonly zoneCount: number;
 }
 
 /**
@@ -23,7 +44,7 @@ export interface Spread<Node> {
  * never causes a further node to be considered. So trimming, which chooses among the holders, can't delete a replica
  * that repair wants, which chooses among the holders and the nodes with room.
  */
-export function spreadReplicas<Node extends LocatedNode>(
+export function spreadReplicas<Node extends { readonly zone: string }>(
   order: readonly Node[],
   isEligible: (node: Node, chosen: readonly Node[]) => boolean,
   count = order.length,
@@ -48,6 +69,5 @@ export function spreadReplicas<Node extends LocatedNode>(
     }
     candidates = nextRound;
   }
-  const zones = new Set(chosen.map((node) => node.zone || node));
-  return { chosen, considered, zoneCount: zones.size };
+  return { chosen, considered };
 }

@@ -1,3 +1,4 @@
+import { zoneOf } from "./failure-domains.ts";
 import type { PlacedNode } from "./placement.ts";
 
 /** How the copies of every partition are spread over zones. */
@@ -11,11 +12,6 @@ export interface ZoneRule {
 interface Zone {
   readonly name: string;
   readonly nodes: readonly PlacedNode[];
-}
-
-/** A node without a zone counts as a zone of its own. */
-export function zoneOf({ uuid, zone }: PlacedNode): string {
-  return zone ? `zone ${zone}` : `node ${uuid}`;
 }
 
 /**

@@ -1,6 +1,6 @@
-import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import { accepts, type ClusterView, type ViewNode } from "../cluster/cluster-view.ts";
 import { type KeyRange, rangesOf } from "../core/key-range.ts";
-import { spreadReplicas } from "../placement/failure-domains.ts";
+import { countFailureDomains, spreadReplicas } from "../placement/failure-domains.ts";
 import type { Segment } from "../placement/placement.ts";
 import { nodesAheadOf, ownersOf } from "./repair-plan.ts";
 
@@ -83,7 +83,7 @@ export class Division {
       this.view.replication,
     ).chosen;
     const holders = [this.view.ownNode, ...peers.filter((node) => receivers.includes(node))];
-    this.spread = Math.min(this.spread, new Set(holders.map(failureDomainOf)).size);
+    this.spread = Math.min(this.spread, countFailureDomains(holders));
     const named = peers.map((node) => `${node.uuid}${owners.has(node) ? "+" : ""}`).sort();
     const found = { comparison, text: [isOwner, isPreferred, isUneven, maybeSurplus, ...named].join(" ") };
     if (this.comparisons.size < SHARED_COMPARISONS_MAX_COUNT) this.comparisons.set(id, found);

@@ -1,8 +1,8 @@
-import { accepts, type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import { accepts, type ClusterView, type ViewNode } from "../cluster/cluster-view.ts";
 import type { Key } from "../core/key.ts";
 import { isShortOf, type ReplicaPurpose } from "../core/space-policy.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
-import { spreadReplicas } from "../placement/failure-domains.ts";
+import { failureDomainOf, spreadReplicas } from "../placement/failure-domains.ts";
 import type { Refusals } from "./refusals.ts";
 
 export interface RepairSituation {

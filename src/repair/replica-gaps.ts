@@ -1,5 +1,6 @@
-import { type ClusterView, failureDomainOf } from "../cluster/cluster-view.ts";
+import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Clock } from "../core/async/clock.ts";
+import { countFailureDomains } from "../placement/failure-domains.ts";
 
 interface StoredUpload {
   readonly copies: ReadonlyArray<{ readonly node: string }>;
@@ -31,10 +32,10 @@ export class ReplicaGaps {
   /** Must be called before the upload is acknowledged. */
   noteUpload({ copies, wanted }: StoredUpload, view: ClusterView): void {
     const holders = copies.flatMap(({ node }) => view.node(node) ?? []);
-    const domainsCount = new Set(holders.map(failureDomainOf)).size;
+    const domainsCount = countFailureDomains(holders);
     if (domainsCount >= wanted) return;
     const staying = view.nodes.filter(({ draining }) => !draining);
-    const isInAllDomains = domainsCount >= new Set(staying.map(failureDomainOf)).size;
+    const isInAllDomains = domainsCount >= countFailureDomains(staying);
     if (isInAllDomains && copies.length >= Math.min(wanted, staying.length)) return;
     this.lastMs = this.clock.nowMs();
     if (domainsCount <= 1) this.lastInOneDomainMs = this.lastMs;

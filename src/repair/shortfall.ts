@@ -1,8 +1,9 @@
 /** What it means for a blob that a comparison did not find it on some of its owners. */
 
-import { type ClusterView, failureDomainOf, type ViewNode } from "../cluster/cluster-view.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { Key } from "../core/key.ts";
 import type { Deletion, ReplicaStatus } from "../peer/peer.ts";
+import { countFailureDomains } from "../placement/failure-domains.ts";
 import type { Refusals } from "./refusals.ts";
 import { planFor } from "./repair-plan.ts";
 
@@ -48,7 +49,7 @@ export function plannedShortfall(
     replicaCount: holders.length,
     expectsRepair: likely.length > 0,
     isPostponed: postponed.length > 0 || likely.length < targets.length,
-    spread: new Set([...holders, ...likely].map(failureDomainOf)).size,
+    spread: countFailureDomains([...holders, ...likely]),
   };
 }
 

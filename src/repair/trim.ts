@@ -5,7 +5,7 @@ import type { Key } from "../core/key.ts";
 import { TRIM_IDLE_MS, TRIM_RETRY_MS, VOUCH_BYTES_MAX, VOUCH_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import { spreadReplicas } from "../placement/failure-domains.ts";
+import { countZones, spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Stat } from "../storage/backend.ts";
 import { askForReplicas, askForVouches } from "./ask-nodes.ts";
@@ -38,10 +38,9 @@ interface Marked extends Surplus {
  * few, or if the blob needs this node's zone.
  */
 export function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode[] | null {
-  const keepers = spreadReplicas(holders, () => true, view.keptReplicas);
-  const withOwn = spreadReplicas([...keepers.chosen, view.ownNode], () => true);
-  const losesZone = keepers.zoneCount < Math.min(view.replication, withOwn.zoneCount);
-  return keepers.chosen.length < view.keptReplicas || losesZone ? null : keepers.chosen;
+  const keepers = spreadReplicas(holders, () => true, view.keptReplicas).chosen;
+  const losesZone = countZones(keepers) < Math.min(view.replication, countZones([...keepers, view.ownNode]));
+  return keepers.length < view.keptReplicas || losesZone ? null : keepers;
 }
 
 /** The holders that repair prefers to this node. */

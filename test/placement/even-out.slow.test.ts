@@ -1,8 +1,9 @@
 import fc from "fast-check";
 import { evenOut, type Partitions } from "../../src/placement/even-out.ts";
+import { zoneOf } from "../../src/placement/failure-domains.ts";
 import type { PlacedNode } from "../../src/placement/placement.ts";
 import { Ring } from "../../src/placement/ring.ts";
-import { fairShares, zoneOf, zoneRules } from "../../src/placement/shares.ts";
+import { fairShares, zoneRules } from "../../src/placement/shares.ts";
 import { makeTables, PARTITIONS_COUNT, uuidsIn } from "../../src/placement/table.ts";
 
 function nodesOf(count: number, { zones = 0, weights = [128] } = {}): PlacedNode[] {

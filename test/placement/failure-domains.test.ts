@@ -1,11 +1,11 @@
-import { spreadReplicas } from "../../src/placement/failure-domains.ts";
+import { countZones, spreadReplicas } from "../../src/placement/failure-domains.ts";
 
 /** The letter of a drive is its machine. */
-const ORDER = ["a1", "b1", "c1", "b2", "a2", "b3"].map((name) => ({ name, zone: name.charAt(0) }));
+const ORDER = ["a1", "b1", "c1", "b2", "a2", "b3"].map((name) => ({ name, uuid: name, zone: name.charAt(0) }));
 
 function choose(full: string, order = ORDER) {
-  const { chosen, zoneCount } = spreadReplicas(order, ({ name }) => !full.includes(name), 3);
-  return { chosen: chosen.map(({ name }) => name).join(" "), zoneCount };
+  const { chosen } = spreadReplicas(order, ({ name }) => !full.includes(name), 3);
+  return { chosen: chosen.map(({ name }) => name).join(" "), zoneCount: countZones(chosen) };
 }
 
 test.each([
@@ -18,7 +18,7 @@ test.each([
 });
 
 test("zones don't change the order until all nodes have one", () => {
-  expect(choose("a1", [...ORDER, { name: "d1", zone: "" }]).chosen).toBe("b1 c1 b2");
+  expect(choose("a1", [...ORDER, { name: "d1", uuid: "d1", zone: "" }]).chosen).toBe("b1 c1 b2");
 });
 
 test("making a node eligible never causes a further node to be considered", () => {

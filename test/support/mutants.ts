@@ -35,7 +35,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "two-zones",
     what: "an upload is acknowledged with all replicas on one machine",
-    edits: [{ file: "src/blobs/replicate.ts", from: "this.quorum && this.hasEnoughZones", to: "this.quorum" }],
+    edits: [
+      {
+        file: "src/blobs/replicate.ts",
+        from: "meetsQuorum(this.holders, this.quorum)",
+        to: "this.holders.length >= this.quorum.replicaCount",
+      },
+    ],
     test: "test/blobs/replicate.test.ts",
   },
   {

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import { failureDomainOf } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
+import { failureDomainOf } from "../../placement/failure-domains.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { DOUBT_MS, type Link } from "./link.ts";
 

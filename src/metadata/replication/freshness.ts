@@ -1,4 +1,5 @@
 import { SharedRun } from "../../core/async/shared-run.ts";
+import { canPullWithout, type PullScope } from "../quorums.ts";
 import type { Delegation } from "./delegation.ts";
 import { type Exchange, type ExchangeOptions, OLD_COPY_WAIT_MS } from "./exchange.ts";
 import type { Link } from "./link.ts";
@@ -16,17 +17,6 @@ export interface FreshnessOptions extends ExchangeOptions {
   readonly exchange: Exchange;
   readonly delegation: Delegation;
 }
-
-/**
- * Who must answer a fetch.
- *
- * - `quorum`: so many that one of them has each settled change.
- * - `majority`: more than half of the members.
- * - `deciding`: both of these.
- * - `keys`: so many that one of them has each change that was written with the quorum `majority` (decision 098).
- * - `all`: all nodes, also candidates and learners.
- */
-export type PullScope = "quorum" | "majority" | "deciding" | "keys" | "all";
 
 /** Whether a node has answered in the way that the caller needs. */
 type HasAnswered = (link: Link) => boolean;
@@ -147,19 +137,14 @@ export class Freshness {
     const knowsMembers = members.isComplete || silent.length < links.length;
     // A new node has never met a member that was just removed. A complete one has what that member confirmed.
     const unlisted = members.isComplete ? [] : links.flatMap(({ answer }) => members.unlistedIn(answer?.header));
-    if (knowsMembers && silent.length + ownCount + new Set(unlisted).size < this.tooManySilent(scope)) return [];
+    const silentCount = silent.length + ownCount + new Set(unlisted).size;
+    const rule = { voterCount: members.count, leastQuorum: members.leastQuorum };
+    if (knowsMembers && canPullWithout(silentCount, scope, rule)) return [];
     const unanswered = [...new Set([...links, ...this.linksFor(scope)])].filter((link) => !hasAnswered(link));
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
   }
 
   private linksFor(scope: PullScope): Link[] {
     return scope === "all" ? this.options.exchange.everyone : this.options.exchange.all;
-  }
-
-  private tooManySilent(scope: PullScope): number {
-    const { count, majority, leastQuorum: quorum } = this.options.members;
-    const half = count - majority + 1;
-    const keys = Math.max(quorum, majority);
-    return { quorum, majority: half, deciding: Math.min(quorum, half), keys, all: 0 }[scope];
   }
 }

@@ -4,6 +4,7 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { Random } from "../../core/random.ts";
 import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../../peer/replication-protocol.ts";
+import { allowsDisjointQuorums, majorityOf } from "../quorums.ts";
 import type { ClockView } from "../store/cluster-clock.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { isLearnerIn, type Seats, VOTERS_MAX_COUNT } from "./voters.ts";
@@ -188,7 +189,7 @@ export class Members {
   }
 
   get majority(): number {
-    return Math.floor(this.count / 2) + 1;
+    return majorityOf(this.count);
   }
 
   /** False while a new node has met too few others to know the members. */
@@ -205,7 +206,8 @@ export class Members {
   /** Whether two changes can be acknowledged by groups of nodes that have no node in common. */
   get isQuorumLow(): boolean {
     if (this.needsMajority && this.derived.learners.length > 0) return false;
-    return !this.areKnown || 2 * this.leastQuorum <= Math.max(this.count, this.nodes.length + 1);
+    const voterCount = Math.max(this.count, this.nodes.length + 1);
+    return !this.areKnown || allowsDisjointQuorums({ voterCount, leastQuorum: this.leastQuorum });
   }
 
   /** Members that may run a version before 0.3. They know neither leases nor ballots. */

@@ -3,6 +3,7 @@ import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../core/errors.ts";
 import { lastSignOfLife, lenient } from "../../peer/lenient-clock.ts";
 import type { Header } from "../../peer/replication-protocol.ts";
+import { countCopies } from "../quorums.ts";
 import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import type { Link } from "./link.ts";
 
@@ -174,9 +175,11 @@ export class Settling {
     const own = Number(members.isComplete && !members.isLearner);
     const voting = links.filter((link) => !members.learns(link.uuid));
     const complete = voting.filter((link) => link.isComplete);
-    // Unless the quorum is a bare majority, incomplete nodes count: adding one beside a dead node must restore writes.
-    const isLenient = 2 * members.quorum !== members.count + 1 || links.length === exchange.all.length;
-    const count = isLenient && !isStrict() ? voting.length + 1 : complete.length + own;
+    const haveAllAnswered = links.length === exchange.all.length;
+    const count = countCopies(
+      { count: voting.length + 1, completeCount: complete.length + own, haveAllAnswered },
+      { voterCount: members.count, quorum: members.quorum, isStrict: isStrict() },
+    );
     if (count < (copies === "read" ? Math.min(this.needed, members.count) : this.needed)) return false;
     if (copies === "majority") return count >= members.majority;
     const voters = complete.filter((link) => !headers || headers.get(link)?.isSaved);

@@ -1,3 +1,12 @@
+import {
+  allowsDisjointQuorums,
+  canPullWithout,
+  countCopies,
+  isStrictQuorum,
+  majorityOf,
+} from "../../metadata/quorums.ts";
+import { meetsQuorum, writeQuorumOf } from "../../placement/write-quorum.ts";
+
 /** What `impactOf` needs to know about a node. */
 export interface NodeState {
   readonly uuid: string;
@@ -69,7 +78,10 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   const left = cluster.nodes.filter(({ uuid, isUp }) => isUp && !without.includes(uuid));
   const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster, without.length > 0);
   const blobs = blobsOn(left, cluster);
-  const uploads = writes && canStoreBlobs(left, cluster);
+  const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);
+  const staying = cluster.nodes.filter(({ isDraining }) => !isDraining);
+  const blobQuorum = writeQuorumOf(staying, { ...cluster, needsTwoZones: cluster.needsMajority });
+  const uploads = writes && meetsQuorum(writers, blobQuorum);
   const conditionalWrites = uploads && lists && decides;
   const mayLoseData = blobs !== "safe" || !isSafe;
   return {
@@ -83,40 +95,35 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   };
 }
 
-/** Returns which metadata operations the remaining nodes can serve. It must count as `Freshness` and `Settling` do. */
+/** Returns which metadata operations the remaining nodes can serve. */
 function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecast: boolean) {
   // A doubt is enough to keep a machine running, but not to report an outage.
   const confirms = ({ isFailing, backlog }: NodeState) =>
     !isFailing && (isForecast ? backlog === undefined : backlog !== "present");
-  const { nodes, voters, quorum, leastQuorum, needsMajority, staleReads } = cluster;
+  const { nodes, voters, quorum, leastQuorum, staleReads } = cluster;
+  const rule = { voterCount: voters.length, quorum, leastQuorum, isStrict: isStrictQuorum(cluster) };
   const responding = left.filter(({ uuid }) => voters.includes(uuid));
   const holders = responding.filter(({ hasMetadata }) => hasMetadata);
   const witnesses = holders.filter(({ isLearner }) => !isLearner);
   const confirmingCount = witnesses.filter(confirms).length;
   const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
-  const overlaps = ({ length }: readonly NodeState[]) => length > 0 && voters.length - length < leastQuorum;
+  const overlaps = ({ length }: readonly NodeState[]) =>
+    length > 0 && canPullWithout(voters.length - length, "quorum", rule);
   const lists = allRespond || overlaps(witnesses);
-  const isStrict = needsMajority || staleReads === "never";
-  const countsNewNodes = !isStrict && (allRespond || 2 * quorum !== voters.length + 1);
-  const copies = countsNewNodes ? left.filter((node) => !node.isLearner && confirms(node)).length : confirmingCount;
-  const isQuorumLow = !isStrict && 2 * leastQuorum <= voters.length;
+  const storing = left.filter((node) => !node.isLearner && confirms(node));
+  const copies = countCopies(
+    { count: storing.length, completeCount: confirmingCount, haveAllAnswered: allRespond },
+    rule,
+  );
+  const isQuorumLow = !rule.isStrict && allowsDisjointQuorums(rule);
   const writes = copies >= quorum && (lists || isQuorumLow);
   return {
     writes,
     lists,
-    decides: 2 * confirmingCount > voters.length,
+    decides: confirmingCount >= majorityOf(voters.length),
     staleReads: staleReads === "always" ? left.length > 0 : isQuorumLow && writes,
     isSafe: allRespond || overlaps(holders),
   };
-}
-
-/** Whether the remaining nodes can acknowledge a blob. It must count as `blobs/replicate.ts` does. */
-function canStoreBlobs(left: readonly NodeState[], cluster: ClusterState): boolean {
-  const zonesOf = (nodes: readonly NodeState[]) => new Set(nodes.map(({ zone, uuid }) => zone || uuid)).size;
-  const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);
-  const staying = cluster.nodes.filter(({ isDraining }) => !isDraining);
-  const zonesNeeded = cluster.needsMajority ? Math.min(2, cluster.replication, zonesOf(staying)) : 1;
-  return writers.length >= cluster.writeQuorum && zonesOf(writers) >= zonesNeeded;
 }
 
 function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blobs"] {

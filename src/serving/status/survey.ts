@@ -1,8 +1,9 @@
-import { failureDomainOf, type ViewNode } from "../../cluster/cluster-view.ts";
+import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
+import { failureDomainOf } from "../../placement/failure-domains.ts";
 import type { StatusContext } from "../context.ts";
 import { type Cutoff, coverageOf, type TimedAges } from "./coverage.ts";
 import type { ClusterState, NodeState } from "./impact.ts";

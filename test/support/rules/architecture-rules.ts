@@ -32,7 +32,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   "src/metadata": [
     ["update-record.ts"],
     ["replication", "object-key.ts"],
-    ["store"],
+    ["store", "quorums.ts"],
     ["collection.ts", "internal-objects.ts"],
     ["object-version.ts"],
     ["foreign-ids.ts"],

@@ -83,6 +83,6 @@ export const CAPACITY_MUTANTS = [
     name: "admission-counts-drives",
     what: "an upload is tried although all drives with room are on one machine",
     hunter: "capacity",
-    edits: [{ file: "src/blobs/admission.ts", from: " && spread.zoneCount >= neededZoneCount", to: "" }],
+    edits: [{ file: "src/blobs/admission.ts", from: "needsTwoZones === true && quorum === undefined", to: "false" }],
   },
 ] as const;

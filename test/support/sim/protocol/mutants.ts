@@ -16,11 +16,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
       'needs !== "current" ? []',
     ],
   ],
-  [
-    "strict-majority",
-    "a new node counts for the majority",
-    ["metadata/replication/replicator.ts", " || members.needsMajority", ""],
-  ],
+  ["strict-majority", "a new node counts for the majority", ["metadata/quorums.ts", "settings.needsMajority || ", ""]],
   [
     "voter-settles",
     "a voter confirms a learner's change without waiting for leases",
@@ -181,7 +177,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "incomplete-is-no-copy",
     "a node that is no member yet counts as a copy",
-    ["metadata/replication/settling.ts", "isLenient && !isStrict() ?", "isLenient || isStrict() ?"],
+    ["metadata/quorums.ts", "isLenient && !isStrict ?", "isLenient || isStrict ?"],
   ],
   [
     "complete-from-all",

@@ -1,0 +1,74 @@
+/** How metadata quorums are counted. Requests count the nodes that have answered, and health those that would remain. */
+
+/**
+ * Who must answer a fetch.
+ *
+ * - `quorum`: so many that one of them has each settled change.
+ * - `majority`: more than half of the members.
+ * - `deciding`: both of these.
+ * - `keys`: so many that one of them has each change that was written with the quorum `majority` (decision 098).
+ * - `all`: all nodes, also candidates and learners.
+ */
+export type PullScope = "quorum" | "majority" | "deciding" | "keys" | "all";
+
+interface ReadRule {
+  readonly voterCount: number;
+  /** Every acknowledged change is on at least so many voters. */
+  readonly leastQuorum: number;
+}
+
+interface WriteRule {
+  readonly voterCount: number;
+  /** The number of nodes that must store a change. */
+  readonly quorum: number;
+  /** See `isStrictQuorum`. */
+  readonly isStrict: boolean;
+}
+
+/** The nodes that store a change, without learners. */
+interface Confirmations {
+  readonly count: number;
+  /** Those among them whose metadata is complete. */
+  readonly completeCount: number;
+  readonly haveAllAnswered: boolean;
+}
+
+export function majorityOf(voterCount: number): number {
+  return Math.floor(voterCount / 2) + 1;
+}
+
+/** Whether only nodes with complete metadata may confirm a change. */
+export function isStrictQuorum(settings: { readonly needsMajority: boolean; readonly staleReads: string }): boolean {
+  return settings.needsMajority || settings.staleReads === "never";
+}
+
+/** Whether two changes can be acknowledged by groups of nodes that have no node in common. */
+export function allowsDisjointQuorums({ voterCount, leastQuorum }: ReadRule): boolean {
+  return leastQuorum < majorityOf(voterCount);
+}
+
+/** Whether a fetch succeeds although so many voters are silent or incomplete. It never does for `all`. */
+export function canPullWithout(silentCount: number, scope: PullScope, { voterCount, leastQuorum }: ReadRule): boolean {
+  const majority = majorityOf(voterCount);
+  const overlapsWrites = silentCount < leastQuorum;
+  const hasMajority = voterCount - silentCount >= majority;
+  switch (scope) {
+    case "quorum":
+      return overlapsWrites;
+    case "majority":
+      return hasMajority;
+    case "deciding":
+      return overlapsWrites && hasMajority;
+    case "keys":
+      return overlapsWrites || silentCount < majority;
+    case "all":
+      return false;
+  }
+}
+
+/** Returns how many of the confirmations count toward the write quorum. */
+export function countCopies(confirmations: Confirmations, { voterCount, quorum, isStrict }: WriteRule): number {
+  // Unless the quorum is a bare majority, incomplete nodes count: adding one beside a dead node must restore writes.
+  const isLenient = 2 * quorum !== voterCount + 1 || confirmations.haveAllAnswered;
+  return isLenient && !isStrict ? confirmations.count : confirmations.completeCount;
+}
