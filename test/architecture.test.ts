@@ -123,3 +123,40 @@ test("requests use the metadata only through read, write and decide", () => {
   const choosing = handlers.filter(({ text }) => /replication\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);
 });
+
+describe("outside metadata/", () => {
+  const filesWith = (pattern: RegExp) =>
+    sourceFiles("src")
+      .filter(({ path, text }) => !path.startsWith("src/metadata/") && pattern.test(text))
+      .map(({ path }) => path.slice("src/".length));
+
+  test("only these files read objects without a read barrier, each for a reason", () => {
+    const reasons = {
+      "access/add-only.ts": "it has just passed the barrier",
+      "api/objects/cache.ts": "the build cache accepts stale answers",
+      "console/objects/past.ts": "it only estimates the size of a listing",
+      "node/loss-searches.ts": "it must work while most nodes are down, and deletes nothing",
+      "objects/cache-objects.ts": "the build cache accepts stale answers",
+      "objects/lookup.ts": "it puts the barrier around them",
+      "objects/multipart/multipart-uploads.ts": "it puts the barrier around them",
+      "objects/objects.ts": "it has just passed the barrier",
+      "objects/uploads.ts": "it decides again after the barrier",
+      "objects/versions/lifecycle.ts": "it has caught up with a majority",
+      "objects/versions/sidecars.ts": "it has caught up with a majority",
+      "s3/probes.ts": "a health check must not wait for peers",
+      "s3/versions/versioning.ts": "it has just passed the barrier",
+      "serving/earlier-files.ts": "it has just passed the barrier",
+    };
+    expect(filesWith(/\.\w+Unguarded\b/).sort()).toEqual(Object.keys(reasons));
+  });
+
+  test("no request handler queries the metadata database", () => {
+    expect(filesWith(/\bmetastore\b/).filter((path) => /^(api|s3|console|serving|access|http)\//.test(path))).toEqual(
+      [],
+    );
+  });
+
+  test("nothing reads the flags from which the sync state is derived", () => {
+    expect(filesWith(/\b(metastore|table|members)\.isComplete\b|\.incoming\b|\bisHalfApplied\b/)).toEqual([]);
+  });
+});

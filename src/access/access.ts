@@ -180,7 +180,7 @@ export class Access {
       if (!caller.key) this.assertUnknown(req);
       throw refusalOf(req, caller, asked);
     }
-    if (asked.file || this.options.buckets.areKnown() || this.may(caller, { ...asked, without: "bucket" })) return;
+    if (asked.file || this.knowsBucket(asked.bucket) || this.may(caller, { ...asked, without: "bucket" })) return;
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
 
@@ -205,14 +205,14 @@ export class Access {
     return this.may(caller, { ...object, action: "s3:GetObject" });
   }
 
-  /** False while this node may lack changes of bucket settings. */
-  get knowsBuckets(): boolean {
-    return this.options.buckets.areKnown();
+  /** False while this node may lack a change of the bucket's policy or ACL. */
+  knowsBucket(bucket: string | null): boolean {
+    return this.options.buckets.areKnown(bucket);
   }
 
   /** The object keys that the caller may list. Valid only for the prefix and delimiter in its condition values. */
   listFilter(caller: Caller, asked: Question): ListFilter {
-    const question: Question = this.options.buckets.areKnown()
+    const question: Question = this.knowsBucket(asked.bucket)
       ? asked
       : { ...asked, without: asked.without ?? "bucket" };
     const isHidden = asked.without === "everybody" ? this.history.hiddenFrom(caller) : undefined;

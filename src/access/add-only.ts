@@ -118,7 +118,7 @@ async function checkHarmless(objects: Objects, { bucket, name }: ObjectLocation)
   const { maxBytes, versioning } = await objects.bucketRequests.settings(bucket);
   if (maxBytes !== null) throw refusal(`${bucket} deletes old objects to make room for new ones (max_bytes)`);
   const replaced = versioning === "Suspended" && (await objects.history.find({ bucket, name, id: "null" }));
-  if (!replaced || isDeleteMarker(replaced) || objects.current(bucket, name)) return;
+  if (!replaced || isDeleteMarker(replaced) || objects.findUnguarded(bucket, name)) return;
   throw refusal("while versioning is suspended, it would replace the old version with the id null");
 }
 

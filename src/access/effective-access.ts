@@ -131,7 +131,7 @@ export class EffectiveAccess {
       );
     };
     const best = decide(true);
-    if (best.statement?.isUnknown || !access.knowsBuckets) return "unknown";
+    if (best.statement?.isUnknown || !access.knowsBucket(bucket)) return "unknown";
     if (!best.isAllowed) return "no";
     const worst = decide(false);
     if (worst.isAllowed) return "yes";

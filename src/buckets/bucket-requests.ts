@@ -1,15 +1,17 @@
 import { CaskError } from "../core/errors.ts";
 import { isPlainPolicy } from "../iam/policy/bucket-policy.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
+import { recordQuestion } from "../metadata/record-question.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { EventReader } from "../notifications/reader.ts";
-import type { SetOptions } from "./buckets.ts";
+import type { Buckets, SetOptions } from "./buckets.ts";
 import type { DeletedBucket } from "./deleted-buckets.ts";
 import { type ExpiryDependencies, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
 import { haveSameAccess, strictest } from "./restrictions.ts";
 import type { BucketSettings } from "./settings.ts";
+import { VERSIONING } from "./settings-records.ts";
 
 export interface BucketRequestsOptions extends ExpiryDependencies {
   readonly replicator: Replicator;
@@ -26,7 +28,18 @@ export class BucketRequests {
 
   async exists(bucket: string): Promise<boolean> {
     const { replicator, buckets } = this.options;
-    return buckets.exists(bucket) || replicator.read(() => buckets.exists(bucket), { what: "the bucket" });
+    const query = () => buckets.exists(bucket);
+    if (!query()) return replicator.read(query, { what: "the bucket" });
+    if (replicator.provides("localSettings")) return true;
+
+    // This node may have missed that the bucket was deleted.
+    const viaPeer = buckets.deleted.comparison(bucket);
+    const isConfirmed = await replicator.read(() => query() || null, {
+      what: "the bucket",
+      viaPeer,
+      stale: { api: "s3" },
+    });
+    return isConfirmed ?? replicator.read(query, { what: "the bucket" });
   }
 
   list(isWanted?: (bucket: string) => boolean): Promise<string[]> {
@@ -37,6 +50,21 @@ export class BucketRequests {
   settings(bucket: string): Promise<BucketSettings> {
     const { replicator, buckets } = this.options;
     return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
+  }
+
+  /** Whether versioning is enabled or suspended. It is never switched off, so only a local "no" needs confirming. */
+  async hasVersioning(bucket: string): Promise<boolean> {
+    const { replicator, buckets } = this.options;
+    const query = () => buckets.hasVersioning(bucket);
+    if (query() || replicator.provides("localSettings")) return query();
+    const viaPeer = recordQuestion(VERSIONING, bucket, (record) => record?.settings.versioning !== undefined);
+    return replicator.read(query, { what: "the bucket", viaPeer, stale: { api: "s3" } });
+  }
+
+  /** Whether anonymous clients may read an object. It may be stale, as `settings` may. */
+  isPublic(object: Parameters<Buckets["isPublic"]>[0]): Promise<boolean> {
+    const { replicator, buckets } = this.options;
+    return replicator.read(() => buckets.isPublic(object), { what: "the bucket", stale: { api: "s3" } });
   }
 
   describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {

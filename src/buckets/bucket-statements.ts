@@ -1,37 +1,40 @@
-import * as v from "valibot";
+import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import { statementsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import type { Statement } from "../iam/policy/evaluate.ts";
-import { locationOf } from "../metadata/collection.ts";
+import { recordQuestion } from "../metadata/record-question.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
-import type { Listing } from "../metadata/store/lists.ts";
-import { questionAbout } from "../peer/metadata-protocol.ts";
 import type { Buckets } from "./buckets.ts";
-import { type BucketSettings, DEFAULTS, ignoresPublicAcls } from "./settings.ts";
-import { RESTRICTING, type SettingsRecord } from "./settings-records.ts";
+import { haveSameAccess } from "./restrictions.ts";
+import { type BucketSettings, DEFAULTS, ignoresPublicAcls, statementsInEffect } from "./settings.ts";
+import { BESIDE_POLICY, POLICY, type SettingsRecord } from "./settings-records.ts";
 
 /** A node that missed the change of a policy uses the former one for at most this time, if others respond. */
 const TRUSTED_MS = 1_000;
 const ASKED_MAX_COUNT = 1_000;
 const BUCKET_MAX_CHARS = 255;
+const READINGS_MAX_COUNT = 3;
 
 export interface BucketStatementsOptions extends Services {
-  readonly buckets: Pick<Buckets, "statements" | "exists">;
+  readonly buckets: Pick<Buckets, "statements" | "settings" | "exists">;
   readonly replicator: Pick<Replicator, "provides" | "read" | "staleReads">;
 }
 
-interface Asked {
-  untilMs: number;
-  pending?: Promise<Asked> | undefined;
-  hasFailed?: boolean;
-  ofPeer: PeerRestrictions;
+/** What came of asking for a bucket's access settings. */
+interface Outcome {
+  /** `stale`: too few nodes responded, and CASK_STALE_READS accepts that. `failed`: it does not. */
+  readonly result: "confirmed" | "stale" | "failed";
+  /** The last settings that a peer has told. Null if this node has passed a read barrier since. */
+  readonly ofPeer: { readonly statements: readonly Statement[]; readonly ignoresAcls: boolean } | null;
 }
 
-/** A bucket's restrictions according to a peer. Null if the local metadata is ready. */
-type PeerRestrictions = { readonly denials: readonly Statement[]; readonly ignoresAcls: boolean } | null;
+interface Asked extends Outcome {
+  /** Until then, new requests need not ask again. */
+  readonly untilMs: number;
+  pending?: Promise<Asked> | undefined;
+}
 
-/** Keeps bucket policies fresh. A node that is behind serves objects via peers, so it needs their restrictions too. */
+/** Keeps bucket policies fresh. A node that is behind serves objects via peers, so it takes their policies too. */
 export class BucketStatements {
   private readonly options: BucketStatementsOptions;
   private readonly asked = new Map<string, Asked>();
@@ -40,21 +43,31 @@ export class BucketStatements {
     this.options = options;
   }
 
-  /** False while this node may lack changes of settings. */
-  areKnown(): boolean {
-    return this.options.replicator.provides("localSettings");
+  /** Whether the grants among `statements` may be relied on. A successful `refresh` ensures that for its request. */
+  areKnown(bucket: string | null): boolean {
+    return this.options.replicator.provides("localSettings") || (bucket !== null && this.isConfirmed(bucket));
+  }
+
+  private isConfirmed(bucket: string): boolean {
+    const asked = this.asked.get(bucket);
+    return asked?.result === "confirmed" && this.options.clock.nowMs() < asked.untilMs + WAIT_MAX_MS;
   }
 
   statements(bucket: string): readonly Statement[] {
-    const own = this.options.buckets.statements(bucket);
+    const { buckets, replicator } = this.options;
+    const own = buckets.statements(bucket);
     const ofPeer = this.asked.get(bucket)?.ofPeer;
     if (!ofPeer) return own;
-    return [...ofPeer.denials, ...own.filter(({ objectAcl }) => !(objectAcl && ofPeer.ignoresAcls))];
+    if (this.isConfirmed(bucket) && !replicator.provides("localSettings")) return ofPeer.statements;
+    // Either may be the newer one, so the restrictions of both apply.
+    const denials = ofPeer.statements.filter(({ denies }) => denies);
+    return [...denials, ...own.filter(({ objectAcl }) => !(objectAcl && ofPeer.ignoresAcls))];
   }
 
   /** Whether the bucket exists. Throws DONT_KNOW while this node may lack changes. */
   exists(bucket: string): boolean {
-    if (this.areKnown()) return this.options.buckets.exists(bucket);
+    const { buckets, replicator } = this.options;
+    if (replicator.provides("localSettings")) return buckets.exists(bucket);
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket exists");
   }
 
@@ -68,12 +81,12 @@ export class BucketStatements {
   refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
     const { clock, replicator } = this.options;
-    const asked = this.asked.get(bucket) ?? { untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
-    const isEnough = ({ hasFailed }: Asked) => !hasFailed || (mayBeStale && replicator.provides("completeCopy"));
+    const asked = this.asked.get(bucket) ?? { result: "failed", untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
+    const isEnough = ({ result }: Asked) => result !== "failed" || (mayBeStale && replicator.provides("completeCopy"));
     // No writer waits for a node that is behind, so such a node asks for each request.
-    const isTrusted = asked.hasFailed || (replicator.provides("localSettings") && !asked.ofPeer);
+    const isTrusted = asked.result === "failed" || (replicator.provides("localSettings") && !asked.ofPeer);
     if (clock.nowMs() < asked.untilMs && isTrusted && isEnough(asked)) return undefined;
-    return (asked.pending ?? this.ask(bucket, asked)).then((answer) => {
+    return this.answerFor(bucket, asked).then((answer) => {
       if (isEnough(answer)) return;
       throw new CaskError(
         "DONT_KNOW",
@@ -82,49 +95,72 @@ export class BucketStatements {
     });
   }
 
+  /** Requests share a question. But a peer may have answered the running one before this request began. */
+  private async answerFor(bucket: string, asked: Asked): Promise<Asked> {
+    if (!asked.pending) return this.ask(bucket, asked);
+    const answer = await asked.pending;
+    if (answer.result !== "confirmed" || !answer.ofPeer) return answer;
+    return answer.pending ?? this.ask(bucket, answer);
+  }
+
   private ask(bucket: string, asked: Asked): Promise<Asked> {
     const { clock, log } = this.options;
-    const remember = (ofPeer: PeerRestrictions, hasFailed = false) => {
-      const answer = { ofPeer, hasFailed, untilMs: clock.nowMs() + TRUSTED_MS };
+    const remember = (outcome: Outcome) => {
+      const answer = { ...outcome, untilMs: clock.nowMs() + TRUSTED_MS };
       this.asked.set(bucket, answer);
       return answer;
     };
     asked.pending = this.fetch(bucket, asked.ofPeer).then(remember, (error: unknown) => {
       log.debug({ err: error }, `the policy of a bucket may be out of date: ${messageOf(error)}`);
-      return remember(asked.ofPeer, true);
+      return remember({ result: "failed", ofPeer: asked.ofPeer });
     });
     if (this.asked.size >= ASKED_MAX_COUNT) {
-      for (const [name, { ofPeer }] of this.asked)
-        if (!ofPeer?.denials.length && !ofPeer?.ignoresAcls) this.asked.delete(name);
+      for (const [name, { ofPeer, pending }] of this.asked) {
+        const isRestricted = ofPeer?.ignoresAcls || ofPeer?.statements.some(({ denies }) => denies);
+        if (!isRestricted && !pending) this.asked.delete(name);
+      }
     }
     this.asked.set(bucket, asked);
     return asked.pending;
   }
 
-  /** Passes the read barrier, after which the local settings are enough, or else asks a peer. */
-  private async fetch(bucket: string, former: PeerRestrictions): Promise<PeerRestrictions> {
-    const settings = { ...DEFAULTS };
-    for (const kind of RESTRICTING) {
-      const answer = await this.read(kind, bucket);
-      if (answer === "local") return null;
-      if (answer === "stale") return former;
-      Object.assign(settings, answer);
+  /**
+   * Passes the read barrier, after which the local settings are enough, or else asks peers.
+   *
+   * Peers answer for one record at a time. During a change, that could pair a grant with the absence of the restriction
+   * that came with it. So a reading counts only if it equals the local settings, or the reading before it.
+   */
+  private async fetch(bucket: string, former: Outcome["ofPeer"]): Promise<Outcome> {
+    let previous = this.options.buckets.settings(bucket);
+    for (let count = 0; count < READINGS_MAX_COUNT; count++) {
+      const settings = await this.readSettings(bucket);
+      if (settings === "local") return { result: "confirmed", ofPeer: null };
+      if (settings === "stale") return { result: "stale", ofPeer: former };
+      if (haveSameAccess(settings, previous)) {
+        const ofPeer = { statements: statementsInEffect(settings, bucket), ignoresAcls: ignoresPublicAcls(settings) };
+        return { result: "confirmed", ofPeer };
+      }
+      previous = settings;
     }
-    const denials = statementsOfPolicy(settings, bucket).filter(({ denies }) => denies);
-    return { denials, ignoresAcls: ignoresPublicAcls(settings) };
+    throw new CaskError("DONT_KNOW", "the settings change all the time");
+  }
+
+  private async readSettings(bucket: string): Promise<BucketSettings | "local" | "stale"> {
+    // The first read usually passes the barrier, and then no other is needed.
+    const policy = await this.read(POLICY, bucket);
+    if (typeof policy === "string") return policy;
+    const others = await Promise.all(BESIDE_POLICY.map((kind) => this.read(kind, bucket)));
+    return others.find((answer) => typeof answer === "string") ?? Object.assign({ ...DEFAULTS }, policy, ...others);
   }
 
   private read(kind: SettingsRecord, bucket: string) {
     const { replicator } = this.options;
-    const resultOf = ({ files: [row] }: Listing) => (row ? v.parse(kind.schema, row.details.metadata).settings : {});
+    // A low quorum keeps a node serving by the settings that it knew last, but a new disk has known none.
+    const mayBeStale = replicator.provides("completeCopy") || replicator.staleReads === "always";
     return replicator.read<Partial<BucketSettings> | "local" | "stale">(() => "local", {
       what: "the bucket",
-      viaPeer: { question: questionAbout(locationOf(kind, bucket)), resultOf },
-      // A low quorum keeps a node serving by the settings that it knew last, but a new disk has known none.
-      stale:
-        replicator.provides("completeCopy") || replicator.staleReads === "always"
-          ? { api: "s3", mark: () => "stale" }
-          : undefined,
+      viaPeer: recordQuestion(kind, bucket, (record) => record?.settings ?? {}),
+      stale: mayBeStale ? { api: "s3", mark: () => "stale" } : undefined,
     });
   }
 }

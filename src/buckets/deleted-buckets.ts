@@ -3,6 +3,7 @@ import { hasCode } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../metadata/object-version.ts";
+import { recordQuestion } from "../metadata/record-question.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { idAt } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
@@ -55,6 +56,12 @@ export class DeletedBuckets {
   lastId(name: string): string | undefined {
     const record = this.read(name);
     return record.state === "present" ? record.value.buckets.at(-1)?.id : undefined;
+  }
+
+  /** A question for a peer. Its result is true if that peer knows the same last deletion as this node, and otherwise null. */
+  comparison(name: string) {
+    const ownId = this.lastId(name);
+    return recordQuestion(DELETED, name, (record) => record?.buckets.at(-1)?.id === ownId || null);
   }
 
   /** Whether the bucket was deleted after this upload began. */

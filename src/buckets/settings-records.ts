@@ -40,10 +40,11 @@ export const SEPARATE = RECORDS.filter((each) => each !== COMMON);
 export const POLICY = recordOf("policy");
 export const QUOTA = recordOf("quotaBytes");
 export const LIFECYCLE = recordOf("lifecycle");
+export const VERSIONING = recordOf("versioning");
 export const KEEP = recordOf("keep");
 
-/** The records that can refuse a request which something else allows. */
-export const RESTRICTING = [POLICY, recordOf("publicAccessBlock"), recordOf("ownership")];
+/** The records that decide about access together with the policy. */
+export const BESIDE_POLICY = [recordOf("acl"), recordOf("publicAccessBlock"), recordOf("ownership")];
 
 function mirror(prefix: string, name: SettingName): SettingsRecord {
   return record(

@@ -26,7 +26,7 @@ export function buildLossSearches(parts: NodeParts) {
     isCurrent: ({ bucket, name, id }) => {
       if (metastore.room.isStuck)
         throw new CaskError("DONT_KNOW", "this node has no room to learn of deletions: use another one");
-      return objects.current(bucket, name)?.id === id || objects.history.isOld(id);
+      return objects.findUnguarded(bucket, name)?.id === id || objects.history.isOldUnguarded(id);
     },
     foreground,
     ...shared,
@@ -47,8 +47,8 @@ async function* pagesOf(objects: Objects, leftOut: readonly string[]) {
   });
   for (const bucket of buckets.filter((each) => !leftOut.includes(each))) {
     if (objects.buckets.hasVersioning(bucket)) {
-      for await (const page of objects.history.known(bucket, true))
+      for await (const page of objects.history.listUnguarded(bucket, true))
         yield page.filter((version) => !isDeleteMarker(version));
-    } else yield* objects.known(bucket);
+    } else yield* objects.listUnguarded(bucket);
   }
 }

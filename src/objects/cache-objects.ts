@@ -18,7 +18,7 @@ const OTHERS_WAIT_MS = 500;
 const HURRY_MS = 10_000;
 
 export interface CacheObjectsOptions extends Uses<"metastore" | "clock" | "replicator" | "view"> {
-  readonly objects: Pick<Objects, "buckets" | "find" | "current" | "uploads">;
+  readonly objects: Pick<Objects, "buckets" | "find" | "findUnguarded" | "uploads">;
 }
 
 /**
@@ -36,7 +36,7 @@ export class CacheObjects {
   /** Returns null also if it is uncertain whether the object exists. */
   async find(bucket: string, name: string): Promise<ObjectVersion | null> {
     const { objects, replicator } = this.options;
-    const known = () => (replicator.staleReads === "never" ? null : objects.current(bucket, name));
+    const known = () => (replicator.staleReads === "never" ? null : objects.findUnguarded(bucket, name));
     return known() ?? this.inTime(() => objects.find(bucket, name)).catch(known);
   }
 
@@ -80,7 +80,7 @@ export class CacheObjects {
     try {
       await this.inTime(() => replicator.decide(change));
     } catch (error) {
-      const found = objects.current(bucket, name);
+      const found = objects.findUnguarded(bucket, name);
       if (!hasCode(error, "PRECONDITION_FAILED") && (found === null || found.id === id)) return this.publish(upload);
       await metastore.write("abandon", id);
       throw exists();

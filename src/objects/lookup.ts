@@ -29,8 +29,8 @@ export class Lookup {
     this.options = options;
   }
 
-  /** Returns the current version according to the local metadata, which may be stale. */
-  current(bucket: string, name: string): ObjectVersion | null {
+  /** Returns the current version without a read barrier. It may be stale, unless the caller has just passed one. */
+  findUnguarded(bucket: string, name: string): ObjectVersion | null {
     const { metastore, expiry } = this.options;
     const found = metastore.find(bucket, name);
     return found === null || expiry.isOver(found) ? null : this.forClient(found);
@@ -48,7 +48,7 @@ export class Lookup {
 
   /** Rejects with NOT_FOUND, or DONT_KNOW if uncertain. With `api`, CASK_STALE_READS may allow a stale answer. */
   async find(bucket: string, name: string, api?: Api): Promise<ObjectVersion> {
-    const found = await this.options.replicator.read(() => this.current(bucket, name), {
+    const found = await this.options.replicator.read(() => this.findUnguarded(bucket, name), {
       scope: this.scope({ bucket, name }),
       what: "the object",
       viaPeer: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
@@ -106,7 +106,7 @@ export class Lookup {
         return answerOf(listing, asker);
       throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");
     }
-    const found = await replicator.read(() => this.current(bucket, prefix), { scope, what: "the object" });
+    const found = await replicator.read(() => this.findUnguarded(bucket, prefix), { scope, what: "the object" });
     // The asker can't verify a record, least of all its absence.
     if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))
       throw corruptRecord(prefix);

@@ -122,9 +122,9 @@ export class Objects {
     return this.options.metastore.clock.exactMs();
   }
 
-  /** Returns the current version according to the local metadata, which may be stale. */
-  current(bucket: string, name: string): ObjectVersion | null {
-    return this.lookup.current(bucket, name);
+  /** See `Lookup.findUnguarded`. */
+  findUnguarded(bucket: string, name: string): ObjectVersion | null {
+    return this.lookup.findUnguarded(bucket, name);
   }
 
   /** Returns the expiry that the upload asked for, or null. `list` and `find` combine it with the bucket's rules. */
@@ -180,7 +180,7 @@ export class Objects {
   }
 
   /** Lists the local metadata without a read barrier, including parts and expired objects. */
-  known(bucket: string): AsyncGenerator<readonly ObjectVersion[]> {
+  listUnguarded(bucket: string): AsyncGenerator<readonly ObjectVersion[]> {
     const { metastore } = this.options;
     return allPages(metastore, (rest) => metastore.table.list(bucket, { ...rest, withParts: true, inSteps: true }));
   }
@@ -218,10 +218,10 @@ export class Objects {
     checkBucket(bucket);
     const { metastore, replicator } = this.options;
     const last = await replicator.read(() => metastore.table.find(bucket, name));
-    if (last && !this.lookup.current(bucket, name)) await metastore.write("endAll", [last.id]); // it has expired
+    if (last && !this.lookup.findUnguarded(bucket, name)) await metastore.write("endAll", [last.id]); // it has expired
     const version = metastore.table.deletedVersion(bucket, name);
     if (!version) throw new CaskError("NOT_FOUND", `${bucket} has no deleted object with this key`);
-    if (this.lookup.current(bucket, name)) {
+    if (this.lookup.findUnguarded(bucket, name)) {
       await replicator.write(NO_CHANGE);
       throw new CaskError(
         "PRECONDITION_FAILED",

@@ -297,7 +297,7 @@ export class Uploads {
 
   private aclUnguarded(object: AclSubject): Acl | undefined {
     if (!this.inheritsAcl(object)) return object.acl;
-    const replaced = this.options.lookup.current(object.bucket, object.name);
+    const replaced = this.options.lookup.findUnguarded(object.bucket, object.name);
     return replaced?.details.acl === "private" ? "private" : undefined;
   }
 

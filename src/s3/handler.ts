@@ -96,7 +96,7 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   if (asksForSts(request)) return answerSts(context, request, response);
   if (asksForAdmin(context, request)) return answerAdmin(context, request, response);
   auditRequest(request);
-  const preparing = context.access.prepare(request.bucket);
+  const preparing = isRead ? context.access.prepare(request.bucket) : prepareWrite(context, request.bucket);
   if (preparing) await (isUpload(request) ? countUpload(context, preparing, () => null) : preparing);
   if (isForm(request)) return countUpload(context, postObject(context, request, response));
   const { signature, key, session } = senderOf(context, request);
@@ -117,6 +117,15 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   );
   const { upload } = operation;
   return upload ? countUpload(context, answering, () => (upload === "bytes" ? "success" : null)) : answering;
+}
+
+/**
+ * A write is shaped by its bucket's settings from the first step on, for example by the default encryption key. No peer can
+ * carry it out in place of this node, so it waits for a backlog now rather than after it has read them.
+ */
+function prepareWrite({ access, objects: { metadataStatus } }: S3Context, bucket: string): Promise<void> | undefined {
+  if (metadataStatus.provides("localSettings")) return access.prepare(bucket);
+  return metadataStatus.awaitSettings().then(() => access.prepare(bucket));
 }
 
 /** Returns the request as it takes effect. Policy conditions still test the request as it was sent. */

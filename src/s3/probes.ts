@@ -78,7 +78,7 @@ function isForBucketOrObject(context: S3Context, req: IncomingMessage): boolean 
   try {
     const { bucket, key, isInHost } = parseWithKnownBuckets(context, req);
     if (bucket === "") return false;
-    return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.current(bucket, key) !== null);
+    return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.findUnguarded(bucket, key) !== null);
   } catch (error) {
     log.debug({ err: error }, "S3 API: cannot tell whether an object has the path of a health check");
     return false;

@@ -15,7 +15,7 @@ import { latin1Of } from "./headers.ts";
 import { partNumberIn } from "./request.ts";
 import { expirationOf } from "./versions/lifecycle.ts";
 import { headersOfLock } from "./versions/object-lock.ts";
-import { findVersion, setVersionHeader } from "./versions/versioning.ts";
+import { findVersion, setReadVersionHeader } from "./versions/versioning.ts";
 
 export const METADATA_PREFIX = "x-amz-meta-";
 
@@ -49,7 +49,7 @@ export const getObject: Answer = async (exchange) => {
 export async function findObject(exchange: S3Exchange): Promise<ObjectVersion> {
   const { bucket, key: name, query } = exchange.request;
   const version = exchange.publicObject ?? (await findVersion(exchange, { bucket, name }, query.get("versionId")));
-  setVersionHeader(exchange, version);
+  await setReadVersionHeader(exchange, version);
   return version;
 }
 

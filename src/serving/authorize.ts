@@ -56,10 +56,12 @@ export async function publicObject(
     throw hasCode(error, "DONT_KNOW") || (hasCode(error, "NOT_FOUND") && mayKnow()) ? error : refusal;
   });
   const { acl } = file.details;
-  // While a peer answers, only the object's own ACL can make it public: the bucket's grants are unknown.
+  // The lookup may have revealed that this node is behind, and so has authorized the request by an old policy.
+  if (!objects.metadataStatus.provides("localSettings")) await access.prepare(bucket, api !== "s3");
+  // While the bucket's grants are unknown, only the object's own ACL can make it public.
   const isUndecided = () =>
     acl === undefined || (acl !== "private" && !access.decide(caller, { ...question, file: { acl } }).statement);
-  if (!objects.metadataStatus.provides("localSettings") && isUndecided()) {
+  if (!access.knowsBucket(bucket) && isUndecided()) {
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
   }
   access.admit(req, caller, { ...question, file: { acl } });

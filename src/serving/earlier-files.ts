@@ -66,7 +66,7 @@ export async function restoreEarlier(
     uploader: context.access.keyFor(req)?.name,
   };
   if (isCopiedWhole(context, source)) return objects.copy(source, to, closeSignal(res));
-  const isNew = objects.current(place.bucket, place.name) === null;
+  const isNew = objects.findUnguarded(place.bucket, place.name) === null;
   return { version: await restoreInParts(context, source, closeSignal(res), to), isNew };
 }
 

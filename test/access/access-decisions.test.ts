@@ -104,7 +104,16 @@ test("an object is public only if the node is certain of it", async () => {
   const read = (find: () => Promise<object>, isReady: boolean, bucket = "docs") => {
     const objects = { find, metadataStatus: { provides: () => isReady } };
     return publicObject(
-      stub({ objects, access: { admit: () => undefined, may: () => false, decide: () => ({ statement: {} }) } }),
+      stub({
+        objects,
+        access: {
+          admit: () => undefined,
+          may: () => false,
+          decide: () => ({ statement: {} }),
+          prepare: () => undefined,
+          knowsBucket: () => isReady,
+        },
+      }),
       stub({ bucket, scope: "a" }),
       new CaskError("FORBIDDEN", ""),
     ).then(

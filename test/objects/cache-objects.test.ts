@@ -16,7 +16,7 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   const clock = new ManualClock();
   const objects = {
     find: jest.fn(async () => version("elsewhere")),
-    current: jest.fn((): ObjectVersion | null => null),
+    findUnguarded: jest.fn((): ObjectVersion | null => null),
     uploads: { store: async ({ id, file }: { id: string; file: object }) => ({ row: { ...file, id } }) },
   };
   const replicator = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
@@ -67,7 +67,7 @@ test("a silent node delays one request in ten seconds", async () => {
   expect(await first).toBeNull();
   await clock.advance(9_999);
   expect(await cacheObjects.find("cache", "a")).toBeNull();
-  objects.current.mockReturnValueOnce(version("here"));
+  objects.findUnguarded.mockReturnValueOnce(version("here"));
   expect((await cacheObjects.find("cache", "a"))?.id).toBe("here");
   await clock.advance(1);
   objects.find.mockResolvedValue(version("elsewhere"));
@@ -83,8 +83,8 @@ test.each<[string, ErrorCode, string | null, string[] | null]>([
   const { objects, replicator, put, written } = setUp();
   objects.find.mockRejectedValue(new CaskError("NOT_FOUND", "why"));
   replicator.decide.mockRejectedValue(new CaskError(code, "why"));
-  objects.current.mockReturnValueOnce(null).mockReturnValueOnce(null);
-  objects.current.mockReturnValue(shown === null ? null : version(shown));
+  objects.findUnguarded.mockReturnValueOnce(null).mockReturnValueOnce(null);
+  objects.findUnguarded.mockReturnValue(shown === null ? null : version(shown));
   if (expected === null) await expect(put()).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   else await put();
   expect(written).toEqual(expected ?? ["abandon new"]);

@@ -100,5 +100,5 @@ test.each(["putPart", "listParts"])("%s refuses an upload whose abort the node h
   const request = (): Promise<unknown> =>
     operation === "putPart" ? a.multipart.putPart({ id, number: 1 }, bodyOf("part")) : a.multipart.listParts(id, 0, 10);
   await expect(withLateBarrier(request)).rejects.toMatchObject({ code: "NOT_FOUND" });
-  expect(a.multipart.parts(id)).toEqual([]);
+  expect(a.multipart.partsUnguarded(id)).toEqual([]);
 });

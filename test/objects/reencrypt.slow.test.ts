@@ -23,7 +23,7 @@ test.each([1, 2, 3])("a file that node %i makes private while it is stored again
     await stage.wait(500);
     if (!(await setting)) continue;
     if (await rewriting) racesCount++;
-    expect([name, rewriter.current("docs", name)?.details.acl]).toEqual([name, "private"]);
+    expect([name, rewriter.findUnguarded("docs", name)?.details.acl]).toEqual([name, "private"]);
   }
   expect(racesCount).toBeGreaterThan(0);
 });

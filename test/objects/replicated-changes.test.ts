@@ -78,7 +78,7 @@ describe.each<Change>([
     expect(isKnownTo(b)).toBe(false);
     await make(a);
     expect(isKnownTo(b)).toBe(true);
-    expect(a.objects.current("missed", "a")).not.toBeNull();
+    expect(a.objects.findUnguarded("missed", "a")).not.toBeNull();
   });
 
   test("is refused if its own disk is full, and if too few nodes store it", async () => {

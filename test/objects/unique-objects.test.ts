@@ -8,7 +8,7 @@ test("a deletion is on a quorum when it is acknowledged", async () => {
   const { a, b } = await openObjectNodes();
   const { version } = await a.uniqueObjects.put("a.txt", undefined, bodyOf("old"), signal);
   await a.uniqueObjects.remove(version.name);
-  expect(b.objects.current(COCKATIEL_BUCKET, version.name)).toBeNull();
+  expect(b.objects.findUnguarded(COCKATIEL_BUCKET, version.name)).toBeNull();
 });
 
 test("an object whose existence is uncertain can be deleted only if its key has a hash", async () => {

@@ -147,7 +147,7 @@ async function putEntry(exchange: ObjectExchange, bucket: string, entry: CacheEn
  */
 async function noteBlobs(exchange: ObjectExchange, bucket: string, name: string): Promise<void> {
   const { objects, accessTimes } = exchange.context;
-  const entry = accessTimes.hasLimit(bucket) ? objects.current(bucket, name) : null;
+  const entry = accessTimes.hasLimit(bucket) ? objects.findUnguarded(bucket, name) : null;
   const blobs = entry && (await blobsFor(exchange, bucket, entry));
   if (blobs) accessTimes.noteNeeded(entry, blobs);
 }

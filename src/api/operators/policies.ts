@@ -5,7 +5,7 @@ import { keyPath } from "../../console/keys/keys-page.ts";
 import { decisionPage, policyForm, questionForm } from "../../console/keys/policies-page.ts";
 import { ANONYMOUS } from "../../core/access-key.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { ACTIONS, groupOf, LISTS } from "../../iam/policy/actions.ts";
@@ -120,7 +120,7 @@ async function explain({ access, storedKeys, objects }: OperatorContext, given: 
   const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(resource) ?? [];
   if (bucket !== null) checkBucket(bucket);
   const scope = (groupOf(action).on === "file" && rest) || undefined;
-  const current = bucket && scope ? objects.current(bucket, scope) : null;
+  const current = bucket && scope ? await objects.find(bucket, scope).catch(ignoring("NOT_FOUND")) : null;
   const without = /ObjectVersion|Versions/.test(action) ? "everybody" : undefined;
   const question: Question = {
     action,

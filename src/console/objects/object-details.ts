@@ -5,7 +5,7 @@ import { EffectiveAccess } from "../../access/effective-access.ts";
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { CaskError, hasCode, ignoring, messageOf } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
@@ -221,7 +221,7 @@ async function copy(
   }
   const source = await objects.findLatest(from.bucket, from.name);
   const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
-  if (objects.current(to.bucket, to.name)) throw exists();
+  if (await objects.findLatest(to.bucket, to.name).catch(ignoring("NOT_FOUND"))) throw exists();
   const settings = await objects.bucketRequests.settings(from.bucket);
   const staysPublic =
     isMove && mayPublish(access, caller, to) && to.bucket === from.bucket && blocksPublicAcls(settings) === null;

@@ -40,7 +40,7 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
     limit: PAGE_COUNT,
     signal: listingSignal(res, context.clock),
   };
-  const isTooLarge = visible.has(folder) && objects.history.hasMoreThan(bucket, folder, VERSIONS_MAX_COUNT);
+  const isTooLarge = visible.has(folder) && objects.history.hasMoreThanUnguarded(bucket, folder, VERSIONS_MAX_COUNT);
   const moments = isTooLarge ? null : await momentsIn(objects.history, visible, bucket, folder, part.signal);
   let changes = NO_CHANGES;
   let problem = moments ? undefined : TOO_LARGE;

@@ -128,6 +128,7 @@ export class MultipartUploads {
     checkBucket(bucket);
     checkObjectKey(name);
     const { metastore, replicator, objects } = this.options;
+    await replicator.awaitSettings();
     // Wait for peers: default encryption may have just been enabled through another node.
     if (!objects.keyring.isEmpty) await replicator.pull("quorum");
     if (encrypted) await objects.keySelector.assertShared(encrypted);
@@ -237,7 +238,7 @@ export class MultipartUploads {
 
   /** Lists parts for a client. Rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
   async listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
-    const parts = await this.options.replicator.read(() => this.parts(id, afterNumber, limit));
+    const parts = await this.options.replicator.read(() => this.partsUnguarded(id, afterNumber, limit));
     await this.find(id); // the read barrier may have revealed that the upload has ended
     return parts;
   }
@@ -288,7 +289,7 @@ export class MultipartUploads {
   }
 
   /** Returns the parts after a number, in order. */
-  parts(id: string, afterNumber = 0, limit = PARTS_MAX_COUNT): Part[] {
+  partsUnguarded(id: string, afterNumber = 0, limit = PARTS_MAX_COUNT): Part[] {
     const { bucket, prefix } = partsOf(id);
     const from = prefix + String(afterNumber + 1).padStart(NUMBER_DIGITS, "0");
     const { files } = this.options.metastore.table.list(bucket, { prefix, from, withParts: true, limit });
@@ -331,7 +332,7 @@ export class MultipartUploads {
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
     const known = new Map<number, ObjectVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
-      const page = this.parts(id, last, STEP_COUNT);
+      const page = this.partsUnguarded(id, last, STEP_COUNT);
       for (const { number, version } of page) known.set(number, version);
       last = page[STEP_COUNT - 1]?.number;
       if (last !== undefined) await turn();

@@ -88,6 +88,8 @@ export class DeletedBlobs {
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);
     const isOutdated = replicator.mayBeNewer(bucket, name);
     const answer = isOutdated ? await replicator.askPeers(questionAbout({ bucket, name })) : null;
+    // A node that has just started may not know yet which peers are alive.
+    if (isOutdated && !answer && replicator.provides("barrierReads")) await replicator.pull("quorum");
     const isDeleted = answer ? answer.files.length > 0 : this.has(blobHash);
     if (isDeleted) throw new CaskError("DELETED", `${blobHash} was deleted`);
   }

@@ -93,14 +93,17 @@ export class History {
     throw new CaskError("NOT_FOUND", `${bucket} had no object with this key at that time${why}`);
   }
 
-  /** Returns an object's latest version if that is a delete marker, according to the local metadata. */
-  markerOn(bucket: string, name: string): DeleteMarker | null {
-    const [latest] = this.options.metastore.table.listVersions(bucket, { ...onlyKey(name), limit: 1 }).files;
+  /** Returns the latest version of an object that `Lookup.find` has just found absent, if that is a delete marker. */
+  async markerOn(bucket: string, name: string): Promise<DeleteMarker | null> {
+    const { metastore, replicator } = this.options;
+    const query = () => metastore.table.listVersions(bucket, { ...onlyKey(name), limit: 1 }).files;
+    // That lookup has passed the read barrier, unless a peer has answered it.
+    const [latest] = replicator.provides("barrierReads") ? query() : await this.read({ bucket, name }, query);
     return latest && isDeleteMarker(latest) ? latest : null;
   }
 
   /** Whether a version still exists in a versioned bucket, according to the local metadata. */
-  isOld(id: string): boolean {
+  isOldUnguarded(id: string): boolean {
     const version = this.options.metastore.table.version(id);
     return version?.state === "live" && this.options.buckets.hasVersioning(version.bucket);
   }
@@ -112,7 +115,7 @@ export class History {
   }
 
   /** Whether a prefix has more than about so many versions, according to the local metadata. */
-  hasMoreThan(bucket: string, prefix: string, count: number): boolean {
+  hasMoreThanUnguarded(bucket: string, prefix: string, count: number): boolean {
     return this.options.metastore.table.countVersions(bucket, prefix, count + 1) > count;
   }
 
@@ -199,7 +202,7 @@ export class History {
   }
 
   /** Returns all versions of a bucket that this node knows, page by page. */
-  known(bucket: string, withParts = false): AsyncGenerator<readonly ListedVersion[]> {
+  listUnguarded(bucket: string, withParts = false): AsyncGenerator<readonly ListedVersion[]> {
     const { metastore } = this.options;
     return allPages<ListedVersion>(metastore, (rest, below) =>
       metastore.table.listVersions(bucket, { ...rest, below, withParts }),

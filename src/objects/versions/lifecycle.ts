@@ -24,7 +24,7 @@ const PASS_EVERY_MS = DAY_MS / 4;
 const PAUSE_MS = 20;
 
 export interface LifecycleOptions extends Uses<"metastore" | "buckets" | "replicator" | "isFirst"> {
-  readonly history: Pick<History, "known" | "change">;
+  readonly history: Pick<History, "listUnguarded" | "change">;
 }
 
 /** One walk through all versions of a bucket. */
@@ -86,7 +86,7 @@ export class LifecycleWorker {
     const key = `${rules} ${Math.floor(nowMs / PASS_EVERY_MS)}`;
     const last = this.passes.get(bucket);
     if (last?.key === key || (last?.pages && last.key.startsWith(rules))) return last;
-    return { key, pages: this.options.history.known(bucket), oldCount: 0 };
+    return { key, pages: this.options.history.listUnguarded(bucket), oldCount: 0 };
   }
 
   private rulesOf(bucket: string): readonly LifecycleRule[] {

@@ -31,7 +31,7 @@ const PAGE_COUNT = 200;
 /** The part of `Objects` that sidecars use. Importing the class would be a cycle. */
 interface ObjectStore {
   readonly buckets: Buckets;
-  readonly history: { known(bucket: string): AsyncIterable<readonly Version[]> };
+  readonly history: { listUnguarded(bucket: string): AsyncIterable<readonly Version[]> };
   readonly uploads: { write(object: NewObject, body: Upload): Promise<unknown> };
   content(version: Pick<ObjectVersion, "sizeBytes" | "details">): ObjectContent;
 }
@@ -95,7 +95,7 @@ export class Sidecars {
       from = page.next;
     }
     for (const bucket of await buckets.listInSteps((each) => buckets.hasVersioning(each))) {
-      for await (const page of history.known(bucket)) {
+      for await (const page of history.listUnguarded(bucket)) {
         for (const { id } of page.filter(needsSidecar)) if (!signal.aborted) await this.store(id);
         yield;
       }

@@ -50,7 +50,7 @@ export const putObjectAcl: Answer = async (exchange) => {
 
 export const getObjectAcl: Answer = async (exchange) => {
   const { bucket, name, details } = await findObject(exchange);
-  const isPublic = exchange.context.objects.buckets.isPublic({ bucket, name, acl: details.acl });
+  const isPublic = await exchange.context.objects.bucketRequests.isPublic({ bucket, name, acl: details.acl });
   sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
 };
 

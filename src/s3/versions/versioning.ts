@@ -76,14 +76,17 @@ export async function findVersion(
     return objects.find(bucket, name, "s3").catch(async (error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error;
       await mustExist(exchange, bucket);
-      const marker = objects.buckets.hasVersioning(bucket) && objects.history.markerOn(bucket, name);
-      if (marker && isOfRequest(exchange, place) && context.access.may(exchange, ofPast()))
-        describeMarker(exchange, marker);
+      const showsMarker =
+        (await objects.bucketRequests.hasVersioning(bucket)) &&
+        isOfRequest(exchange, place) &&
+        context.access.may(exchange, ofPast());
+      const marker = showsMarker && (await objects.history.markerOn(bucket, name));
+      if (marker) describeMarker(exchange, marker);
       throw error;
     });
   }
   const found = await lookUp(exchange, place, id);
-  const current = objects.current(bucket, name);
+  const current = objects.findUnguarded(bucket, name);
   if (current && current.id === found?.id) return current;
   checkAccess(exchange, ofPast(), "GET");
   if (!found) throw noSuchVersion(id);
@@ -113,6 +116,12 @@ function describeMarker({ response }: S3Exchange, marker: DeleteMarker): void {
 /** Sets a version id header, unless the bucket never had versioning. */
 export function setVersionHeader({ context, response }: S3Exchange, version: ObjectVersion, header = VERSION_ID): void {
   if (context.objects.buckets.hasVersioning(version.bucket)) response.setHeader(header, versionIdOf(version));
+}
+
+/** Like `setVersionHeader` for a read, which a peer may have answered because this node's settings are out of date. */
+export async function setReadVersionHeader({ context, response }: S3Exchange, version: ObjectVersion): Promise<void> {
+  if (await context.objects.bucketRequests.hasVersioning(version.bucket))
+    response.setHeader(VERSION_ID, versionIdOf(version));
 }
 
 export function noSuchVersion(id: string): S3Error {

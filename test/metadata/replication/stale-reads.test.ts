@@ -42,7 +42,7 @@ test.each<[StaleReads, string, string]>([
   expect(await find(3, "other", "b")).toBe("DONT_KNOW");
   expect((await list(3, "a")).answer).toBe("DONT_KNOW");
   expect((await put(3, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
-  expect(node(3).objects.current(BUCKET, "a")?.details.etag).toBe("v1");
+  expect(node(3).objects.findUnguarded(BUCKET, "a")?.details.etag).toBe("v1");
   const count = [s3, other].filter((answer) => answer === "stale").length;
   expect(node(3).objects.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
 });
@@ -145,7 +145,7 @@ test("metadata reaches a node that missed it without any client", async () => {
   await wait(15_000);
   heal();
   await wait(61_000);
-  expect(node(3).objects.current(BUCKET, "b")).not.toBeNull();
+  expect(node(3).objects.findUnguarded(BUCKET, "b")).not.toBeNull();
 });
 
 test("changes don't wait for the lease of a node that has stopped", async () => {

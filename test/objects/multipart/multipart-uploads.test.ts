@@ -32,10 +32,10 @@ test("an upload, its parts and its abort are each on a quorum when they are ackn
   const id = await a.multipart.begin(OBJECT);
   expect(b.metastore.table.uploads("docs")).toMatchObject([{ id }]);
   await a.multipart.putPart({ id, number: 1 }, bodyOf("one"));
-  expect(b.multipart.parts(id)).toMatchObject([{ number: 1 }]);
+  expect(b.multipart.partsUnguarded(id)).toMatchObject([{ number: 1 }]);
   await a.multipart.abort(id);
   expect(b.metastore.table.uploads("docs")).toEqual([]);
-  expect(b.multipart.parts(id)).toEqual([]);
+  expect(b.multipart.partsUnguarded(id)).toEqual([]);
 });
 
 test("a page of uploads reads neither those of other prefixes, nor all of a common prefix, nor any parts", async () => {
@@ -81,7 +81,7 @@ test("parts have numbers from 1 to 10,000, and a copied one has the bytes of its
   const source = await a.multipart.putPart({ id, number: 10_000 }, bodyOf("abcdef"));
   const copied = await a.multipart.copyPart({ id, number: 2, source, range: { start: 2, end: 4 } }, signal);
   expect(await a.textOf(copied)).toBe("cde");
-  expect(a.multipart.parts(id).map(({ number }) => number)).toEqual([1, 2, 10_000]);
+  expect(a.multipart.partsUnguarded(id).map(({ number }) => number)).toEqual([1, 2, 10_000]);
 });
 
 test("a part's pending version is written with a sync, because no footer can recover it", async () => {
@@ -113,7 +113,7 @@ test("a completion finds a part behind 500 others, replicates the object, and en
   }
   const etag = etagOf(await a.multipart.putPart({ id, number: 501 }, bodyOf("last")));
   await complete(a, { parts: [{ number: 501, etag }] });
-  expect(a.multipart.parts(id)).toEqual([]);
+  expect(a.multipart.partsUnguarded(id)).toEqual([]);
   expect(b.current()?.details).toMatchObject({
     etag: `${hash("md5", Buffer.from(etag, "hex"))}-1`,
     checksums: { sum: "s" },
@@ -148,13 +148,13 @@ test("an upload keeps its parts until a retry has replicated the object", async 
     b.disk.isFull = a.current() !== null;
   });
   await expect(finish(complete(a))).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
-  expect(a.multipart.parts(id)).toHaveLength(1);
+  expect(a.multipart.partsUnguarded(id)).toHaveLength(1);
   a.metastore.watchers.clear();
   b.disk.isFull = false;
   await clock.advance(10_000);
   await a.multipart.finished(id);
   expect(b.current()).toMatchObject({ id });
-  expect(a.multipart.parts(id)).toEqual([]);
+  expect(a.multipart.partsUnguarded(id)).toEqual([]);
 });
 
 test("the retry of a conditional completion needs a majority, also with a low quorum", async () => {
@@ -177,7 +177,7 @@ test.each([undefined, "absent"])(
         () => complete(b),
       ),
     ).toMatchObject({ id });
-    expect(a.multipart.parts(id)).toEqual([]);
+    expect(a.multipart.partsUnguarded(id)).toEqual([]);
   },
 );
 

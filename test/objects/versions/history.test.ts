@@ -209,7 +209,8 @@ test.each([1, 2, 3, 4, 5, 6])(
     const pick = <T>(list: readonly T[]) => list[Math.floor(random.next() * list.length)] as T;
     const steps = {
       put: (i: number) => put("a", `v${i}`),
-      putIf: (i: number) => put("a", `v${i}`, { expected: objects.current(bucket, "a")?.details.etag ?? "absent" }),
+      putIf: (i: number) =>
+        put("a", `v${i}`, { expected: objects.findUnguarded(bucket, "a")?.details.etag ?? "absent" }),
       delete: () => run(() => objects.remove(bucket, "a")),
       endMarkers: () => after(0),
       destroy: async () => {
@@ -222,7 +223,7 @@ test.each([1, 2, 3, 4, 5, 6])(
       if (i >= 30 && i % 10 === 0)
         await run(() => objects.bucketRequests.set(bucket, { versioning: pick(["Enabled", "Suspended"]) }));
       await pick(Object.values(steps))(i);
-      shown.set(metastore.clock.wallMs(), objects.current(bucket, "a")?.details.etag);
+      shown.set(metastore.clock.wallMs(), objects.findUnguarded(bucket, "a")?.details.etag);
       await run(async () => undefined);
       const all = table.listVersions(bucket, { limit: 99 }).files;
       const behind = all.map(

@@ -95,7 +95,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
       disk: slowDisk(metastore),
       put: (text: string, more: Partial<NewObject> = {}) => objects.put({ ...OBJECT, ...more }, bodyOf(text)),
       /** What this node knows without asking a peer. */
-      current: (name = OBJECT.name) => objects.current(OBJECT.bucket, name),
+      current: (name = OBJECT.name) => objects.findUnguarded(OBJECT.bucket, name),
       textOf: async (version: ObjectVersion | null) =>
         version && String(await bytesOf(await objects.content(version).open(new AbortController().signal))),
     };

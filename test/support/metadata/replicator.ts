@@ -32,6 +32,7 @@ export function replicatorStub(steps: Steps) {
       return this.provides("completeCopy") && ((await pull(whom)) as string[]).length === 0;
     },
     hasPulledIamWithin: () => true,
+    awaitSettings: async () => undefined,
     finishDecisions: async () => undefined,
     canSettle: jest.fn(async () => true),
     compareClocks: async () => undefined,
