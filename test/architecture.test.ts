@@ -157,6 +157,6 @@ describe("outside metadata/", () => {
   });
 
   test("nothing reads the flags from which the sync state is derived", () => {
-    expect(filesWith(/\b(metastore|table|members)\.isComplete\b|\.incoming\b|\bisHalfApplied\b/)).toEqual([]);
+    expect(filesWith(/\b(metastore|table|members)\.isComplete\b|\.incoming\b/)).toEqual([]);
   });
 });

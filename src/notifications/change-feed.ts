@@ -128,9 +128,9 @@ export class ChangeFeed {
    * only to answer at once, to renew a cursor, or to detect a network partition.
    */
   private needsPage({ completeMs }: FeedCursor, waitMs: number): boolean {
-    const { metastore, view } = this.options;
+    const { metastore, replicator, view } = this.options;
     const isAging = metastore.clock.wallMs() - completeMs > PURGE_AFTER_MS / 24;
-    return waitMs === 0 || isAging || !metastore.isComplete || view().nodes.some(({ live }) => !live);
+    return waitMs === 0 || isAging || !replicator.provides("completeCopy") || view().nodes.some(({ live }) => !live);
   }
 
   private hasGap(cursor: FeedCursor): boolean {

@@ -30,7 +30,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["core"],
   ],
   "src/metadata": [
-    ["update-record.ts"],
+    ["update-record.ts", "record-question.ts"],
     ["replication", "object-key.ts"],
     ["store", "quorums.ts"],
     ["collection.ts", "internal-objects.ts"],
