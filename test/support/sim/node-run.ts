@@ -172,6 +172,10 @@ export class NodeRun implements ServingNode {
     return this.options.settings;
   }
 
+  get metastore(): MetadataStore {
+    return this.parts.metastore;
+  }
+
   get metadataRoom() {
     return this.parts.metastore.room;
   }

@@ -1,4 +1,5 @@
 import { CaskError } from "../../../src/core/errors.ts";
+import type { Key } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
 import type { SimTime } from "./sim-clock.ts";
 
@@ -54,6 +55,10 @@ export class SimNetwork {
   replicaMs: (from: string, to: string) => number = () => 0;
   /** How long every message takes on a link, beyond the usual delay. */
   latencyMs: (from: string, to: string) => number = () => 0;
+  /** How long each metadata row takes on a link when a node fetches changes. The answer arrives part by part. */
+  rowMs: (from: string, to: string) => number = () => 0;
+  /** Called when a node begins to send a replica. */
+  onReplica: (key: Key, to: string) => void = () => undefined;
 
   constructor(time: SimTime, random: Random) {
     this.time = time;

@@ -89,6 +89,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     const bytes = this.options.network.arrived(Buffer.concat(parts));
     const cutAt = this.options.network.cuts() ? Math.floor(bytes.length / 2) : null;
     const { network, from, caller } = this.options;
+    network.onReplica(key, this.baseUrl);
     const transferMs = network.replicaMs(from, this.baseUrl);
     if (transferMs > 0) await network.transfer(caller, transferMs);
     return this.call(async (node) => {
@@ -163,7 +164,21 @@ export class SimPeer implements RemotePeer, MemberRequests {
     const cutAt = network.cuts() ? parts.length - 1 : null;
     const ms = network.faults.versionMs * parts.reduce((sum, { versions }) => sum + versions.length, 0);
     if (ms > 0) await network.transfer(caller, ms);
-    return use(cutOff(parts, cutAt));
+    return use(this.arriving(parts, cutAt));
+  }
+
+  private async *arriving(parts: readonly ChangesPart[], cutAt: number | null): AsyncGenerator<ChangesPart> {
+    const { network, from, caller, target } = this.options;
+    const sender = target();
+    for (const part of parts.slice(0, cutAt ?? parts.length)) {
+      const transferMs = network.rowMs(this.baseUrl, from) * part.versions.length;
+      if (transferMs > 0) {
+        await network.transfer(caller, transferMs);
+        if (!sender?.isAlive()) throw new CaskError("PEER_FAILED", "the connection was closed");
+      }
+      yield part;
+    }
+    if (cutAt !== null) throw new CaskError("PEER_FAILED", "the list ended early");
   }
 
   announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
@@ -229,9 +244,4 @@ async function* inPieces(bytes: Buffer, cutAt: number | null): AsyncGenerator<Ui
   const end = cutAt ?? bytes.length;
   for (let at = 0; at < end; at += 65_536) yield bytes.subarray(at, Math.min(end, at + 65_536));
   if (cutAt !== null) throw new CaskError("PEER_FAILED", "the body ended early");
-}
-
-async function* cutOff(parts: readonly ChangesPart[], cutAt: number | null): AsyncGenerator<ChangesPart> {
-  yield* parts.slice(0, cutAt ?? parts.length);
-  if (cutAt !== null) throw new CaskError("PEER_FAILED", "the list ended early");
 }

@@ -24,16 +24,21 @@ export class Clients {
     this.site = site;
   }
 
+  /** Rejects unless the upload is acknowledged. */
   async upload(run: NodeRun, isObject = this.site.chance(0.5)): Promise<void> {
     const { site } = this;
     const name = `${isObject ? "object" : "blob"}-${++this.count}`;
+    const blob = await (isObject ? this.putObject(run, name) : this.putBlob(run, name));
+    this.acknowledged.push({ name, isObject, blob });
+    site.cluster.say(`${run.uuid} acknowledges ${name}`);
+    if (site.lacksReplicas(blob)) site.note("acknowledged with too few replicas");
+    if (site.machinesWith(blob).length === 1) site.note("acknowledged on one machine");
+  }
+
+  /** An upload that a fault may prevent. */
+  async tryUpload(run: NodeRun, isObject?: boolean): Promise<void> {
     try {
-      const blob = await (isObject ? this.putObject(run, name) : this.putBlob(run, name));
-      if (!blob) return;
-      this.acknowledged.push({ name, isObject, blob });
-      site.cluster.say(`${run.uuid} acknowledges ${name}`);
-      if (site.lacksReplicas(blob)) site.note("acknowledged with too few replicas");
-      if (site.machinesWith(blob).length === 1) site.note("acknowledged on one machine");
+      await this.upload(run, isObject);
     } catch (error) {
       if (!(error instanceof CaskError)) throw error;
     }
@@ -42,7 +47,7 @@ export class Clients {
   /** Begins uploads at a steady pace, however long they take. */
   async keepUploading(run: NodeRun, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      void this.upload(run);
+      void this.tryUpload(run);
       await run.clock.sleep(UPLOAD_EVERY_MS);
     }
   }
@@ -64,10 +69,11 @@ export class Clients {
     return this.site.cluster.oracle.blobs.get(version.details.parts[0]?.key as Key) as KnownBlob;
   }
 
-  private async putBlob(run: NodeRun, name: string): Promise<KnownBlob | null> {
+  private async putBlob(run: NodeRun, name: string): Promise<KnownBlob> {
     const bytes = Buffer.from(name);
     const blob = this.site.cluster.oracle.uploaded(keyOfBytes(bytes), bytes);
-    const { success } = await run.blobs.put.put(bodyOf(bytes));
-    return success ? blob : null;
+    const { success, failures } = await run.blobs.put.put(bodyOf(bytes));
+    if (!success) throw new CaskError("TOO_FEW_COPIES", failures.join("; "));
+    return blob;
   }
 }

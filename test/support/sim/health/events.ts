@@ -11,6 +11,10 @@ export const EVENTS = [
   "wait returned under uploads beside a slow machine",
   "slow node named",
   "machine stopped",
+  "uploaded without the stopped machine",
+  "stop refused during a backlog",
+  "no warning while garbage was partly collected",
+  "returned with collected data",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

@@ -60,6 +60,17 @@ export class Judge {
     }
   }
 
+  /** For a cluster without faults. */
+  async expectNoWarning(run: NodeRun): Promise<void> {
+    const { site } = this;
+    const { notices } = assessHealth(await takeSnapshot(run.status));
+    const warning = notices.find(({ level }) => level !== "good");
+    if (warning) throw new Violation(`${run.uuid} warns of ${warning.code} without any fault`);
+    const { status, text } = await healthCheck(run.status)("uploads", false);
+    if (status !== 200) throw new Violation(`the probe of ${run.uuid} answers ${status} without any fault: ${text}`);
+    if (site.holdsCollectedData(site.cluster.hosts)) site.note("no warning while garbage was partly collected");
+  }
+
   private checkReplicas(
     who: string,
     { recovering, notices, isFullyReplicated }: Health,
@@ -92,6 +103,7 @@ export class Judge {
     const lost = uploads.find(({ blob }) => site.machinesWith(blob).every((other) => other === machine));
     if (!mayStop) {
       if (lost) site.note("stop refused while it would lose data");
+      if (site.hasBacklog()) site.note("stop refused during a backlog");
       return;
     }
     if (lost) throw new Violation(`${who} lets the machine of ${machine[0]?.uuid} stop, but no other has ${lost.name}`);

@@ -1,3 +1,5 @@
+const HIDE_DELETIONS = { file: "src/replica/local-peer.ts", from: ", ...(deleted && { deleted })", to: "" };
+
 /** The ways in which cask can misjudge its own health. */
 export const HEALTH_MUTANTS = [
   {
@@ -66,6 +68,33 @@ export const HEALTH_MUTANTS = [
         from: "watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison)",
         to: "mayHaveGaps",
       },
+    ],
+  },
+  {
+    name: "stop-ignores-backlog",
+    what: "a machine may stop although uploads would then need a voter that is fetching a backlog",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/serving/status/impact.ts",
+        from: 'isForecast ? backlog === undefined : backlog !== "present"',
+        to: "true",
+      },
+    ],
+  },
+  {
+    name: "collected-is-missing",
+    what: "a replica that its owner has garbage-collected counts as missing",
+    hunter: "health",
+    edits: [HIDE_DELETIONS],
+  },
+  {
+    name: "collected-is-sent-again",
+    what: "repair sends garbage-collected data, and no warning reveals it",
+    hunter: "health",
+    edits: [
+      HIDE_DELETIONS,
+      { file: "src/serving/status/health/node-notices.ts", from: "if (reconcile.missingCopies)", to: "if (false)" },
     ],
   },
 ] as const;

@@ -1,6 +1,7 @@
+import { CaskError } from "../../../../src/core/errors.ts";
 import type { Random } from "../../../../src/core/random.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
-import type { SimSettings } from "../node-run.ts";
+import type { NodeRun, SimSettings } from "../node-run.ts";
 import { isGood, type KnownBlob } from "../oracle.ts";
 import { type Host, SimCluster } from "../sim-cluster.ts";
 import type { Event } from "./events.ts";
@@ -36,7 +37,7 @@ export class Site {
       repairGraceMs: 600_000,
       trimGraceMs: 5_000,
       writeable: true,
-      filesKeepMs: 600_000,
+      filesKeepMs: 2_000,
       usesTable: false,
       zoneOf,
       machineOf: zoneOf,
@@ -66,6 +67,32 @@ export class Site {
 
   lacksReplicas(blob: KnownBlob): boolean {
     return this.machinesWith(blob).length < REPLICATION;
+  }
+
+  /** Whether one of the hosts holds a blob that a running node has garbage-collected. */
+  holdsCollectedData(hosts: readonly Host[]): boolean {
+    const isCollected = ({ key }: KnownBlob) =>
+      this.cluster.running().some(({ metastore }) => metastore.isDeleted(key));
+    const collected = [...this.cluster.oracle.blobs.values()].filter(isCollected);
+    return collected.some((blob) => hosts.some(({ disk }) => isGood(disk, blob)));
+  }
+
+  /** Whether a running node lacks rows that it can fetch only slowly. */
+  hasBacklog(): boolean {
+    const running = this.cluster.running();
+    const lacksRowsOf = (run: NodeRun, peer: NodeRun) =>
+      this.cluster.network.rowMs(peer.url, run.url) > 0 &&
+      !run.metastore.table.has(peer.metastore.table.versionVector());
+    return running.some((run) => running.some((peer) => lacksRowsOf(run, peer)));
+  }
+
+  /** Like `complete`, for requests that cask must not refuse. */
+  async succeed<T>(what: string, work: Promise<T>): Promise<T> {
+    try {
+      return await this.complete(what, work);
+    } catch (error) {
+      throw error instanceof CaskError ? new Violation(`${what} got ${error.code}: ${error.message}`) : error;
+    }
   }
 
   /** Lets the simulated time pass until the work has ended. */
