@@ -14,7 +14,7 @@ function setUp() {
         writes: { inConflict: false },
         put: { outcomes },
         declaredBuckets: {},
-        replicator: {},
+        replicator: { provides: () => true },
       } as never,
       "main",
     );

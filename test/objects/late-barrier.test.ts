@@ -1,3 +1,4 @@
+import { versionJson } from "../../src/api/objects/history.ts";
 import { bodyOf, OBJECT, type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 
 /** Three nodes with a public bucket and one object. Node a has written before, so it does not act as a node that starts. */
@@ -93,12 +94,20 @@ test("an upload does not bring back a bucket whose deletion the node has missed"
   expect(a.objects.buckets.exists("docs")).toBe(false);
 });
 
-test.each(["putPart", "listParts"])("%s refuses an upload whose abort the node has missed", async (operation) => {
+test("a part is refused if the node has missed the abort of its upload", async () => {
   const { a, b, finish, withoutA, withLateBarrier } = await openCluster();
   const id = await finish(a.multipart.begin(OBJECT));
   await withoutA(() => b.multipart.abort(id));
-  const request = (): Promise<unknown> =>
-    operation === "putPart" ? a.multipart.putPart({ id, number: 1 }, bodyOf("part")) : a.multipart.listParts(id, 0, 10);
+  const request = () => a.multipart.putPart({ id, number: 1 }, bodyOf("part"));
   await expect(withLateBarrier(request)).rejects.toMatchObject({ code: "NOT_FOUND" });
   expect(a.multipart.partsUnguarded(id)).toEqual([]);
+});
+
+test("the history shows which overwritten version was private", async () => {
+  const { a, finish } = await openCluster();
+  await finish(setAcl(a, "private"));
+  await finish(a.objects.bucketRequests.set("docs", { acl: "private" }));
+  await finish(a.put("without an ACL"));
+  const { files } = await finish(a.objects.history.list("docs", { limit: 10, withEnded: true }));
+  expect(files.map((version) => versionJson(version).acl)).toEqual([undefined, "private"]);
 });

@@ -237,10 +237,8 @@ export class MultipartUploads {
   }
 
   /** Lists parts for a client. Rejects with DONT_KNOW if some may be missing: clients complete an upload with them. */
-  async listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
-    const parts = await this.options.replicator.read(() => this.partsUnguarded(id, afterNumber, limit));
-    await this.find(id); // the read barrier may have revealed that the upload has ended
-    return parts;
+  listParts(id: string, afterNumber: number, limit: number): Promise<Part[]> {
+    return this.options.replicator.read(() => this.partsUnguarded(id, afterNumber, limit));
   }
 
   async putPart(

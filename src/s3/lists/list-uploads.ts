@@ -8,7 +8,7 @@ import { mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checksumElements, modeOf } from "../content/checksums.ts";
 import { type Answer, formatDate, type S3Exchange, sendXml } from "../context.ts";
 import { invalidArgument } from "../errors.ts";
-import { asNoSuchUpload, findUpload } from "../multipart/multipart.ts";
+import { findUpload } from "../multipart/multipart.ts";
 import { countIn, isUrlEncoded, type Query, urlEncoded } from "../request.ts";
 import { announceAbort } from "../versions/lifecycle.ts";
 
@@ -18,9 +18,7 @@ export const listParts: Answer = async (exchange) => {
   const { context, request } = exchange;
   const limit = Math.min(countIn(request.query, "max-parts") ?? PAGE_COUNT, PAGE_COUNT);
   const marker = countIn(request.query, "part-number-marker") ?? 0;
-  const parts = await context.multipart
-    .listParts(request.query.get("uploadId") ?? "", marker, limit + 1)
-    .catch(asNoSuchUpload);
+  const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
   const upload = await findUpload(exchange);
   const page = parts.slice(0, limit);
   const rows = page.map(({ version }) => version);

@@ -66,7 +66,7 @@ export function noSuchUpload(): S3Error {
   return new S3Error(404, "NoSuchUpload");
 }
 
-export function asNoSuchUpload(error: { code?: string }): never {
+function asNoSuchUpload(error: { code?: string }): never {
   throw error.code === "NOT_FOUND" ? noSuchUpload() : error;
 }
 

@@ -229,7 +229,7 @@ test.each([
     notReadyBecause(
       stub({
         cluster: { joined: true },
-        replicator: {},
+        replicator: { provides: () => true },
         declaredBuckets: {},
         join: { hasTried: true },
         writes: {},

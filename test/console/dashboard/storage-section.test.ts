@@ -115,7 +115,12 @@ test("the dashboard asks the live members, and waits a second for them", async (
       clock,
       log,
       traffic: new Traffic(clock),
-      replicator: { voting: () => ({ voters: [] }), status: () => status.names },
+      replicator: {
+        provides: () => true,
+        lagging: async () => [],
+        voting: () => ({ voters: [] }),
+        status: () => status.names,
+      },
       departures: { removable: [] },
       writes: { testDrive: none },
       backend: {},

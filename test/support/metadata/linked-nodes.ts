@@ -23,6 +23,9 @@ export class LinkedNodes<Name extends string> {
   send: (parts: Iterable<ChangesPart>, from: Name) => Iterable<ChangesPart> | AsyncIterable<ChangesPart> = (parts) => [
     ...parts,
   ];
+  /** Answers the lookup of a node that is behind. */
+  answer: MemberRequests["queryMetadata"] = () =>
+    Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node"));
   private names: readonly Name[];
   private readonly quorum: number;
 
@@ -51,11 +54,29 @@ export class LinkedNodes<Name extends string> {
   }
 
   async replaceDisk(self: Name): Promise<void> {
-    const metastore = await MetadataStore.open({ path: ":memory:", ...this.parts });
+    this.metastores[self] = await MetadataStore.open({ path: ":memory:", ...this.parts });
+    this.restart(self);
+  }
+
+  /** The node keeps its metadata, and forgets what it knew about its peers. */
+  restart(self: Name): void {
+    const metastore = this.metastores[self];
     const view = () => this.viewOf(self);
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
-    this.metastores[self] = metastore;
     this.replicators[self] = new Replicator({ ...this.parts, ...hooks, metastore, view, staleReads: "auto" });
+  }
+
+  /** Holds back the last part of each answer that has several, until the result is called. */
+  holdLongAnswers(): () => void {
+    const released = Promise.withResolvers<void>();
+    this.send = async function* (parts) {
+      const all = [...parts];
+      for (const part of all) {
+        if (part.end && all.length > 1) await released.promise;
+        yield part;
+      }
+    };
+    return released.resolve;
   }
 
   /** Each node fetches from all that it reaches. */
@@ -76,7 +97,7 @@ export class LinkedNodes<Name extends string> {
       const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata"> = {
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
         announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
-        queryMetadata: () => Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node")),
+        queryMetadata: (query) => this.answer(query),
       };
       return { uuid, baseUrl: uuid, live, version: this.version, peer: uuid === self ? {} : { member } };
     });
