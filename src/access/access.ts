@@ -317,8 +317,10 @@ export class Access {
   /** Throws DONT_KNOW if the credentials may belong to a stored access key that this node cannot read yet. */
   private assertUnknown({ headers }: Head): void {
     const { stored } = this.options;
-    const secret = credentialsIn(headers)?.secret ?? "";
-    if (!stored.isCertain && (STORED_SECRET.test(secret) || stored.hadSecret(secret))) throw uncertainKeys();
+    const { name = "", secret = "" } = credentialsIn(headers) ?? {};
+    const isOtherName = name !== "" && name !== ANONYMOUS && !this.keys.some((key) => key.name === name);
+    if (!stored.isCertain && (isOtherName || STORED_SECRET.test(secret) || stored.hadSecret(secret)))
+      throw uncertainKeys();
   }
 
   private withSecret(secret: string, name?: string): AccessKey | null {

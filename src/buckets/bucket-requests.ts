@@ -10,8 +10,8 @@ import type { DeletedBucket } from "./deleted-buckets.ts";
 import { type ExpiryDependencies, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
 import { haveSameAccess, strictest } from "./restrictions.ts";
-import type { BucketSettings } from "./settings.ts";
-import { VERSIONING } from "./settings-records.ts";
+import { type BucketSettings, DEFAULTS } from "./settings.ts";
+import { recordOf } from "./settings-records.ts";
 
 export interface BucketRequestsOptions extends ExpiryDependencies {
   readonly replicator: Replicator;
@@ -54,11 +54,26 @@ export class BucketRequests {
 
   /** Whether versioning is enabled or suspended. It is never switched off, so only a local "no" needs confirming. */
   async hasVersioning(bucket: string): Promise<boolean> {
+    return (
+      this.options.buckets.hasVersioning(bucket) || (await this.historySetting(bucket, "versioning")) !== undefined
+    );
+  }
+
+  /** Returns a setting that a download's headers depend on. If a peer has supplied the object, a peer supplies this too. */
+  async historySetting<Name extends "versioning" | "lifecycle">(
+    bucket: string,
+    name: Name,
+  ): Promise<Pick<BucketSettings, Name>[Name]> {
     const { replicator, buckets } = this.options;
-    const query = () => buckets.hasVersioning(bucket);
-    if (query() || replicator.provides("localSettings")) return query();
-    const viaPeer = recordQuestion(VERSIONING, bucket, (record) => record?.settings.versioning !== undefined);
-    return replicator.read(query, { what: "the bucket", viaPeer, stale: { api: "s3" } });
+    const local: Pick<BucketSettings, Name> = buckets.history(bucket);
+    if (replicator.provides("localSettings")) return local[name];
+    const viaPeer = recordQuestion(recordOf(name), bucket, (record) => ({ ...DEFAULTS, ...record?.settings }));
+    const settings = await replicator.read(() => buckets.settings(bucket), {
+      what: "the bucket",
+      viaPeer,
+      stale: { api: "s3" },
+    });
+    return settings[name];
   }
 
   /** Whether anonymous clients may read an object. It may be stale, as `settings` may. */

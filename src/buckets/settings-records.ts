@@ -28,7 +28,7 @@ const BY_PREFIX = Map.groupBy(
 );
 const RECORDS = [...BY_PREFIX].map(([prefix, members]) => record(prefix, members));
 
-function recordOf(name: SettingName): SettingsRecord {
+export function recordOf(name: SettingName): SettingsRecord {
   return RECORDS.find(({ names }) => names.includes(name)) as SettingsRecord;
 }
 
@@ -40,7 +40,6 @@ export const SEPARATE = RECORDS.filter((each) => each !== COMMON);
 export const POLICY = recordOf("policy");
 export const QUOTA = recordOf("quotaBytes");
 export const LIFECYCLE = recordOf("lifecycle");
-export const VERSIONING = recordOf("versioning");
 export const KEEP = recordOf("keep");
 
 /** The records that decide about access together with the policy. */

@@ -94,7 +94,9 @@ export function confirmStored(exchange: S3Exchange, version: ObjectVersion): voi
 
 export function confirmVersion(exchange: S3Exchange, version: ObjectVersion): void {
   if (version.details.isVersioned) setVersionHeader(exchange, version);
-  for (const [name, value] of Object.entries(expirationOf(exchange, version))) exchange.response.setHeader(name, value);
+  const { lifecycle } = exchange.context.objects.buckets.history(version.bucket);
+  for (const [name, value] of Object.entries(expirationOf(version, lifecycle)))
+    exchange.response.setHeader(name, value);
 }
 
 /** Adds the ETag and checksums to an upload's response. */

@@ -30,6 +30,10 @@ export const getObject: Answer = async (exchange) => {
   const version = unlocked(exchange, await findObject(exchange));
   confirmEncryption(exchange, version);
   const headers = headersOf(exchange, version);
+  if (version.expiresMs !== null) {
+    const lifecycle = await context.objects.bucketRequests.historySetting(version.bucket, "lifecycle");
+    Object.assign(headers, expirationOf(version, lifecycle));
+  }
   if (request.method === "GET") context.accessTimes.note([version]);
   if (version.isStale) Object.assign(headers, STALE);
   if (!needsContent(request.headers, validatorsOf(version), context.clock.wallMs()))
@@ -89,7 +93,7 @@ const SANDBOXED = { "x-content-type-options": "nosniff", "content-security-polic
 
 function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   const { context, request, publicObject } = exchange;
-  const { name, expiresMs, details } = version;
+  const { name, details } = version;
   const headers: Record<string, string | number> = {
     "content-type": details.type ?? defaultContentType(name),
     "accept-ranges": "bytes",
@@ -98,7 +102,6 @@ function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   };
   if (context.s3ApiPath !== "") Object.assign(headers, SANDBOXED);
   if (details.tags) headers["x-amz-tagging-count"] = Object.keys(details.tags).length;
-  if (expiresMs !== null) Object.assign(headers, expirationOf(exchange, version));
   if (details.retention || details.legalHold !== undefined) Object.assign(headers, headersOfLock(details));
   for (const header in details.headers) {
     const value = details.headers[header] as string;

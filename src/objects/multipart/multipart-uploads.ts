@@ -193,7 +193,7 @@ export class MultipartUploads {
     const { metastore, replicator } = this.options;
     const query = () => metastore.table.version(id);
     // With a low quorum, uploads go on although this is uncertain.
-    if (query()?.state !== "live") await replicator.read(query).catch(ignoring("DONT_KNOW"));
+    await replicator.read(query).catch(ignoring("DONT_KNOW"));
     const found = query();
     if (!isLiveObject(found) || found.details.parts.length === 0) return null;
     await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });

@@ -38,9 +38,9 @@ const ACTIONS = ["Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMu
 const CONDITIONS = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"];
 
 /** Returns the `x-amz-expiration` header, if the object expires. */
-export function expirationOf({ context }: S3Exchange, object: ObjectVersion): Record<string, string> {
+export function expirationOf(object: ObjectVersion, lifecycle: BucketSettings["lifecycle"]): Record<string, string> {
   if (object.expiresMs === null) return {};
-  const due = expiryByRules(context.objects.buckets.history(object.bucket).lifecycle?.rules ?? [], object);
+  const due = expiryByRules(lifecycle?.rules ?? [], object);
   const id = due && due.atMs === object.expiresMs ? idInHeader(due.id) : TTL_ID;
   return { "x-amz-expiration": `expiry-date="${httpDate(object.expiresMs)}", rule-id="${id}"` };
 }
