@@ -55,6 +55,7 @@ function optionsOf(seed: number, situation: Situation): SiteOptions {
 function assertEnoughCompared(site: Site): void {
   const unavailableCount = site.countOf("dependent request got 503");
   const totalCount = unavailableCount + site.countOf("dependent request compared");
+  site.cluster.say(`${unavailableCount} of ${totalCount} dependent requests got 503`);
   if (unavailableCount > UNAVAILABLE_MAX_SHARE * totalCount)
     throw new Violation(`${unavailableCount} of ${totalCount} dependent requests got 503, so the run shows too little`);
 }

@@ -38,6 +38,7 @@ export class Site {
   hasFault = false;
   private readonly single: SimCluster;
   private readonly endpoints = new WeakMap<NodeRun, Endpoint>();
+  private readonly lastCommitMs = new Map<Host, number>();
 
   constructor(seed: number, options: SiteOptions) {
     const settings = settingsOf(options);
@@ -105,7 +106,15 @@ export class Site {
 
   /** Sets how long a metadata transaction takes. Meanwhile, the node has received rows that it has not stored. */
   setCommitTime(host: Host, commitMs = COMMIT_MS): void {
-    host.directoryTrouble = () => (commitMs > 0 ? host.run?.clock.sleep(commitMs) : undefined);
+    host.directoryTrouble = () => {
+      this.lastCommitMs.set(host, this.clock.nowMs());
+      return commitMs > 0 ? host.run?.clock.sleep(commitMs) : undefined;
+    };
+  }
+
+  /** Whether the node has begun a metadata transaction after this time. */
+  hasCommittedSince(host: Host, sinceMs: number): boolean {
+    return (this.lastCommitMs.get(host) ?? 0) > sinceMs;
   }
 
   /** Resolves with whether the condition came true in time. */

@@ -9,7 +9,7 @@ const ROUNDS_COUNT = 4;
 const SETTLE_MS = 20_000;
 const SLOW_VERDICT_TIMEOUT_MS = 60_000;
 const BACKLOG_OBJECTS_COUNT = 60;
-const BACKLOG_TIMEOUT_MS = 3_000;
+const RECONNECT_TIMEOUT_MS = 5_000;
 
 /** The ways in which a node falls behind. Each changes state through other nodes, then uses it through that one. */
 export class Situations {
@@ -99,9 +99,13 @@ export class Situations {
     faults.versionMs = site.pick([0, 2]);
     site.setCommitTime(absent, site.pick([1, 10, 60]));
     await bringBack();
+    const returnedMs = site.clock.nowMs();
+    const isCatchingUp = () =>
+      site.hasCommittedSince(absent, returnedMs) && (hasBacklog(absent) || seesAllPeers(absent));
     await this.inAllBuckets(async (workload) => {
-      if (fillerCount > 0 && site.chance(0.5)) await site.until(() => hasBacklog(absent), BACKLOG_TIMEOUT_MS);
-      await site.clock.sleep(site.random.next() * site.pick([0, 50, 500, 2_000]));
+      // Until the node reaches its peers again, it can only answer 503.
+      if (site.chance(0.75)) await site.until(isCatchingUp, RECONNECT_TIMEOUT_MS);
+      await site.clock.sleep(site.random.next() * site.pick([0, 50, 500, 1_500]));
       await workload.use(absent);
       await workload.inspect(site.pick(site.listening));
     });
@@ -165,4 +169,8 @@ export class Situations {
   private async repeat(round: () => Promise<void>): Promise<void> {
     for (let i = 0; i < ROUNDS_COUNT; i++) await round();
   }
+}
+
+function seesAllPeers({ run }: Host): boolean {
+  return run?.cluster.view().nodes.every(({ live }) => live) ?? false;
 }
