@@ -3,6 +3,7 @@ import { BACKUP_MUTANTS } from "./sim/backup/mutants.ts";
 import { CAPACITY_MUTANTS } from "./sim/capacity/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { HEALTH_MUTANTS } from "./sim/health/mutants.ts";
+import { LAGGING_MUTANTS } from "./sim/lagging/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
 
@@ -22,7 +23,16 @@ export interface Mutant {
   /** Only seeds of this kind can find it. */
   readonly seeds?: "names";
   /** The script that must find the defect. Default: the simulator of whole clusters. */
-  readonly hunter?: "trim-interleavings" | "protocol" | "past" | "events" | "access" | "capacity" | "backup" | "health";
+  readonly hunter?:
+    | "trim-interleavings"
+    | "protocol"
+    | "past"
+    | "events"
+    | "access"
+    | "capacity"
+    | "backup"
+    | "health"
+    | "lagging";
   /** The test file that must find the defect, if the simulators reach the situation rarely or never. */
   readonly test?: string;
 }
@@ -477,6 +487,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CAPACITY_MUTANTS,
   ...BACKUP_MUTANTS,
   ...HEALTH_MUTANTS,
+  ...LAGGING_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

@@ -61,6 +61,12 @@ export const setEncryption: Action = (bucket) => {
   return putOrDeleteSetting(bucket, "encryption", element(path, bucket.site.pick(["AES256", "aws:kms"])));
 };
 
+export const setLifecycle: Action = (bucket) => {
+  const expiration = element("Expiration/Days", bucket.site.pick(["10", "20"]));
+  const rule = element("ID", "old") + element("Status", "Enabled") + element("Filter/Prefix", "") + expiration;
+  return putOrDeleteSetting(bucket, "lifecycle", element("LifecycleConfiguration/Rule", rule));
+};
+
 export const setQuota: Action = (bucket) =>
   sendJson(bucket, `PUT /files/${bucket.name}/`, { quota_bytes: bucket.site.pick([60, 100, 130, null]) });
 

@@ -12,6 +12,7 @@ const BUCKET_SETTINGS = [
   "versioning",
   "object-lock",
   "encryption",
+  "lifecycle",
 ];
 const LISTINGS = ["list-type=2", "versions", "uploads"];
 

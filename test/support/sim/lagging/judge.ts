@@ -5,6 +5,8 @@ import type { Request } from "./endpoint.ts";
 import { Normalizer, type Outcome } from "./normalizer.ts";
 import { type Site, Violation } from "./site.ts";
 
+const OBJECT_LISTING = /\?(list-type=2|versions)$/;
+
 /**
  * Compares the cluster's answers about one bucket with those of the single node. It takes one write at a time.
  *
@@ -47,7 +49,11 @@ export class Judge {
   /** Compares the final state, after all faults have ended. */
   async audit(host: Host, reads: readonly Request[]): Promise<void> {
     const { uncertainWrite } = this;
-    const allowed = new Map(reads.map((read): [Request, Outcome[]] => [read, []]));
+    if (uncertainWrite) for (const side of [this.ofCluster, this.ofReference]) side.stopLabelling();
+    // A batch delete is not atomic: each object has one of two states, but a listing may show any combination.
+    const isBatch = uncertainWrite?.path.endsWith("?delete");
+    const comparable = isBatch ? reads.filter(({ path }) => !OBJECT_LISTING.test(path)) : reads;
+    const allowed = new Map(comparable.map((read): [Request, Outcome[]] => [read, []]));
     const allowCurrentState = async () => {
       for (const [read, outcomes] of allowed) outcomes.push(await this.askReference(read));
     };

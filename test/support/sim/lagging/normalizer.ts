@@ -28,6 +28,12 @@ export interface Outcome {
  */
 export class Normalizer {
   private readonly ids: string[] = [];
+  private isLabelling = true;
+
+  /** Gives all further ids the same label, for when the two sides may no longer meet them in the same order. */
+  stopLabelling(): void {
+    this.isLabelling = false;
+  }
 
   /** Replaces the labels in a request with this side's ids. */
   resolve(request: Request): Request {
@@ -54,8 +60,8 @@ export class Normalizer {
   }
 
   private labelOf(id: string): string {
-    if (!this.ids.includes(id)) this.ids.push(id);
-    return `@id${this.ids.indexOf(id)}`;
+    if (this.isLabelling && !this.ids.includes(id)) this.ids.push(id);
+    return this.ids.includes(id) ? `@id${this.ids.indexOf(id)}` : "@new";
   }
 }
 

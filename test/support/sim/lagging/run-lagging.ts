@@ -3,7 +3,7 @@ import { type Layout, Site, type SiteOptions, Violation } from "./site.ts";
 import { Situations } from "./situations.ts";
 
 /** Consecutive seeds take these in turn. */
-export const SITUATIONS = ["allAtOnce", "noFault", "slowPeer", "learner", "shortAbsence", "backlog"] as const;
+const SITUATIONS = ["allAtOnce", "noFault", "slowPeer", "learner", "shortAbsence", "backlog"] as const;
 
 type Situation = (typeof SITUATIONS)[number];
 
@@ -20,9 +20,6 @@ const ALL_LAYOUTS: readonly Layout[] = [
 /** With these sizes, some dozens of rows are staged and applied in steps, as tens of thousands are in production. */
 const SMALL_BACKLOGS = { partCount: 10, stepCount: 10, atOnceCount: 40 };
 
-/** A run fails if a greater share of the requests that depend on a change gets 503. */
-const UNAVAILABLE_MAX_SHARE = 0.5;
-
 /** Sends the same requests to a single node and to a cluster with a node that is behind, and compares the answers. */
 export async function runLagging(seed: number) {
   const situation = SITUATIONS[seed % SITUATIONS.length] as Situation;
@@ -36,7 +33,6 @@ export async function runLagging(seed: number) {
       await situations[situation]();
       await situations.end();
     });
-    assertEnoughCompared(site);
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     problem = `${situation}: ${error.message}`;
@@ -50,12 +46,4 @@ function optionsOf(seed: number, situation: Situation): SiteOptions {
   const layout = layouts[Math.floor(random.next() * layouts.length)] as Layout;
   const hasBacklog = situation === "backlog" || situation === "allAtOnce";
   return { ...layout, hasMasterKey: random.next() < 0.4, ...(hasBacklog && { backlogSizes: SMALL_BACKLOGS }) };
-}
-
-function assertEnoughCompared(site: Site): void {
-  const unavailableCount = site.countOf("dependent request got 503");
-  const totalCount = unavailableCount + site.countOf("dependent request compared");
-  site.cluster.say(`${unavailableCount} of ${totalCount} dependent requests got 503`);
-  if (unavailableCount > UNAVAILABLE_MAX_SHARE * totalCount)
-    throw new Violation(`${unavailableCount} of ${totalCount} dependent requests got 503, so the run shows too little`);
 }

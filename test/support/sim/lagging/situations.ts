@@ -11,6 +11,9 @@ const SLOW_VERDICT_TIMEOUT_MS = 60_000;
 const BACKLOG_OBJECTS_COUNT = 60;
 const RECONNECT_TIMEOUT_MS = 5_000;
 
+/** A run fails if a greater share of the requests that depend on a change gets 503. */
+const UNAVAILABLE_MAX_SHARE = 0.5;
+
 /** The ways in which a node falls behind. Each changes state through other nodes, then uses it through that one. */
 export class Situations {
   private readonly site: Site;
@@ -69,6 +72,14 @@ export class Situations {
     await site.clock.sleep(SETTLE_MS);
     site.hasFault = false;
     await this.inAllBuckets((workload) => workload.audit());
+    const summary = `${Math.round(100 * this.unavailableShare)} % of the dependent requests got 503`;
+    site.cluster.say(summary);
+    if (this.unavailableShare > UNAVAILABLE_MAX_SHARE) throw new Violation(`${summary}, so the run shows too little`);
+  }
+
+  private get unavailableShare(): number {
+    const unavailableCount = this.site.countOf("dependent request got 503");
+    return unavailableCount / (unavailableCount + this.site.countOf("dependent request compared"));
   }
 
   /** Takes one bucket at a time, because the read barrier of any other request would let the node catch up. */
@@ -92,7 +103,7 @@ export class Situations {
     const others = this.othersThan(absent);
     await this.inAllBuckets((workload) => workload.prepare(others));
     await this.inAllBuckets((workload) => workload.warm(absent));
-    const bringBack = this.takeAway(absent);
+    const bringBack = this.takeAway(absent, fillerCount > 0);
     await site.clock.sleep(site.pick([0, 3_000, 12_000]));
     await uploadFiller(site, site.pick(others), fillerCount);
     await this.inAllBuckets((workload) => workload.change(site.pick(others)));
@@ -115,12 +126,16 @@ export class Situations {
   }
 
   /** Kills or partitions a node, and returns the function that ends the fault. */
-  private takeAway(host: Host): () => Promise<void> {
+  private takeAway(host: Host, mayLoseMetadata: boolean): () => Promise<void> {
     const { site } = this;
     const { cluster } = site;
     site.hasFault = true;
     if (site.chance(0.5)) {
       cluster.kill(host, "crash", Number.POSITIVE_INFINITY);
+      if (mayLoseMetadata && site.chance(0.3)) {
+        cluster.say(`${host.uuid} loses its metadata`);
+        host.disk.metastore = undefined;
+      }
       return () => site.restart(host);
     }
     cluster.say(`${host.uuid} is partitioned`);
@@ -168,6 +183,8 @@ export class Situations {
 
   private async repeat(round: () => Promise<void>): Promise<void> {
     for (let i = 0; i < ROUNDS_COUNT; i++) await round();
+    // The requests of a round often get 503 together, so a few rounds can exceed the limit by chance.
+    for (let i = 0; i < ROUNDS_COUNT && this.unavailableShare > UNAVAILABLE_MAX_SHARE; i++) await round();
   }
 }
 

@@ -112,6 +112,7 @@ export const TOPICS: readonly Topic[] = [
     uses: [objects.deleteVersion, objects.deleteVersion, objects.download, ...LOCKS],
   },
   { name: "encryption", needsMasterKey: true, setup: [], changes: [buckets.setEncryption], uses: UPLOADS },
+  { name: "lifecycle", setup: [], changes: [buckets.setLifecycle], uses: [objects.put, objects.beginUpload, ...READS] },
   {
     name: "quota",
     setup: [buckets.setQuota],

@@ -1,0 +1,17 @@
+/** The ways in which a node that is behind can answer differently from a single node. */
+export const LAGGING_MUTANTS = [
+  {
+    name: "acl-from-stale-row",
+    what: "a private object becomes public when it is overwritten through a node that is behind",
+    hunter: "lagging",
+    edits: [{ file: "src/objects/uploads.ts", from: "if (acl === guessedAcl) return;", to: "return;" }],
+  },
+  {
+    name: "batch-delete-hides-policies",
+    what: "public downloads get 503 while a node stores the rows of a batch delete in another bucket",
+    hunter: "lagging",
+    edits: [
+      { file: "src/buckets/bucket-statements.ts", from: " || (bucket !== null && this.isConfirmed(bucket))", to: "" },
+    ],
+  },
+] as const;
