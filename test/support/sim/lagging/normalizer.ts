@@ -40,7 +40,7 @@ export class Normalizer {
     return JSON.parse(JSON.stringify(request).replaceAll(LABEL, (label, index) => this.ids[index] ?? label));
   }
 
-  outcomeOf({ method }: Request, answer: Answered): Outcome {
+  outcomeOf({ method, port, path }: Request, answer: Answered): Outcome {
     const { status } = answer;
     const isError = status >= 400;
     const headers: Record<string, string> = {};
@@ -48,7 +48,9 @@ export class Normalizer {
       const isLengthOfBody = name === "content-length" && (isError || method !== "HEAD");
       if (!IGNORED_HEADERS.has(name) && !isLengthOfBody) headers[name] = this.normalize(String(answer.headers[name]));
     }
-    return { status, headers, body: isError ? errorCodeOf(answer) : this.normalize(answer.body) };
+    if (isError) return { status, headers, body: errorCodeOf(answer) };
+    const isHistory = port === "main" && path.endsWith("?versions");
+    return { status, headers, body: this.normalize(isHistory ? sortedByTime(answer.body) : answer.body) };
   }
 
   private normalize(text: string): string {
@@ -63,6 +65,16 @@ export class Normalizer {
     if (this.isLabelling && !this.ids.includes(id)) this.ids.push(id);
     return this.ids.includes(id) ? `@id${this.ids.indexOf(id)}` : "@new";
   }
+}
+
+/**
+ * A cluster orders a conditional write right after the version that it examined, so `/files/` may list it below versions
+ * that had ended before. S3's listings have no ended versions, and keep their order.
+ */
+function sortedByTime(history: string): string {
+  const listing: { files: { name: string; since: string }[] } = JSON.parse(history);
+  listing.files.sort((a, b) => a.name.localeCompare(b.name) || Date.parse(b.since) - Date.parse(a.since));
+  return JSON.stringify(listing);
 }
 
 function errorCodeOf({ code, body }: Answered): string {
