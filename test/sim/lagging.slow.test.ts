@@ -5,7 +5,7 @@ const RUNS: { situation: string; seed: number; expected: Event[] }[] = [
   { situation: "without a fault", seed: 1, expected: ["download during a batch delete"] },
   {
     situation: "with a slow peer",
-    seed: 14,
+    seed: 8,
     expected: ["slow peer left behind", "request to a node that lacks the change"],
   },
   { situation: "with a slow peer, a learner and a returning node", seed: 6, expected: ["request during a backlog"] },
