@@ -4,11 +4,12 @@ import { budgetOf } from "../config/memory-setting.ts";
 import { processVariables } from "../config/process-variables.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Logger } from "../core/log.ts";
-import { memorySizes, neededBytes, setBudget } from "../core/memory/budget.ts";
+import { memorySizes, neededBytes, reserveForIndex, setBudget } from "../core/memory/budget.ts";
 import { runFrugally } from "../core/memory/frugal-runtime.ts";
 import { keepTickShape } from "../core/memory/tick-shape.ts";
 import { letYoungGenerationGrow, letYoungGenerationGrowTo } from "../core/memory/young-generation.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
+import type { BlobCache } from "../storage/blob-cache.ts";
 
 /** The need is an estimate, so a smaller shortage causes no warning. */
 const TOLERANCE_BYTES = 2 ** 20;
@@ -37,6 +38,18 @@ export function fitHeap(): void {
   setHeapGrowth();
   if (hasFlag("--max-semi-space-size")) letYoungGenerationGrow();
   else letYoungGenerationGrowTo(memorySizes().semiSpaceBytes);
+}
+
+/**
+ * Lets the heap, the buffer pools and the blob cache give way to the index of replicas, which can't shrink. `cache` is
+ * undefined if the operator has chosen its size.
+ */
+export function giveWayToIndex(replicaCount: number, cache: Pick<BlobCache, "shrinkTo"> | undefined): void {
+  const wasAmple = memorySizes().isAmple;
+  if (!reserveForIndex(replicaCount) || memorySizes().isAmple) return;
+  cache?.shrinkTo(memorySizes().blobCacheBytes);
+  setHeapGrowth();
+  if (wasAmple) runFrugally();
 }
 
 /** V8 counts buffers as growth, and by default would collect after about each 8 MiB of them. */

@@ -5,6 +5,7 @@ import { RateLimit } from "../core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../core/async/worker.ts";
 import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../core/limits.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Erasure } from "../objects/gc/erasure.ts";
@@ -21,7 +22,7 @@ import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildMembers } from "./members.ts";
-import { budgetCheck } from "./memory.ts";
+import { budgetCheck, giveWayToIndex } from "./memory.ts";
 import { buildObjects } from "./objects.ts";
 import { buildReplicas } from "./replicas.ts";
 import { buildIndex } from "./sql-index.ts";
@@ -209,6 +210,7 @@ function buildHandover(
 }
 
 function buildWorkers({
+  blobs,
   machine,
   config,
   replicas,
@@ -223,9 +225,13 @@ function buildWorkers({
 }: Built): Worker[] {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
+  const hasDefaultCache = config.CASK_CACHE_BYTES === memorySizes().blobCacheBytes;
   const checkBudget = budgetCheck(log, { isOneOfSeveralDrives: machine.address !== undefined });
   const space = worker("space", SPACE_LOOK_EVERY_MS, async () => {
-    if (replicas.backend.ready) checkBudget(replicas.backend.count);
+    if (replicas.backend.ready) {
+      giveWayToIndex(replicas.backend.count, hasDefaultCache ? blobs.cache : undefined);
+      checkBudget(replicas.backend.count);
+    }
     await replicas.writes.check();
     await fullDisk.check();
     return "idle";

@@ -15,20 +15,19 @@ const LARGE_BYTES = 256 * KIB;
 
 /** A least-recently-used cache of small blobs that were verified when they were added. */
 export class BlobCache {
-  private readonly entries: LRUCache<Key, Buffer>;
+  private entries: LRUCache<Key, Buffer>;
   /** Keys requested once. Their sizes are counted, but their bytes are not kept. */
-  private readonly seen: LRUCache<Key, true>;
+  private seen: LRUCache<Key, true>;
   private readonly largeBlobs = new Admission();
-  private readonly maxBytes: number;
+  private maxBytes: number;
   private hits = 0;
   private misses = 0;
 
   /** `maxBytes`: 0 disables the cache. */
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes;
-    const maxSize = Math.max(1, maxBytes); // LRUCache treats 0 as unlimited
-    this.entries = new LRUCache({ maxSize });
-    this.seen = new LRUCache({ maxSize });
+    this.entries = limitedTo(maxBytes);
+    this.seen = limitedTo(maxBytes);
   }
 
   /** Readers share the bytes and must not change them. */
@@ -59,6 +58,14 @@ export class BlobCache {
     this.entries.set(key, inOwnMemory(bytes), { size: costOf(bytes.length) });
   }
 
+  /** Lowers the limit, and empties the cache. */
+  shrinkTo(maxBytes: number): void {
+    if (maxBytes >= this.maxBytes) return;
+    this.maxBytes = maxBytes;
+    this.entries = limitedTo(maxBytes);
+    this.seen = limitedTo(maxBytes);
+  }
+
   delete(key: Key): void {
     this.entries.delete(key);
   }
@@ -73,6 +80,10 @@ export class BlobCache {
     this.seen.set(key, true, { size: costOf(sizeBytes) });
     return false;
   }
+}
+
+function limitedTo<Value extends object | true>(maxBytes: number): LRUCache<Key, Value> {
+  return new LRUCache({ maxSize: Math.max(1, maxBytes) }); // LRUCache treats 0 as unlimited
 }
 
 function costOf(sizeBytes: number): number {

@@ -34,19 +34,23 @@ const SERVING_AMONG_OTHERS_BYTES = 256 * MIB;
 /** The index of a node has an entry for each replica, in pages that are partly empty. */
 const INDEX_ENTRY_BYTES = 64;
 
+/** The other sizes give way to the index in steps of this size. */
+const INDEX_STEP_BYTES = 16 * MIB;
+
 /** An upload that waits for memory holds its request and the first chunk of its body. */
 const WAITING_UPLOAD_BYTES = 96 * KIB;
 
 export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;
 
-/** The sizes of all that a node can do with less of. They grow in proportion to its budget. */
-export function sizesFor(budgetBytes: number) {
-  const spareBytes = Math.max(0, budgetBytes - BUSY_BYTES);
+/** The sizes of all that a node can do with less of. They grow in proportion to what its index leaves of its budget. */
+export function sizesFor(budgetBytes: number, indexBytes = 0) {
+  const spareBytes = Math.max(0, budgetBytes - indexBytes - BUSY_BYTES);
   const fraction = Math.min(1, spareBytes / (AMPLE_BYTES - BUSY_BYTES));
   const between = (least: number, most: number) => Math.floor(least + fraction * (most - least));
   const transferBytes = 6 * MIB + Math.floor(spareBytes / 4);
   return {
     budgetBytes,
+    indexBytes,
     /** The allowance for large uploads and downloads. Further ones begin only while memory is measured to be free. */
     transferBytes,
     waitingUploadCount: Math.floor(transferBytes / WAITING_UPLOAD_BYTES),
@@ -94,7 +98,7 @@ export function sizesFor(budgetBytes: number) {
     /** Whether a node that only stores replicas spends CPU time to keep its heap compact. */
     isScarce: budgetBytes < 160 * MIB,
     /** Whether there is room for the defaults of V8 and malloc. */
-    isAmple: budgetBytes >= AMPLE_BYTES,
+    isAmple: budgetBytes - indexBytes >= AMPLE_BYTES,
   };
 }
 
@@ -108,6 +112,14 @@ export function memorySizes(): MemorySizes {
 /** Must be called before the parts of a node are built. */
 export function setBudget(bytes: number): void {
   current = sizesFor(bytes);
+}
+
+/** Shrinks the sizes for an index with so many replicas, and returns whether that has grown. They grow again only at a restart. */
+export function reserveForIndex(replicaCount: number): boolean {
+  const indexBytes = INDEX_STEP_BYTES * Math.floor((replicaCount * INDEX_ENTRY_BYTES) / INDEX_STEP_BYTES);
+  if (indexBytes <= current.indexBytes) return false;
+  current = sizesFor(current.budgetBytes, indexBytes);
+  return true;
 }
 
 export interface MachineBudget {

@@ -48,7 +48,7 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
   const refused = Object.keys(exchange.request.headers).find((name) => name.startsWith("if-"));
   if (refused) throw notImplemented(`the header ${refused} in a snowball upload`);
   await mustExist(exchange);
-  if (archiveCount === memorySizes().archiveCount)
+  if (archiveCount >= memorySizes().archiveCount)
     throw new S3Error(503, "SlowDown", "too many snowball uploads: try again");
   archiveCount++;
   try {
