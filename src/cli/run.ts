@@ -1,4 +1,5 @@
 import { environment } from "../config/config.ts";
+import { establishTrust, serversIn } from "../config/trust.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
@@ -11,12 +12,25 @@ export async function run(argv: readonly string[]): Promise<void> {
   exitWhenOutputFails();
   const cask = program();
   try {
+    trustAuthorities(argv);
     await cask.parseAsync(argv);
   } catch (error) {
     const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
     const text = error instanceof CaskError ? explained(error, hasToken) : stackOf(error);
     process.stderr.write(`cask: ${withSourceLines(String(text))}\n`);
     process.exitCode = 1;
+  }
+}
+
+/** The variable may come from a server's settings, and name a file that this user can't read and this command does not need. */
+function trustAuthorities(argv: readonly string[]): void {
+  const env = environment();
+  const servers = [...argv, ...serversIn(env)];
+  try {
+    establishTrust(env["CASK_SSL_CA"]?.trim() || undefined, servers);
+  } catch (error) {
+    process.stderr.write(`cask: CASK_SSL_CA is ignored: ${messageOf(error)}\n`);
+    establishTrust(undefined, servers);
   }
 }
 

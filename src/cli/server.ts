@@ -4,7 +4,7 @@ import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { runDrive, runServer } from "../launch/run-server.ts";
-import { EXIT } from "../node/exit-codes.ts";
+import { EXIT, exitCodeOfRefusal } from "../node/exit-codes.ts";
 import { SUPERVISED } from "../node/supervised.ts";
 
 /** The errors with which a server refuses to start. */
@@ -31,6 +31,6 @@ export async function server(args: readonly string[]): Promise<void> {
     const exitCode = error instanceof CaskError ? EXIT_CODES[error.code] : undefined;
     if (exitCode === undefined) throw error;
     process.stderr.write(`${messageOf(error)}\n`);
-    process.exitCode = exitCode;
+    process.exitCode = exitCode === EXIT.badConfig ? exitCodeOfRefusal(error) : exitCode;
   }
 }

@@ -46,6 +46,7 @@ export interface ClusterOptions extends Services {
     | "gossip_address"
     | "machine"
     | "mount_depth"
+    | "bind_depth"
     | "moved_ms"
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
@@ -304,8 +305,8 @@ export class Cluster {
       removals: this.membership.removals.records,
       seeds: this.options.seeds ?? [],
       neighbors: this.membership.all().map(({ nodeInfo: a, knownStore: store }) => {
-        const { uuid, base_url, machine, mount_depth } = a;
-        return { uuid, base_url, store, replication: leastReplicasOf(a), machine, mount_depth };
+        const { uuid, base_url, machine, mount_depth, bind_depth } = a;
+        return { uuid, base_url, store, replication: leastReplicasOf(a), machine, mount_depth, bind_depth };
       }),
     };
   }

@@ -86,13 +86,14 @@ function parseMember(value: unknown): KnownMember {
   const { uuid, baseUrl, store, points, zone, replication, leastReplicas, accessKeys, version } = fieldsOf(value);
   // The validation for network data also fits this file.
   const placed = { points, zone, replication, least_replicas: leastReplicas, access_keys: accessKeys, version };
-  const { machine, mountDepth, drained, spread } = fieldsOf(value);
+  const { machine, mountDepth, bindDepth, drained, spread } = fieldsOf(value);
   const nodeInfo = parseNodeInfo({
     uuid,
     base_url: baseUrl,
     store,
     machine,
     mount_depth: mountDepth,
+    bind_depth: bindDepth,
     drained,
     spread,
     ...placed,

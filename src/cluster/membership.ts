@@ -36,6 +36,7 @@ export interface KnownMember {
   /** See `Neighbor`. */
   readonly machine?: string | undefined;
   readonly mountDepth?: number | undefined;
+  readonly bindDepth?: number | undefined;
 }
 
 export interface MembershipChange {
@@ -64,7 +65,10 @@ export class Membership {
       const { baseUrl: base_url, leastReplicas: write_quorum, accessKeys: access_keys = "", ...same } = member;
       this.table.set(
         member.uuid,
-        notMet({ ...same, base_url, write_quorum, access_keys, mount_depth: same.mountDepth }, nowMs),
+        notMet(
+          { ...same, base_url, write_quorum, access_keys, mount_depth: same.mountDepth, bind_depth: same.bindDepth },
+          nowMs,
+        ),
       );
     }
   }
@@ -115,12 +119,12 @@ export class Membership {
   }
 
   /** Returns whether the member or its address was new. It counts as dead until gossip reports it. */
-  heardOf({ uuid, base_url, store, replication, machine, mount_depth }: Neighbor, nowMs: number): boolean {
+  heardOf({ uuid, base_url, store, replication, machine, mount_depth, bind_depth }: Neighbor, nowMs: number): boolean {
     const known = this.table.get(uuid);
     if (known) return this.learnAddress(known, base_url);
     if (this.hasForgotten(uuid)) return false;
     this.refuseBeyondBound(uuid);
-    this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth }, nowMs));
+    this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth, bind_depth }, nowMs));
     this.version++;
     return true;
   }
@@ -178,7 +182,7 @@ export function knownMember({ nodeInfo: a, knownStore }: Pick<Member, "nodeInfo"
     ...(/^\d/.test(version) ? { version } : {}),
     ...(a.drained && { drained: true }),
     ...(a.spread && { spread: a.spread }),
-    ...(a.machine && { machine: a.machine, mountDepth: a.mount_depth }),
+    ...(a.machine && { machine: a.machine, mountDepth: a.mount_depth, bindDepth: a.bind_depth }),
   };
   return { uuid, baseUrl, store: knownStore, points, zone, replication, leastReplicas: leastReplicasOf(a), ...more };
 }

@@ -8,6 +8,7 @@ import { processVariables } from "./process-variables.ts";
 import { conflicts, mistypedKeys, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
+import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
 import type { Setting } from "./validators.ts";
 
 /** The valid settings of a node by name: in milliseconds, bytes, and bytes per second. */
@@ -57,6 +58,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
       const together = [...conflicts(values as Partial<Values>), ...mistypedKeys(env)];
       report(
         [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),
+        variables,
       );
     },
   });
@@ -72,10 +74,14 @@ function withoutCredentials(problem: string): string {
   return problem.replaceAll(/:\/\/(?!USER:PASSWORD@)\S+@/g, "://***@");
 }
 
-function report(problems: readonly string[]): void {
+const NAMES_A_FILE = /^CASK_(\w+_FILE|SSL_(CERT|CERTIFICATE|KEY|CA))$/;
+
+function report(problems: readonly string[], variables: Environment): void {
   if (problems.length === 0) return;
   const list = [...problems].sort().map((problem) => `  ${withoutCredentials(problem)}`);
-  throw new CaskError("BAD_CONFIG", `cask cannot start, because its settings are invalid:\n${list.join("\n")}`);
+  const message = `cask cannot start, because its settings are invalid:\n${list.join("\n")}`;
+  const files = Object.entries(variables).flatMap(([name, value]) => (NAMES_A_FILE.test(name) && value?.trim()) || []);
+  throw files.some(mayBeUnmounted) ? new TransientRefusal(message) : new CaskError("BAD_CONFIG", message);
 }
 
 function invalid(errors: ReadonlyArray<readonly [string, Error]>, env: Environment): string[] {

@@ -56,7 +56,7 @@ export async function writeSecretFile(file: string, text: string, keyring: Keyri
   const lines = keyring.isEmpty
     ? [text]
     : [HEADER, ...keyring.ids.map((id) => `${id} ${encrypted(id).toString("base64")}`)];
-  await mkdir(path.dirname(file), { recursive: true });
+  await mkdir(path.dirname(file), { recursive: true, mode: 0o770 });
   const files = {
     ...systemFiles,
     open: (name, flags) => systemFiles.open(name, flags, 0o600),

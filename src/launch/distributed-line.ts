@@ -7,15 +7,18 @@ import { isSet, type ServerCommand, settingOf } from "../config/minio/translatio
 import { cannotStart } from "../config/minio/variables.ts";
 import { withDefaults } from "../config/resolve.ts";
 import { FIRST_PORTS } from "../config/start-defaults.ts";
+import { cannotStartYet } from "../config/transient-refusal.ts";
 import { MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { addrOf, hostOf } from "../gossip/wire/endpoint.ts";
 import { parsePort } from "./planner.ts";
 
-/** The name of a new container or pod may take a while to resolve. */
-const RESOLVE_WITHIN_MS = 120_000;
 const RESOLVE_EVERY_MS = 1_000;
+const WARN_EVERY_MS = 60_000;
+
+/** What systemd's resolver answers for the machine's own name while no interface has an address. */
+const WITHOUT_ADDRESS = "127.0.0.2";
 
 const ALL_INTERFACES = ["::", "0.0.0.0"];
 
@@ -50,7 +53,8 @@ export async function ownPartOf(
   const hosts = hostsIn(line);
   const own = await findSelf(line, hosts, network);
   if ((own.scheme === "https") !== Boolean(settingOf(line, "CASK_SSL_KEY"))) {
-    throw cannotStart("write https:// if the machines have certificates (--certs-dir), and http:// otherwise");
+    const advice = "write https:// if the machines have certificates (--certs-dir), and http:// otherwise";
+    throw own.scheme === "https" ? cannotStartYet(advice) : cannotStart(advice); // their folder may not be mounted yet
   }
   const consolePort =
     parsePort("CASK_PORT", env["CASK_PORT"]?.trim() || (line.isConsolePortSet ? pages.port : "0")) || own.port + 1;
@@ -106,36 +110,55 @@ function hostsIn(line: ServerCommand): Host[] {
   return [...hosts.values()];
 }
 
+/** After a power cut, addresses and names may come at any time, so this waits for as long as they could help. */
 async function findSelf(line: ServerCommand, hosts: readonly Host[], network: Network): Promise<Host> {
-  const { clock, log, signal, resolve = addressesOf, ownAddresses = interfaceAddresses() } = network;
+  const { clock, log, signal } = network;
+  const all = hosts.map((host) => `${host.name}:${host.port}`).join(", ");
+  const advice = `exactly one of ${all} must be this machine. Correct the line, or name it with --address HOST:PORT`;
+  let nextWarningMs = clock.nowMs();
+  for (;;) {
+    const found = await lookForSelf(line, hosts, network);
+    if (found && "host" in found) return found.host;
+    if (!found || network.isPreview) throw cannotStart(advice);
+    if (clock.nowMs() >= nextWarningMs) {
+      log.warn({}, `waiting for ${found.awaited}. If the network is up already: ${advice}`);
+      nextWarningMs = clock.nowMs() + WARN_EVERY_MS;
+    }
+    await clock.sleep(RESOLVE_EVERY_MS, signal);
+  }
+}
+
+/** Returns this machine's entry, or what must happen before it has one. Null: the line is wrong, whatever the network does. */
+async function lookForSelf(
+  line: ServerCommand,
+  hosts: readonly Host[],
+  { resolve = addressesOf, ownAddresses = interfaceAddresses() }: Network,
+): Promise<{ readonly host: Host } | { readonly awaited: string } | null> {
   const bound = settingOf(line, "CASK_S3_API_HOST") as string;
   const named = URL.parse(line.env["CASK_BASE_URL"] ?? "")?.hostname ?? (ALL_INTERFACES.includes(bound) ? null : bound);
   const port = Number(settingOf(line, "CASK_S3_API_PORT"));
-  const endMs = clock.nowMs() + RESOLVE_WITHIN_MS;
-  for (let isFirst = true; ; isFirst = false) {
-    const mine = named ? await resolve(named) : ownAddresses;
-    const resolved = await Promise.all(hosts.map(async (host) => ({ host, addresses: await resolve(host.name) })));
-    const exact = resolved.filter(
-      ({ host, addresses }) => host.name === named || addresses.some((each) => mine.includes(each)),
-    );
-    const local = exact.length > 0 || named ? exact : resolved.filter(({ addresses }) => addresses.some(isLoopback));
-    const isPortSet = local.length > 1 || port !== FIRST_PORTS.CASK_S3_API_PORT;
-    const [own, second] = local.filter(({ host }) => !isPortSet || host.port === port);
-    if (own && !second) {
-      if (resolved.some(({ addresses }) => !addresses.every(isLoopback))) refuseLoopback(line, own.host, own.addresses);
-      return own.host;
-    }
-    const unresolved = resolved.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host.name);
-    if (local.length > 0 || unresolved.length === 0 || network.isPreview || clock.nowMs() > endMs) {
-      const all = hosts.map((host) => `${host.name}:${host.port}`).join(", ");
-      throw cannotStart(
-        `exactly one of ${all} must be this machine. Correct the line, or name it with --address HOST:PORT`,
-      );
-    }
-    if (isFirst)
-      log.warn({}, `no host in the command line is this machine: waiting for ${unresolved.join(", ")} to resolve`);
-    await clock.sleep(RESOLVE_EVERY_MS, signal);
+  const mine = named ? await resolve(named) : ownAddresses;
+  const resolved = await Promise.all(hosts.map(async (host) => ({ host, addresses: await resolve(host.name) })));
+  const exact = resolved.filter(
+    ({ host, addresses }) => host.name === named || addresses.some((each) => mine.includes(each)),
+  );
+  const local = exact.length > 0 || named ? exact : resolved.filter(({ addresses }) => addresses.some(isLoopback));
+  const isPortSet = local.length > 1 || port !== FIRST_PORTS.CASK_S3_API_PORT;
+  const candidates = resolved.filter(({ host }) => !isPortSet || host.port === port);
+  const [own, second] = candidates.filter((each) => local.includes(each));
+  if (second || candidates.length === 0) return null;
+
+  if (!own) {
+    const unresolved = candidates.filter(({ addresses }) => addresses.length === 0).map(({ host }) => host.name);
+    if (unresolved.length > 0) return { awaited: `${unresolved.join(", ")} to resolve` };
+    const addresses = candidates.flatMap((each) => each.addresses);
+    return { awaited: `${named ?? "this machine"} to get one of the addresses ${addresses.join(", ")}` };
   }
+  const isAllLocal = resolved.every(({ addresses }) => addresses.length > 0 && addresses.every(isLoopback));
+  if (own.addresses[0] === WITHOUT_ADDRESS && own.host.name !== WITHOUT_ADDRESS && !isAllLocal)
+    return { awaited: `${own.host.name} to resolve to another address than ${WITHOUT_ADDRESS}` };
+  if (resolved.some(({ addresses }) => !addresses.every(isLoopback))) refuseLoopback(line, own.host, own.addresses);
+  return { host: own.host };
 }
 
 /** Debian, for one, resolves a machine's own name to 127.0.1.1, which gossip would announce to the others. */

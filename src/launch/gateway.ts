@@ -1,7 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { addAbortListener } from "node:events";
 import { availableParallelism } from "node:os";
-import { cannotStart } from "../config/minio/variables.ts";
+import { cannotStartYet } from "../config/transient-refusal.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Api } from "../node/shared-listeners.ts";
@@ -140,5 +140,5 @@ export class Gateway {
 }
 
 function cannotListen(api: Api, reason: string): Error {
-  return cannotStart(`${reason}. Choose another ${FLAGS[api]}`);
+  return cannotStartYet(`${reason}. Choose another ${FLAGS[api]}`);
 }

@@ -1,13 +1,16 @@
+import { mkdir } from "node:fs/promises";
 import path from "node:path";
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { nameOf } from "../cluster/join.ts";
 import type { Config, Environment } from "../config/config.ts";
 import { flagArgs } from "../config/minio/command-line.ts";
-import { OWN_FOLDER } from "../config/minio/folder.ts";
+import { OWN_FOLDER, PRIVATE_FOLDER } from "../config/minio/folder.ts";
 import { isSet, type LocalCommand, readLine, readStart, serverSettings } from "../config/minio/translation.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { type ResolvedSettings, resolveSettings, withDefaults } from "../config/resolve.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
+import { cannotStartYet } from "../config/transient-refusal.ts";
+import { shareWarnings } from "../core/network-share.ts";
 import type { Random } from "../core/random.ts";
 import type { DriveAttributes } from "../node/own-drive.ts";
 import { baseUrlOf } from "../peer/protocol.ts";
@@ -109,7 +112,12 @@ export async function previewMachine(
     .map(({ folder }) => `${folder} is a MinIO volume: check its takeover with \`cask server --dry-run\``);
   return {
     ...resolved,
-    warnings: [...resolved.warnings, ...verdicts.flatMap(({ problem }) => problem ?? []), ...takeovers],
+    warnings: [
+      ...resolved.warnings,
+      ...verdicts.flatMap(({ problem }) => problem ?? []),
+      ...takeovers,
+      ...shareWarnings(resolved.config.CASK_STATE_DIR),
+    ],
   };
 }
 
@@ -123,7 +131,7 @@ async function inspect(args: readonly string[], env: Environment, services: Laun
 }
 
 function assertAnyUsable(verdicts: readonly DriveVerdict[]): void {
-  if (verdicts.every(({ problem }) => problem)) throw cannotStart(verdicts.map(({ problem }) => problem).join("\n"));
+  if (verdicts.every(({ problem }) => problem)) throw cannotStartYet(verdicts.map(({ problem }) => problem).join("\n"));
 }
 
 /** The arguments and variables of one drive's node. */
@@ -161,6 +169,9 @@ async function enroll(inspected: InspectedMachine): Promise<OpenMachine> {
   const { folders } = start;
   const { config, secrets, enrollment } = await planEnrollment(inspected);
   assertAnyUsable(await layout.enroll(enrollment));
+  // A setting may put the blobs of a single drive outside its state folder. The node reports why that can't be created.
+  if (folders.length === 1 && layout.own.length === 0 && config.CASK_BACKEND === "disk")
+    await mkdir(config.CASK_DISK_BACKEND_ROOT, PRIVATE_FOLDER).catch(() => undefined);
   return {
     folders,
     config,
@@ -174,7 +185,7 @@ async function enroll(inspected: InspectedMachine): Promise<OpenMachine> {
       if (!secrets.keys.keyring.isEmpty) await layout.refresh();
     },
     async prepare(index) {
-      const { node, layout: recorded, mountDepth } = await layout.prepare(index);
+      const { node, layout: recorded, mount } = await layout.prepare(index);
       if (layout.drives[index]?.takeover === "due" && (folders.length > 1 || config.CASK_NEIGHBORS.length > 0))
         throw cannotStart(`a MinIO volume was mounted at ${folders[index]}. Start cask on that folder alone`);
       const { machine, cluster, quorums } = recorded;
@@ -185,7 +196,8 @@ async function enroll(inspected: InspectedMachine): Promise<OpenMachine> {
         env: { ...command.env, CASK_UUID: node },
         drive: {
           machine,
-          mountDepth,
+          mountDepth: mount?.depth ?? 0,
+          bindDepth: mount?.bindDepth,
           layout: announced,
           formerSecrets: secrets.former,
           isSecretGenerated: secrets.isGenerated,
@@ -223,12 +235,15 @@ async function inspectMachine(start: LocalCommand, nodes: readonly Environment[]
   const duplicate = own.find(({ isDuplicate, node }) => isDuplicate && (only?.CASK_UUID ?? node) === node);
   if (duplicate) throw new RefusedAsDuplicate(duplicate.stateFolder, duplicate.node as string);
   const usable = own[0] ?? drives.find(({ problem }) => !problem);
-  if (!usable) throw cannotStart(drives.map(({ problem }) => problem).join("\n"));
+  if (!usable) {
+    const problems = drives.map(({ problem }) => problem).join("\n");
+    throw drives.every(({ isFinal }) => isFinal) ? cannotStart(problems) : cannotStartYet(problems);
+  }
   // With as many drives of one server as of another, neither is obviously the mistake.
   const foreign = drives.filter((drive) => drive.state === "used" && !own.includes(drive));
   const isAtHome = ({ record }: Drive) => record?.layout.address === address;
   const isClear = foreign.length < own.length || (own.some(isAtHome) && !foreign.some(isAtHome));
-  if (foreign[0] && !isClear) throw cannotStart(foreignDriveMessage(foreign[0], own));
+  if (foreign[0] && !isClear) throw cannotStartYet(foreignDriveMessage(foreign[0], own));
   return { config: only ?? configAt(usable.folder), address, layout };
 }
 
@@ -282,7 +297,7 @@ async function findCluster(machineState: InspectedMachine, founder: Founder): Pr
     return found;
   }
   if (!unreadable[0] || isForced) return null;
-  throw cannotStart(
+  throw cannotStartYet(
     `${unreadable[0].problem}. The other drives are empty. If this one has no data either, start once with --new-cluster`,
   );
 }

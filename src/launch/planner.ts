@@ -3,6 +3,7 @@ import { type AddressInfo, createServer } from "node:net";
 import type { Environment } from "../config/config.ts";
 import { cannotStart } from "../config/minio/variables.ts";
 import { FIRST_PORTS } from "../config/start-defaults.ts";
+import { cannotStartYet } from "../config/transient-refusal.ts";
 
 export type PortName = keyof typeof FIRST_PORTS;
 
@@ -61,7 +62,7 @@ async function nextPort(first: number, used: ReadonlySet<number>, isFixed: boole
     const found = isFixed && candidate !== 0 ? candidate : await tryPort(candidate);
     if (found !== null && !used.has(found)) return found;
   }
-  throw cannotStart(`no port from ${first} on is free`);
+  throw cannotStartYet(`no port from ${first} on is free`);
 }
 
 /** Returns null if the port is in use. For 0, returns one that the system has chosen. */

@@ -2,9 +2,9 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import type { SecureContext } from "node:tls";
-import { authoritiesIn } from "../config/authorities.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
+import { trustEverywhere, trustedAuthorities } from "../config/trust.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { HttpServer, ServerOptions } from "../http/server/server.ts";
@@ -133,7 +133,9 @@ export class Certificates {
     const { config, authorities } = this.options;
     try {
       const read = await readAuthorities(config.CASK_SSL_CA);
-      if (read) authorities?.splice(0, authorities.length, ...read);
+      if (!read) return [];
+      trustEverywhere(read);
+      authorities?.splice(0, authorities.length, ...read);
       return [];
     } catch (error) {
       return [`${config.CASK_SSL_CA}: ${messageOf(error)}`];
@@ -168,7 +170,5 @@ function subfoldersOf(root: string): string[] {
 
 /** The certificate authorities for other nodes: the usual ones, and those of CASK_SSL_CA. */
 export async function readAuthorities(file: string | undefined): Promise<string[] | undefined> {
-  if (file === undefined) return undefined;
-  const { rootCertificates } = await import("node:tls");
-  return [...rootCertificates, ...authoritiesIn(file)];
+  return file === undefined ? undefined : trustedAuthorities(file);
 }

@@ -1,4 +1,5 @@
 import { CACHE_BUCKET } from "../access/access.ts";
+import { networkShareOf } from "../core/network-share.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import { requestLog } from "../http/server/request-log.ts";
@@ -69,6 +70,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     join: members.gossip?.join ?? null,
     gossip: () => members.gossip?.gossip.status() ?? null,
     backendKind: parts.config.CASK_BACKEND,
+    metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
     s3Figures: parts.opened.s3Figures,
     backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,

@@ -154,6 +154,7 @@ function buildCluster(
       gossip_address: port ? formatEndpoint(port.endpoint) : "",
       machine: drive?.attributes.machine,
       mount_depth: drive?.attributes.mountDepth,
+      bind_depth: drive?.attributes.bindDepth,
       moved_ms: known.movedMs,
     },
     accessKeys: keyDigests,

@@ -4,6 +4,7 @@ import type { NodeInfo } from "../peer/protocol.ts";
 export interface DriveAttributes {
   readonly machine: string;
   readonly mountDepth: number;
+  readonly bindDepth?: number | undefined;
   readonly layout: NonNullable<NodeInfo["layout"]>;
   /** Cluster secrets that this machine used before. They decrypt stored access keys, and authenticate nobody. */
   readonly formerSecrets: readonly string[];

@@ -2,11 +2,13 @@ import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { logBudget } from "../config/memory-setting.ts";
 import { resolveSettings } from "../config/resolve.ts";
-import { hasSettingFiles } from "../config/setting-files.ts";
+import { hasSettingFiles, readSettingFiles } from "../config/setting-files.ts";
+import { establishTrust, serversIn } from "../config/trust.ts";
 import { CaskError } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
+import { shareWarnings } from "../core/network-share.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
-import { EXIT } from "./exit-codes.ts";
+import { EXIT, exitCodeOfRefusal } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
 import { fitHeap, fitProcess } from "./memory.ts";
 import { createNode } from "./node.ts";
@@ -31,7 +33,7 @@ function loadOrExit(read: () => GivenSettings) {
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
     console.error(error.message);
-    process.exit(EXIT.badConfig);
+    process.exit(exitCodeOfRefusal(error));
   }
 }
 
@@ -45,10 +47,11 @@ async function main({
 }: RunOptions): Promise<void> {
   const { env, config, warnings } = loadOrExit(read);
   setDiskThreads(config);
+  establishTrust(config.CASK_SSL_CA, serversIn(readSettingFiles(env).env));
   fitProcess(config);
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
-  for (const warning of warnings) log.warn({}, warning);
+  for (const warning of [...warnings, ...shareWarnings(config.CASK_STATE_DIR)]) log.warn({}, warning);
   if (!address) logBudget(config, log); // with several drives, the supervisor logs the budget of the whole machine
   const stopper = new AbortController();
   const stopAndExit = async (code: number) => {

@@ -125,6 +125,8 @@ export const NEIGHBOR = v.object({
   machine: v.optional(v.pipe(text, v.maxLength(64))),
   /** The number of folders in the path of its drive's mount point: 0 on the root file system. */
   mount_depth: v.optional(count()),
+  /** How many folders below the top of its file system that mount begins. */
+  bind_depth: v.optional(count()),
 });
 
 /** What a node of `cask server` knows from the layout record of its drive. */
@@ -200,6 +202,7 @@ const NODE_INFO = v.object({
   gossip_address: shortText(300),
   machine: NEIGHBOR.entries.machine,
   mount_depth: NEIGHBOR.entries.mount_depth,
+  bind_depth: NEIGHBOR.entries.bind_depth,
   /** Only in heartbeats, not in gossip. */
   layout: v.optional(LAYOUT),
 });

@@ -6,6 +6,8 @@ import { formatBytes, formatCount } from "../core/format.ts";
 /** Asks the backup process for one round. */
 export interface RoundRequest {
   readonly setting: BackupSetting;
+  /** CASK_SSL_CA. Each round reads it, because its certificates may be renewed. */
+  readonly authoritiesPath?: string | undefined;
   /** The node's port for this process, and the token that it demands. */
   readonly source: { readonly url: string; readonly token: string };
   /** Whether the target is known never to have held this cluster's backup. Only then may an empty target be filled. */

@@ -218,6 +218,8 @@ export interface StatusContext extends BaseContext {
   readonly gossip: () => GossipStatus | null;
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly backendKind: string;
+  /** The network file system that holds the metadata database, or null. */
+  readonly metadataShare: string | null;
   readonly s3Figures: () => S3Figures | null;
   readonly writes: WriteState;
   readonly put: Put;

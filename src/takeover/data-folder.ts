@@ -1,4 +1,5 @@
 /** Guards cask's data folder, so that a takeover never mixes with or deletes data that a client has seen. */
+
 import { accessSync, constants, existsSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import path from "node:path";
@@ -6,6 +7,7 @@ import type { Config } from "../config/config.ts";
 import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { MINIO_FOLDER, type TakeoverState } from "../config/minio/takeover-state.ts";
 import { cannotStart } from "../config/minio/variables.ts";
+import { TransientRefusal } from "../config/transient-refusal.ts";
 import { type CaskError, messageOf } from "../core/errors.ts";
 import { Blocker, type Problems, refusal } from "./problems.ts";
 
@@ -27,7 +29,8 @@ export async function assertUsable(folder: string, config: Config, state: Takeov
   const usual = path.join(folder, OWN_FOLDER);
   if (existsSync(own.includes(usual) ? path.join(usual, "cluster-secret") : usual)) {
     const advice = `Mount its disk and set CASK_DISK_BACKEND_ROOT as before, or move ${usual} away to copy MinIO's data again`;
-    throw refusal(folder, `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} has no data. ${advice}`);
+    const why = `cask has run on it before, but ${config.CASK_DISK_BACKEND_ROOT} has no data. ${advice}`;
+    throw new TransientRefusal(refusal(folder, why).message);
   }
 }
 

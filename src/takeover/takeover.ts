@@ -1,9 +1,11 @@
 /** The steps of a takeover. `README.md` has the states. */
+
 import { appendFileSync, existsSync, rmSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { Config } from "../config/config.ts";
+import { PRIVATE_FOLDER } from "../config/minio/folder.ts";
 import {
   activityOf,
   MINIO_FOLDER,
@@ -11,7 +13,7 @@ import {
   type TakeoverState,
   writeTakeover,
 } from "../config/minio/takeover-state.ts";
-import { cannotStart } from "../config/minio/variables.ts";
+import { cannotStartYet, TransientRefusal } from "../config/transient-refusal.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import type { Services } from "../core/services.ts";
 import type { OfflineNode } from "../node/offline-node.ts";
@@ -49,7 +51,7 @@ export async function inspectVolume({
 }: Omit<TakeoverOptions, keyof Services>) {
   const former = await readTakeover(stateFolder);
   if (!existsSync(path.join(folder, MINIO_FOLDER)))
-    throw cannotStart(
+    throw cannotStartYet(
       `${stateFolder} has an unfinished copy of a MinIO volume, but ${folder} has no ${MINIO_FOLDER}. Put MinIO's files back`,
     );
   const volume = await Volume.open(folder, config.CASK_ENCRYPTION_KEYS, signal);
@@ -91,10 +93,10 @@ export class Takeover {
     if (now.activity !== (await activityOf(folder))) throw stillRunning(folder);
     problems.assertAcceptable(folder, config.CASK_TAKEOVER_PARTIAL);
 
-    await mkdir(stateFolder, { recursive: true });
+    await mkdir(stateFolder, PRIVATE_FOLDER);
     this.lock = lockFolder(path.join(stateFolder, "takeover.lock"), stateFolder);
     if (!isDeepStrictEqual(former, await readTakeover(stateFolder)))
-      throw cannotStart(`another server has started on ${folder}. Run only one`);
+      throw cannotStartYet(`another server has started on ${folder}. Run only one`);
     const state = { state: "running", ...now } as const;
     if (former && former.digest !== now.digest) {
       log.warn({}, "MinIO's data has changed since the interrupted copy, which begins again");
@@ -163,5 +165,6 @@ export class Takeover {
 }
 
 function stillRunning(folder: string): Error {
-  return refusal(folder, "The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again");
+  const why = "The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again";
+  return new TransientRefusal(refusal(folder, why).message);
 }

@@ -8,7 +8,14 @@ const FOLDER = "/mnt/disk/data";
 const FRESH = { cluster: "c", machine: "m1", quorums: "majority", isSecretGiven: false } as const;
 const MOUNTED = { existing: FOLDER, isMountPoint: false, depth: 2 };
 const EMPTY: Drive = { folder: FOLDER, stateFolder: "", url: ADDRESS, state: "empty", mount: MOUNTED };
-const MEMBER = stub<KnownMember>({ uuid: "old", baseUrl: ADDRESS, store: "s", machine: "m1", mountDepth: 2 });
+const MEMBER = stub<KnownMember>({
+  uuid: "old",
+  baseUrl: ADDRESS,
+  store: "s",
+  machine: "m1",
+  mountDepth: 2,
+  bindDepth: 1,
+});
 
 function verdictOf(drives: Drive[], member = MEMBER): string | undefined {
   const [verdict] = arrange({
@@ -22,7 +29,12 @@ function verdictOf(drives: Drive[], member = MEMBER): string | undefined {
 }
 
 function used(node: string, address: string, slots: string[]): Drive {
-  const drives = slots.map((name) => ({ node: name, path: name === "old" ? FOLDER : "/other", mountDepth: 2 }));
+  const drives = slots.map((name) => ({
+    node: name,
+    path: name === "old" ? FOLDER : "/other",
+    mountDepth: 2,
+    bindDepth: 1,
+  }));
   return {
     ...EMPTY,
     folder: "/other",
@@ -46,6 +58,12 @@ describe.each([
       "no folder is made on the file system above",
       { mount: { existing: "/mnt", isMountPoint: true, depth: 1 } },
       /missing/,
+    ],
+    ["a container's new drive is rebuilt", { mount: { ...MOUNTED, isMountPoint: true, bindDepth: 1 } }, /^old$/],
+    [
+      "a bare folder of a container's host is refused",
+      { mount: { ...MOUNTED, isMountPoint: true, bindDepth: 3 } },
+      /not mounted/,
     ],
     ["the operator may confirm any folder", { mount: { ...MOUNTED, depth: 0 }, isConfirmed: true }, /^old$/],
   ])("%s", (_what, drive, expected) => {

@@ -2,6 +2,7 @@ import type { Environment } from "../../src/config/config.ts";
 import { readLine } from "../../src/config/minio/translation.ts";
 import { deriveSecret } from "../../src/iam/seal.ts";
 import { ownPartOf } from "../../src/launch/distributed-line.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { launchServices } from "../support/machines/opened.ts";
 
 const NAMED: Record<string, string> = { localhost: "127.0.0.1", debian: "127.0.1.1" };
@@ -42,7 +43,6 @@ test("servers on one host get ports and zones of their own", async () => {
 });
 
 test.each([
-  ["http://host{3...4}/d", "must be this machine"],
   ["http://host{1...2}:9000/d --address :7000", "must be this machine"],
   ["http://host2/d /local", "all drives by URL, or none"],
   ["http://host{1...2}", "expected http://HOST/FOLDER"],
@@ -54,6 +54,39 @@ test.each([
   ["http://debian/d http://host3/d", "/etc/hosts"],
 ])("refuses %s", async (line, advice) => {
   await expect(ownPart(line)).rejects.toThrow(advice);
+});
+
+test("a check of the settings does not wait for an address", async () => {
+  const network = { ...launchServices(), resolve: async () => ["192.0.2.9"], ownAddresses: [], isPreview: true };
+  await expect(ownPartOf(readLine(["http://host{3...4}/d"], {}), network)).rejects.toThrow("must be this machine");
+});
+
+test.each([
+  { late: "its address", answer: ["192.0.2.2"], awaited: "one of the addresses 192.0.2.1, 192.0.2.2" },
+  { late: "its name", answer: [], awaited: "host2 to resolve" },
+  {
+    late: "its address, and systemd resolves its name",
+    answer: ["127.0.0.2"],
+    awaited: "another address than 127.0.0.2",
+  },
+])("a machine waits for minutes if it lacks $late", async ({ answer, awaited }) => {
+  const lines: string[] = [];
+  const clock = new ManualClock();
+  const names: Record<string, string[]> = { host1: ["192.0.2.1"], host2: answer };
+  const network = {
+    ...launchServices(lines),
+    clock,
+    resolve: async (name: string) => names[name] ?? [],
+    ownAddresses: ["127.0.0.1"],
+  };
+  const finding = ownPartOf(readLine(["http://host{1...2}/d"], {}), network);
+  for (let second = 0; second < 200; second++) await clock.advance(1_000);
+  expect(lines[0]).toContain(awaited);
+
+  names["host2"] = ["192.0.2.2"];
+  network.ownAddresses = ["127.0.0.1", "192.0.2.2"];
+  await clock.advance(1_000);
+  expect((await finding).env["CASK_BASE_URL"]).toBe("http://host2:9001");
 });
 
 test("the derived cluster secret is fixed, so that machines of different versions agree on it", () => {

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { LateUploads } from "../../src/blobs/late-uploads.ts";
 import { loadConfig } from "../../src/config/config.ts";
+import { trustedAuthorities } from "../../src/config/trust.ts";
 import { STOP_TIMEOUT_MS } from "../../src/core/limits.ts";
 import { Metrics } from "../../src/core/metrics.ts";
 import { MetadataRoom } from "../../src/metadata/store/room.ts";
@@ -117,7 +118,7 @@ test("authorities are replaced in place, unless their file is invalid", async ()
   expect(authorities).toEqual(["former"]);
   expect(log.error.mock.calls.length).toBe(1);
   await renew(rootCertificates[0]!);
-  expect(authorities).toEqual([...rootCertificates, rootCertificates[0]]);
+  expect(authorities).toEqual([...trustedAuthorities(undefined), rootCertificates[0]]);
   expect(log.info.mock.calls).toEqual([[{}, "reloaded the certificates"]]);
 });
 

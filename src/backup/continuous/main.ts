@@ -3,6 +3,7 @@
 import { setMaxListeners } from "node:events";
 import { Cask } from "../../client/cask-on-node.ts";
 import { processVariables } from "../../config/process-variables.ts";
+import { establishTrust } from "../../config/trust.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { memorySizes, setBudget } from "../../core/memory/budget.ts";
@@ -63,6 +64,7 @@ async function runRound(request: RoundRequest): Promise<void> {
     });
   let cancelReport = reportLater();
   try {
+    if (request.setting.target.startsWith("s3:")) establishTrust(request.authoritiesPath, [request.setting.target]);
     rounds ??= createRounds(request);
     tell({ kind: "finished", result: await rounds.run(request.isNewTarget).finally(reportUnsent) });
   } catch (error) {

@@ -2,6 +2,7 @@ import { lstatSync, mkdirSync } from "node:fs";
 import { link, mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { asCaskError, CaskError, hasCode } from "../../core/errors.ts";
+import { lockAdviceFor } from "../../core/network-share.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import type { FileSystemLimits } from "./paths.ts";
 
@@ -49,7 +50,11 @@ export class OutputFolder {
       this.lock = lockFolder(join(this.root, UNFINISHED, LOCK), this.root);
     } catch (error) {
       if (hasCode(error, "ROOT_IN_USE"))
-        throw new CaskError("ROOT_IN_USE", `another restore is writing to ${this.root}: wait until it ends`, error);
+        throw new CaskError(
+          "ROOT_IN_USE",
+          `another restore is writing to ${this.root}: wait until it ends${lockAdviceFor(this.root)}`,
+          error,
+        );
     }
   }
 

@@ -1,6 +1,7 @@
 import { readdir, readFile } from "node:fs/promises";
 import type { Agent, IncomingMessage, RequestOptions } from "node:http";
 import { join } from "node:path";
+import { trustedAuthorities } from "../../config/trust.ts";
 import { fieldsOf } from "../../core/errors.ts";
 import { configFolder } from "./aliases.ts";
 import { type Call, unless } from "./call.ts";
@@ -24,7 +25,7 @@ export async function agentFor(call: Call, url: string): Promise<Agent> {
   const tls = process.getBuiltinModule("node:tls");
   if (call.has("insecure")) return new https.Agent({ ...options, rejectUnauthorized: false });
   const folder = join(configFolder(call), "certs", "CAs");
-  const ca = [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
+  const ca = trustedAuthorities(undefined);
   for (const name of (await readdir(folder).catch(unless("ENOENT", "ENOTDIR", "EACCES"))) ?? []) {
     ca.push((await readFile(join(folder, name), "utf8").catch(unless("EISDIR"))) ?? "");
   }

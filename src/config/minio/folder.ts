@@ -1,11 +1,15 @@
 import * as fs from "node:fs";
 import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
+import { systemCode } from "../../core/errors.ts";
 import { MINIO_FOLDER, TAKEOVER_FILE } from "./takeover-state.ts";
 import { cannotStart } from "./variables.ts";
 
 /** The data folder within DIR. No bucket can have this name. */
 export const OWN_FOLDER = ".cask";
+
+/** The options of `mkdir` for a server's data. The group keeps its access, because a container's user may change. */
+export const PRIVATE_FOLDER = { recursive: true, mode: 0o770 } as const;
 
 const FOLDERS_MAX_COUNT = 64;
 
@@ -89,7 +93,9 @@ function innerDataFolder(folder: string): string | undefined {
 /** The folders that stand for buckets. */
 export function bucketsIn(folder: string, warn: (text: string) => void): string[] {
   if (isDataFolder(folder)) return [];
-  const names = namesIn(folder).filter((name) => !isDataFolder(path.join(folder, name)));
+  const names = namesIn(folder).filter(
+    (name) => isReadable(path.join(folder, name), warn) && !isDataFolder(path.join(folder, name)),
+  );
   const has = (...parts: string[]) => fs.existsSync(path.join(folder, ...parts));
   // MinIO's own buckets were taken over once. Their folders must not bring them back after a deletion.
   if (has(MINIO_FOLDER) || has(OWN_FOLDER, TAKEOVER_FILE))
@@ -132,6 +138,17 @@ function* namesBelow(folder: string): Iterable<string> {
     return;
   } finally {
     directory?.closeSync();
+  }
+}
+
+/** A drive may also hold the private folders of other users, such as Docker's. */
+function isReadable(folder: string, warn: (text: string) => void): boolean {
+  try {
+    fs.opendirSync(folder).closeSync();
+    return true;
+  } catch (error) {
+    warn(`${folder} does not become a bucket, because it can't be read (${systemCode(error)})`);
+    return false;
   }
 }
 

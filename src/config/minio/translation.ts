@@ -6,6 +6,7 @@ import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
 import { DEFAULT_ROOT, START_DEFAULTS } from "../start-defaults.ts";
+import { cannotStartYet } from "../transient-refusal.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
 import { bucketsIn, dataFolderIn, diskOf, foldersIn, knowsMembers } from "./folder.ts";
 import { cannotStart, MinioVariables } from "./variables.ts";
@@ -294,7 +295,7 @@ function tlsFile(start: TranslationInput, name: string): string | undefined {
   const missing = ["public.crt", "private.key"].filter((each) => !exists(path.join(folder, each)));
   if (missing.length === 0) return path.join(folder, name);
   const problem = `${folder} lacks ${missing.join(" and ")}`;
-  if (isRequired) throw cannotStart(`MINIO_SCHEME is https, but ${problem}`);
+  if (isRequired) throw cannotStartYet(`MINIO_SCHEME is https, but ${problem}`);
   if (missing.length === 1) throw cannotStart(`${problem}. Add the file, or name another folder with --certs-dir`);
   if (named) start.warn(`${problem}, so requests are not encrypted`);
   return undefined;

@@ -3,6 +3,7 @@ import path from "node:path";
 import { parseEnv } from "node:util";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { readTextFile } from "../text-file.ts";
+import { cannotStartYet, mayBeUnmounted } from "../transient-refusal.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -111,7 +112,8 @@ export class MinioVariables {
       if (text.trim() === "") throw new Error(`${file} is empty`);
       return text;
     } catch (error) {
-      throw cannotStart(`${name}: ${messageOf(error)}. Mount the file, or remove the variable`);
+      const why = `${name}: ${messageOf(error)}. Mount the file, or remove the variable`;
+      throw mayBeUnmounted(path.resolve(this.secretsFolder, file)) ? cannotStartYet(why) : cannotStart(why);
     }
   }
 }

@@ -1,4 +1,5 @@
 import type { Config } from "../../config/config.ts";
+import { establishTrust } from "../../config/trust.ts";
 import type { Services } from "../../core/services.ts";
 import { readAuthorities } from "../../node/certificates.ts";
 import { NodeClient } from "../../peer/node-client.ts";
@@ -77,6 +78,7 @@ async function withSurvey<T>(
   work: (ask: () => Promise<SurveyAnswer[]>) => Promise<T>,
 ): Promise<T> {
   const secret = deriveNodeSecret(config.CASK_CLUSTER_SECRET as string);
+  establishTrust(config.CASK_SSL_CA, [config.CASK_BASE_URL]);
   const client = new NodeClient({ nodeSecret: () => secret, authorities: await readAuthorities(config.CASK_SSL_CA) });
   try {
     return await work(() => survey({ client, config, machine: founder.machine }, founder.neighbors));

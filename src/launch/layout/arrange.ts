@@ -52,7 +52,8 @@ export function arrange(input: LayoutInput): Arrangement {
   const kept = drives.flatMap((drive, i): Slot[] => {
     const node = verdicts[i]?.node;
     const slot = matched.get(drive);
-    if (node) return [{ node, path: drive.folder, mountDepth: drive.mount?.depth ?? 0 }];
+    const { depth: mountDepth = 0, bindDepth } = drive.mount ?? {};
+    if (node) return [{ node, path: drive.folder, mountDepth, ...(bindDepth !== undefined && { bindDepth }) }];
     return slot ? [{ ...slot, path: drive.folder }] : [];
   });
   const cluster = recorded?.cluster ?? fresh.cluster;
@@ -114,10 +115,12 @@ function memberElsewhere({ members, drives }: LayoutInput, node: string): KnownM
  * over the UUIDs of the members that had their URLs.
  */
 function slotsKnownToCluster({ members, drives, address }: LayoutInput, recorded: Layout | undefined): Slot[] {
-  const known = members.flatMap(({ uuid, baseUrl, store, mountDepth = 0 }) => {
+  const known = members.flatMap(({ uuid, baseUrl, store, mountDepth = 0, bindDepth }) => {
     const folder = drives.find(({ url }) => url === baseUrl)?.folder;
     // The nodes of a lone server may get other ports at each start.
-    return store !== "" && (folder || address === "") ? { node: uuid, path: folder ?? "", mountDepth } : [];
+    return store !== "" && (folder || address === "")
+      ? { node: uuid, path: folder ?? "", mountDepth, ...(bindDepth !== undefined && { bindDepth }) }
+      : [];
   });
   // Recorded drives that were not found may only be unmounted, so their folders keep a slot.
   const absent = recorded?.drives.filter((slot) => !drives.some(({ node }) => node === slot.node)) ?? [];
@@ -161,11 +164,12 @@ function problemOf(drive: Drive, slot: Slot | undefined, own: readonly Drive[]):
     return own.includes(drive) ? undefined : foreignDriveMessage(drive, own);
   }
   if (!mount || !slot || drive.isConfirmed) return drive.problem;
+  const isBareFolder = slot.mountDepth > 0 && (mount.bindDepth ?? 0) > (slot.bindDepth ?? Number.POSITIVE_INFINITY);
   if (mount.existing !== folder) {
-    if (mount.isMountPoint && mount.depth === slot.mountDepth) return undefined;
+    if (!isBareFolder && mount.isMountPoint && mount.depth === slot.mountDepth) return undefined;
     return `the drive ${folder} is missing. Mount it, or create this folder on a new drive, which is then rebuilt`;
   }
-  if (mount.isMountPoint || mount.depth >= slot.mountDepth) return undefined;
+  if (!isBareFolder && (mount.isMountPoint || mount.depth >= slot.mountDepth)) return undefined;
   const marker = path.join(folder, REBUILD_MARKER);
   return `the drive ${folder} is not mounted. Mount it or a new one. To rebuild it where it is now, create the file ${marker}`;
 }

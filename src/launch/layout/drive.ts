@@ -4,7 +4,8 @@ import { markerName } from "../../cluster/duplicate-marker.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { dataFolderIn, OWN_FOLDER, refuseMinioObjects } from "../../config/minio/folder.ts";
 import { activityOf, MINIO_FOLDER, readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
-import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import { TransientRefusal } from "../../config/transient-refusal.ts";
+import { CaskError, hasCode, messageOf, systemCode } from "../../core/errors.ts";
 import { fieldsOf } from "../../peer/protocol.ts";
 import { StateFile } from "../../storage/fs/state-file.ts";
 import { type Mount, mountOf } from "./mount.ts";
@@ -30,6 +31,8 @@ export interface Drive extends DriveLocation {
   readonly state: "used" | "empty" | "unwritable" | "unreadable";
   /** Why it is unwritable or unreadable. */
   readonly problem?: string;
+  /** The problem lies in what the drive holds, so mounting or waiting does not help. */
+  readonly isFinal?: boolean;
   readonly mount?: Mount;
   /** An operator has confirmed that the folder is the right one. */
   readonly isConfirmed?: boolean;
@@ -75,7 +78,8 @@ export async function inspectDrive({ folder, stateFolder, url }: DriveLocation):
     return { ...found, state: "empty", isConfirmed: isElsewhere || outer.includes(REBUILD_MARKER) };
   } catch (error) {
     const state = mayHaveData && systemCode(error) !== "ENOTDIR" ? "unreadable" : "unwritable";
-    return { ...location, state, problem: cannotUse(folder, error) };
+    const isFinal = hasCode(error, "BAD_CONFIG") && !(error instanceof TransientRefusal);
+    return { ...location, state, problem: cannotUse(folder, error), ...(isFinal && { isFinal }) };
   }
 }
 

@@ -5,11 +5,12 @@ import { isDeepStrictEqual } from "node:util";
 import { hasMoved } from "../../cluster/former-addresses.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { knownMember } from "../../cluster/membership.ts";
-import { OWN_FOLDER } from "../../config/minio/folder.ts";
-import { cannotStart } from "../../config/minio/variables.ts";
+import { OWN_FOLDER, PRIVATE_FOLDER } from "../../config/minio/folder.ts";
+import { cannotStartYet } from "../../config/transient-refusal.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { lockAdviceFor } from "../../core/network-share.ts";
 import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
@@ -92,7 +93,7 @@ export class MachineLayout {
   }
 
   /** Must be called before each start of a node, because its drive may have changed. Rejects with BAD_ROOT. */
-  prepare(index: number): Promise<{ readonly node: string; readonly layout: Layout; readonly mountDepth: number }> {
+  prepare(index: number): Promise<{ readonly node: string; readonly layout: Layout; readonly mount: Drive["mount"] }> {
     return this.mutex.run("", async () => {
       if (this.started.has(index)) {
         const drive = await this.inspectOne(this.locations[index] as DriveLocation);
@@ -103,7 +104,7 @@ export class MachineLayout {
       const { verdicts, layout } = this.arrangement as Arrangement;
       const { node, problem } = verdicts[index] as DriveVerdict;
       if (node === undefined) throw new CaskError("BAD_ROOT", problem);
-      return { node, layout, mountDepth: this.drives[index]?.mount?.depth ?? 0 };
+      return { node, layout, mount: this.drives[index]?.mount };
     });
   }
 
@@ -126,11 +127,14 @@ export class MachineLayout {
     try {
       for (const drive of this.drives.filter(({ record }, i) => !record && verdicts[i]?.node)) {
         const isTaken = await this.bounded(drive, async () => {
-          await mkdir(drive.stateFolder, { recursive: true });
+          await mkdir(drive.stateFolder, PRIVATE_FOLDER);
           locks.push(lockFolder(path.join(drive.stateFolder, "layout.lock"), drive.folder));
           return (await inspectDrive(drive)).record !== undefined;
         }).catch((error: unknown) => hasCode(error, "ROOT_IN_USE")); // the first write reports other errors
-        if (isTaken) throw cannotStart(`another server is starting on ${drive.folder}. Run only one`);
+        if (isTaken)
+          throw cannotStartYet(
+            `another server is starting on ${drive.folder}. Run only one${lockAdviceFor(drive.stateFolder)}`,
+          );
       }
       return await work();
     } finally {
@@ -211,7 +215,7 @@ export class MachineLayout {
         const advice = "If it ran with CASK_DISK_BACKEND_ROOT before, stop it and set that again";
         log.warn({}, `${folder} has a cluster secret but no data, and starts empty. ${advice}`);
       }
-      await mkdir(stateFolder, { recursive: true });
+      await mkdir(stateFolder, PRIVATE_FOLDER);
       // Save the members before the layout record. A node that knows them can never found another cluster with other
       // empty nodes.
       if (known.members.length > 0) await new KnownMembers(stateFolder).save(known);

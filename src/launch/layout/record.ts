@@ -13,6 +13,7 @@ const SLOT = v.object({
   path: text,
   /** See `Mount`. */
   mountDepth: count(),
+  bindDepth: v.optional(count()),
 });
 
 const LAYOUT = v.object({
@@ -56,7 +57,8 @@ function parseRecord(value: object): LayoutRecord {
   throw new Error("wrong checksum");
 }
 
-/** The schema puts the fields into one order. */
+/** The schema puts the fields into one order. Older releases drop `bindDepth` before they check the sum, so it is left out. */
 function checksumOf(record: LayoutRecord): string {
-  return hash("sha256", JSON.stringify(v.parse(RECORD, record)));
+  const summed = (name: string, value: unknown) => (name === "bindDepth" ? undefined : value);
+  return hash("sha256", JSON.stringify(v.parse(RECORD, record), summed));
 }

@@ -6,9 +6,10 @@
 
 import { access, mkdir, readFile } from "node:fs/promises";
 import path from "node:path";
-import { OWN_FOLDER } from "../../config/minio/folder.ts";
+import { OWN_FOLDER, PRIVATE_FOLDER } from "../../config/minio/folder.ts";
 import { TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
+import { cannotStartYet } from "../../config/transient-refusal.ts";
 import { replaceFile, systemFiles } from "../../storage/fs/file-system.ts";
 
 const LOCATION_FILE = "data-location";
@@ -17,7 +18,7 @@ export async function saveLocation(folder: string, stateFolder: string): Promise
   const file = path.join(folder, OWN_FOLDER, LOCATION_FILE);
   const text = `${path.resolve(stateFolder)}\n`;
   if ((await readFile(file, "utf8").catch(() => null)) === text) return;
-  await mkdir(path.dirname(file), { recursive: true });
+  await mkdir(path.dirname(file), PRIVATE_FOLDER);
   await replaceFile(systemFiles, file, (handle) => handle.writeFile(text));
 }
 
@@ -35,7 +36,7 @@ export async function assertStateIsThere(folder: string, stateFolder: string): P
   if (!(await exists(file))) return;
   const location = (await readFile(file, "utf8")).trim();
   const advice = `Mount its disk and set ${settings} as before, or move the data. To start without it, delete ${file}`;
-  throw cannotStart(`the data of ${folder} belongs in ${location}, and ${stateFolder} has none. ${advice}`);
+  throw cannotStartYet(`the data of ${folder} belongs in ${location}, and ${stateFolder} has none. ${advice}`);
 }
 
 async function hasState(stateFolder: string): Promise<boolean> {

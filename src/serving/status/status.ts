@@ -23,6 +23,7 @@ export function statusJson(context: StatusContext) {
       free_bytes: writes.freeBytes,
       no_room_for: writes.shortage ?? null,
       ...(writes.isMetadataStuck && { metadata_stuck: true }),
+      ...(context.metadataShare && { network_share: context.metadataShare }),
       points: own.points,
       total_bytes: writes.totalBytes,
       zone: own.zone || null,

@@ -1,6 +1,7 @@
 import { accessSync, constants } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { lockAdviceFor } from "../../core/network-share.ts";
 
 const SQLITE_BUSY = 5;
 
@@ -38,7 +39,7 @@ function refusal(error: unknown, file: string, root: string): CaskError {
   if (typeof error === "object" && error !== null && "errcode" in error && error.errcode === SQLITE_BUSY) {
     return new CaskError(
       "ROOT_IN_USE",
-      `another process uses the data folder ${root}: stop it, or set another folder for this node`,
+      `another process uses the data folder ${root}: stop it, or set another folder for this node${lockAdviceFor(root)}`,
       error,
     );
   }

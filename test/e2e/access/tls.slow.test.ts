@@ -1,6 +1,7 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
-import { request } from "node:https";
+import { createServer, request } from "node:https";
 import { join, resolve } from "node:path";
 import { connect } from "node:tls";
 import { parseEnv } from "node:util";
@@ -212,4 +213,45 @@ testWithOpenssl(
     }
   },
   60_000,
+);
+
+testWithOpenssl(
+  "the backup and the CLI trust the authorities of CASK_SSL_CA",
+  async () => {
+    const authority = new Authority(await folders.make(), "private");
+    const { cert, key } = authority.issue("target");
+    const paths: string[] = [];
+    const target = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (req, res) => {
+      paths.push(req.url ?? "");
+      res.writeHead(403).end();
+    });
+    const [port] = await freePorts(1);
+    await once(target.listen(port, "127.0.0.1"), "listening");
+    const url = `https://127.0.0.1:${port}`;
+    const askStatus = (env: object) =>
+      once(
+        spawn(process.execPath, ["dist/cli/cask.js", "status"], { env: { CASK_URL: url, ...env }, stdio: "ignore" }),
+        "exit",
+      );
+    const cluster = await ProcessCluster.prepare(1, {
+      CASK_REPLICATION: "1",
+      CASK_SSL_CA: authority.cert,
+      CASK_BACKUP: `s3://backups/cask endpoint=${url} every=2s`,
+      AWS_ACCESS_KEY_ID: "any",
+      AWS_SECRET_ACCESS_KEY: "any",
+    });
+    try {
+      await askStatus({});
+      expect(paths).toEqual([]);
+      await askStatus({ CASK_SSL_CA: authority.cert });
+      expect(paths).toContainEqual(expect.stringContaining("/status/"));
+
+      await cluster.nodes[0]?.start();
+      await until("the backup reaches its target", async () => paths.some((path) => path.startsWith("/backups")));
+    } finally {
+      await cluster.stop();
+      target.close().closeAllConnections();
+    }
+  },
+  120_000,
 );

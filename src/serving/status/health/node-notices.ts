@@ -1,5 +1,6 @@
 import { formatBytes, formatCount, formatSeconds } from "../../../core/format.ts";
 import { UPLOADS_FAILING_COUNT } from "../../../core/limits.ts";
+import { SHARE_REMEDY } from "../../../core/network-share.ts";
 import { doubtAboutNames } from "../readiness.ts";
 import { isFetchingMetadata, type Status } from "../status.ts";
 import { encryptionNotices } from "./encryption-notices.ts";
@@ -57,6 +58,10 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
         ? "Free or add 8 MiB on its volume, and restart it."
         : 'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
     notices.push(notice("bad", "metadata_stuck", summary, remedy));
+  }
+  if (node.network_share) {
+    const summary = `The metadata database is on ${node.network_share}, which SQLite does not support.`;
+    notices.push(notice("warn", "network_share", summary, SHARE_REMEDY));
   }
   if (drain.state === "draining") notices.push(notice("warn", "draining", `This node is draining: ${drain.text}.`));
   if (drain.state === "done") notices.push(notice("good", "drained", `Drained: ${drain.text}.`));

@@ -39,6 +39,7 @@ export type NoticeCode =
   | "history_in_future"
   | "records_damaged"
   | "fetching_metadata"
+  | "network_share"
   | "cut_off"
   | "older_nodes"
   | "orphaned_blobs"

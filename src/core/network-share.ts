@@ -1,0 +1,46 @@
+/** Recognises network file systems. cask runs on them if it can, but SQLite does not support them. */
+
+import { realpathSync } from "node:fs";
+import path from "node:path";
+import { mountEntryOf } from "./mount-table.ts";
+
+const NAMES: Readonly<Record<string, string>> = {
+  nfs: "NFS",
+  nfs4: "NFS",
+  cifs: "SMB",
+  smb3: "SMB",
+  ceph: "CephFS",
+  "ceph-fuse": "CephFS",
+  glusterfs: "GlusterFS",
+  sshfs: "SSHFS",
+};
+
+export const SHARE_REMEDY =
+  'An outage of the file server can damage it. Put CASK_STATE_DIR on a local disk, as "Network shares" in docs/running.md shows.';
+
+/** Returns the name of the network file system on which a folder is or would be created, or null. */
+export function networkShareOf(folder: string, mountTable?: string): string | null {
+  const type = mountEntryOf(nearestRealPath(path.resolve(folder)), mountTable)?.type ?? "";
+  return NAMES[type.replace(/^fuse\./, "")] ?? null;
+}
+
+export function shareWarnings(stateFolder: string): string[] {
+  const share = networkShareOf(stateFolder);
+  if (share === null) return [];
+  return [`the metadata database in ${stateFolder} is on ${share}, which SQLite does not support. ${SHARE_REMEDY}`];
+}
+
+/** A sentence to append to a message that blames another process for a lock, or "". */
+export function lockAdviceFor(folder: string): string {
+  if (networkShareOf(folder) !== "SMB") return "";
+  return `. If there is none, the cause is SMB, whose locks don't work for cask: mount the share with nobrl, and see "Network shares" in docs/running.md`;
+}
+
+function nearestRealPath(folder: string): string {
+  try {
+    return realpathSync(folder);
+  } catch (_missingOrUnreadable) {
+    const parent = path.dirname(folder);
+    return parent === folder ? folder : nearestRealPath(parent);
+  }
+}
