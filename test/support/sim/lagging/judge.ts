@@ -6,6 +6,8 @@ import { Normalizer, type Outcome } from "./normalizer.ts";
 import { type Site, Violation } from "./site.ts";
 
 const OBJECT_LISTING = /\?(list-type=2|versions)$/;
+/** A single node also answers 503 if default encryption was enabled during a multipart upload, so that 503 is compared. */
+const PREDATES_ENCRYPTION = "encrypts new objects now, but this upload began earlier";
 
 /**
  * Compares the cluster's answers about one bucket with those of the single node. It takes one write at a time.
@@ -77,7 +79,8 @@ export class Judge {
     const sent = `${JSON.stringify(request.headers)} ${JSON.stringify(request.body?.slice(0, 300))}`;
     site.cluster.say(`${summary} after ${Math.round(site.clock.nowMs() - sentMs)} ms ${sent}`);
     if (answer.status === 500) throw new Violation(`${summary} ${answer.body}`);
-    if (!isUnavailable(answer)) return this.ofCluster.outcomeOf(request, answer);
+    const isRefusedByDesign = !site.hasFault && answer.body.includes(PREDATES_ENCRYPTION);
+    if (!isUnavailable(answer) || isRefusedByDesign) return this.ofCluster.outcomeOf(request, answer);
     const reason = /<Message>(.*?)</.exec(answer.body)?.[1] ?? answer.body;
     if (!site.hasFault) throw new Violation(`without a fault, ${summary}: ${reason}`);
     site.cluster.say(`  ${reason}`);
