@@ -23,7 +23,7 @@ export const SECRET = "a secret for tests";
 export const INHERITED = { PATH: process.env["PATH"], NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] };
 
 export interface NodeSettings {
-  readonly [name: `CASK_${string}`]: string;
+  readonly [name: `CASK_${string}` | `AWS_${string}`]: string;
 }
 
 export class NodeProcess {
