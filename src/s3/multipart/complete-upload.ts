@@ -21,7 +21,7 @@ import { invalidArgument, S3Error } from "../errors.ts";
 import { confirmStored, expectedOf, noSuchKey, uploaderOf } from "../objects.ts";
 import { locationOf } from "../request.ts";
 import { listOf, malformed } from "../xml.ts";
-import { findUpload, noSuchUpload, uploadIdIn } from "./multipart.ts";
+import { findUpload, rejectIfEnded, uploadIdIn } from "./multipart.ts";
 
 /** As in S3, only the last part may be smaller. */
 const PART_MIN_BYTES = 5 * 2 ** 20;
@@ -80,7 +80,7 @@ async function completeNow(exchange: S3Exchange): Promise<ObjectVersion> {
     customerKey,
   }).catch((error: Error & { code?: string }) => {
     if (error.code === "BAD_REQUEST") throw new S3Error(400, "InvalidPart", error.message);
-    if (error.code === "NOT_FOUND") throw noSuchUpload();
+    if (error.code === "NOT_FOUND") return rejectIfEnded(exchange, error);
     return noSuchKey(exchange, error);
   });
 }

@@ -62,8 +62,15 @@ export function uploadIdIn({ request }: S3Exchange): string {
   throw noSuchUpload();
 }
 
-export function noSuchUpload(): S3Error {
+function noSuchUpload(): S3Error {
   return new S3Error(404, "NoSuchUpload");
+}
+
+/** For an upload that has ended after `findUpload`, perhaps together with its bucket. Rethrows all other errors. */
+export async function rejectIfEnded(exchange: S3Exchange, error: unknown): Promise<never> {
+  if (!hasCode(error, "NOT_FOUND")) throw error;
+  await mustExist(exchange);
+  throw noSuchUpload();
 }
 
 function asNoSuchUpload(error: { code?: string }): never {
@@ -79,7 +86,7 @@ export const uploadPart: Answer = async (exchange) => {
   const customerKey = customerKeyIn(exchange);
   const part = await context.multipart
     .putPart({ id: found.id, number, customerKey }, upload, closeSignal(response))
-    .catch(asNoSuchUpload);
+    .catch((error: unknown) => rejectIfEnded(exchange, error));
   setUploadHeaders(exchange, part);
   confirmEncryption(exchange, found);
   sendEmpty(exchange, 200);
