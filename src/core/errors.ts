@@ -126,10 +126,25 @@ export function messageOf(error: unknown): string {
   return said === undefined ? String(error) : String(said);
 }
 
+/** The error numbers of Linux that Node.js reports as "UNKNOWN" or "Unknown system error". */
+const LINUX_CODES = new Map([
+  [-74, "EBADMSG"],
+  [-117, "EUCLEAN"],
+  [-122, "EDQUOT"],
+]);
+
+/** The same for macOS. */
+const MACOS_CODES = new Map([
+  [-69, "EDQUOT"],
+  [-94, "EBADMSG"],
+]);
+
 /** Returns the `code` of a Node.js system error, such as "ENOENT", or undefined. */
 export function systemCode(error: unknown): string | undefined {
-  const { code } = fieldsOf(error);
-  return !(error instanceof CaskError) && typeof code === "string" ? code : undefined;
+  const { code, errno } = fieldsOf(error);
+  if (error instanceof CaskError || typeof code !== "string") return undefined;
+  if (typeof errno !== "number" || !/^unknown/i.test(code)) return code;
+  return (process.platform === "linux" ? LINUX_CODES : MACOS_CODES).get(errno) ?? code;
 }
 
 /** Anything can be thrown, so this makes its properties safe to read. */

@@ -35,7 +35,8 @@ const FIRST_RETRY_MS = 5 * 60_000;
 const NOTED_PROBLEMS_COUNT = 3;
 
 /** How file systems and S3 servers say that they are full. They have no common code for it. */
-const FULL_TARGET = /ENOSPC|EDQUOT|StorageFull|InsufficientStorage|QuotaExceeded|cap exceeded|status 507|is full/i;
+const FULL_TARGET =
+  /ENOSPC|EDQUOT|system error -122|StorageFull|InsufficientStorage|QuotaExceeded|cap exceeded|status 507|is full/i;
 
 export interface RoundsOptions {
   readonly cask: Cask;
