@@ -154,6 +154,7 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
       delete: null,
       move: true,
       isInPlace: false,
+      finishRecovery: null,
       checkpointIfDue: null,
       deleteLeftovers: null,
       close: null,
@@ -174,7 +175,9 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   expect(await commit(3)).toBe("read move");
   expect(await steps.answer("move", EIO).of(async () => backend.tryReadSmall(KEY, 3))).toBe("read move onNotice");
   expect(steps.result).not.toHaveProperty("generation", generationOfRecord(place));
-  expect(await steps.of(() => backend.compact(new AbortController().signal))).toBe("checkpointIfDue deleteLeftovers");
+  expect(await steps.of(() => backend.compact(new AbortController().signal))).toBe(
+    "finishRecovery checkpointIfDue deleteLeftovers",
+  );
   expect(await steps.of(() => backend.close())).toBe("abortAll close release");
 });
 

@@ -2,6 +2,7 @@ import * as fs from "node:fs";
 import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { systemCode } from "../../core/errors.ts";
+import { blockBytesOf } from "../../core/statfs.ts";
 import { MINIO_FOLDER, TAKEOVER_FILE } from "./takeover-state.ts";
 import { cannotStart } from "./variables.ts";
 
@@ -184,8 +185,8 @@ function isBucket(name: string): boolean {
 /** The disk on which the folder is, or will be. */
 export function diskOf(folder: string): { readonly sizeBytes: number; readonly freeBytes: number } {
   if (!fs.existsSync(folder)) return diskOf(path.dirname(folder));
-  const { blocks, bavail, bsize } = fs.statfsSync(folder);
-  return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
+  const stats = fs.statfsSync(folder);
+  return { sizeBytes: stats.blocks * blockBytesOf(stats), freeBytes: stats.bavail * blockBytesOf(stats) };
 }
 
 /** Whether the node of this folder has met others. A damaged file is left to the node, which reports it. */

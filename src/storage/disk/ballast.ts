@@ -1,10 +1,12 @@
-import { createHash } from "node:crypto";
 import { constants } from "node:fs";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { hasCode } from "../../core/errors.ts";
-import { KIB, MIB } from "../../core/limits.ts";
+import { MIB } from "../../core/limits.ts";
 import { ballastBytesOf, copyRoomOf, type VolumeSpace } from "../../core/space-policy.ts";
+import { isBtrfs } from "../../core/statfs.ts";
 import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
+import { isNoSpace } from "../fs/storage-error.ts";
+import { incompressibleChunk, measureRoom } from "../fs/test-write.ts";
 
 /** The ballast is released in steps, because the program that has filled the disk may take what cask leaves. */
 export const BALLAST_STEP_BYTES = MIB;
@@ -12,12 +14,12 @@ export const BALLAST_STEP_BYTES = MIB;
 /** The ballast grows by at most this much at a time, so that a short-lived node writes little. */
 const GROWTH_MAX_BYTES = 8 * MIB;
 
-const CHUNK_BYTES = 256 * KIB;
-
 /** A file that holds space for deletions and compaction, in case another program fills the disk. */
 export class Ballast {
   /** Counts as free space. */
   sizeBytes = 0;
+  /** Called when a write has found the disk full: one that asks for ballast, or one of the ballast itself. */
+  onFull: () => void = () => undefined;
   private readonly files: FileSystem;
   private readonly path: string;
   private readonly changes = new KeyedMutex();
@@ -41,17 +43,31 @@ export class Ballast {
       const fullBytes = ballastBytesOf(volume);
       const nextBytes = Math.min(fullBytes, copyRoomOf(volume), this.sizeBytes + GROWTH_MAX_BYTES);
       if (this.sizeBytes > fullBytes) await this.shrinkTo(fullBytes);
-      else if (this.sizeBytes < nextBytes) await this.growTo(nextBytes).catch(() => this.measure());
+      else if (this.sizeBytes < nextBytes) {
+        await this.growTo(nextBytes).catch((error: unknown) => {
+          if (isNoSpace(error)) this.onFull();
+          return this.measure();
+        });
+      }
     });
+  }
+
+  /** Returns how many of `wantedBytes` the ballast and a test file at `testPath` can hold together. */
+  measureRoom(testPath: string, wantedBytes: number): Promise<number> {
+    return this.changes.run(
+      "",
+      async () => this.sizeBytes + (await measureRoom(this.files, testPath, wantedBytes - this.sizeBytes)),
+    );
   }
 
   /** Frees one step, which concurrent callers share. Returns false if no more than `keptBytes` are left. */
   release(keptBytes = 0): Promise<boolean> {
+    this.onFull();
     if (keptBytes > 0 && this.sizeBytes <= keptBytes) return this.releasing ?? Promise.resolve(false);
     this.releasing ??= this.changes
       .run("", async () => {
         const beforeBytes = this.sizeBytes;
-        if (beforeBytes > keptBytes) await this.shrinkTo(Math.max(keptBytes, beforeBytes - BALLAST_STEP_BYTES));
+        if (beforeBytes > keptBytes) await this.freeDownTo(Math.max(keptBytes, beforeBytes - BALLAST_STEP_BYTES));
         return this.sizeBytes < beforeBytes;
       })
       .finally(() => {
@@ -73,15 +89,25 @@ export class Ballast {
 
   /** Needs no sync, because a file system reserves the space when it accepts a write. */
   private growTo(sizeBytes: number): Promise<void> {
-    // Zeros would take no space on a file system that compresses.
-    const noise = createHash("shake128", { outputLength: Math.min(CHUNK_BYTES, sizeBytes) }).digest();
     return withFile(this.files, this.path, constants.O_WRONLY | constants.O_CREAT, async (handle) => {
       while (this.sizeBytes < sizeBytes) {
-        const chunk = noise.subarray(0, sizeBytes - this.sizeBytes);
+        const chunk = incompressibleChunk(sizeBytes - this.sizeBytes);
         await writeAll(handle, chunk, this.sizeBytes);
         this.sizeBytes += chunk.length;
       }
     });
+  }
+
+  /**
+   * Btrfs frees an extent only when no part of it is used, and the whole ballast may be one extent. A truncation also needs
+   * space there, so it can fail on a full disk or at a quota, whereas a deletion may use a reserve of the file system. So on
+   * Btrfs the file is deleted, and `rebuild` soon takes half of the space back.
+   */
+  private async freeDownTo(sizeBytes: number): Promise<void> {
+    const isOnBtrfs = await this.files.statfs(this.path).then(isBtrfs, () => false);
+    if (!isOnBtrfs) return this.shrinkTo(sizeBytes);
+    this.sizeBytes = 0;
+    await this.files.unlink(this.path).catch(() => this.measure());
   }
 
   private async shrinkTo(sizeBytes: number): Promise<void> {

@@ -22,6 +22,7 @@ import { generationOfRecord, type RecordLocation } from "../segments/record-form
 import { Segments } from "../segments/segments.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
+import { HiddenLimit } from "./hidden-limit.ts";
 import { mergeKeys } from "./merge-keys.ts";
 import { writeSettings } from "./open-folder.ts";
 
@@ -52,6 +53,7 @@ export class DiskBackend implements Backend {
   /** Shared with the inventory, so that blobs in segments need no listing. */
   readonly known: KnownKeys;
   private readonly compaction: Compaction;
+  private readonly hiddenLimit: HiddenLimit;
   private readonly mutex = new KeyedMutex();
   private allFilesListed = false;
   private readonly active = new InFlight<Promise<unknown>>();
@@ -67,13 +69,16 @@ export class DiskBackend implements Backend {
       listedBefore: () => this.index.keysWhere((place) => place === null, new Pacer(options.clock)),
       list: () => this.allFiles(),
     };
+    this.hiddenLimit = new HiddenLimit({ ...options, layout: disk.layout, ballast: disk.ballast });
+    disk.ballast.onFull = () => this.hiddenLimit.noteFailedWrite();
+    disk.staging.onFull = () => this.hiddenLimit.noteFailedWrite();
     const { mutex } = this;
     this.compaction = new Compaction({
       segments,
       mutex,
       clock: options.clock,
       rate: options.compactionRate,
-      volume: () => volumeOf(disk, options),
+      volume: () => this.volume(),
     });
   }
 
@@ -200,8 +205,11 @@ export class DiskBackend implements Backend {
   }
 
   async space(): Promise<Space> {
-    const space = await this.track(() => this.disk.staging.space());
-    const soonFreeBytes = this.compaction.soonFreeBytes({ ...space, keepFreeBytes: this.options.keepFreeBytes ?? 0 });
+    const { keepFreeBytes = 0 } = this.options;
+    const forecast = await this.track(() => this.disk.staging.space());
+    const freeBytes = await this.track(() => this.hiddenLimit.freeBytes({ ...forecast, keepFreeBytes }));
+    const space = { ...forecast, freeBytes };
+    const soonFreeBytes = this.compaction.soonFreeBytes({ ...space, keepFreeBytes });
     return { ...space, reclaimableBytes: this.segments.set.deletedBytes, soonFreeBytes };
   }
 
@@ -216,12 +224,14 @@ export class DiskBackend implements Backend {
   /** Must be called every few seconds, because it also looks after the ballast and the checkpoint. */
   async compact(signal: AbortSignal): Promise<Compacted> {
     const { ballast } = this.disk;
-    const volume = await volumeOf(this.disk, this.options);
+    await ballast.spendOn(() => this.segments.finishRecovery());
+    const volume = await this.volume();
     if (volume) {
       this.segments.adaptTo(volume);
       await ballast.rebuild(volume);
     }
     const compacted = await ballast.spendOn(() => this.compaction.step(signal));
+    if (compacted.segment !== null) this.hiddenLimit.noteFreed();
     await this.segments.checkpointIfDue();
     await ballast.spendOn(() => this.segments.deleteLeftovers());
     return compacted;
@@ -243,6 +253,11 @@ export class DiskBackend implements Backend {
     await Promise.allSettled(this.active.items());
     await this.segments.close();
     this.disk.release();
+  }
+
+  private async volume(): Promise<VolumeSpace | null> {
+    const forecast = await volumeOf(this.disk, this.options);
+    return forecast && { ...forecast, freeBytes: await this.hiddenLimit.freeBytes(forecast) };
   }
 
   /** With segments turned off, the format of the folder may not allow them. */
@@ -376,6 +391,7 @@ export class DiskBackend implements Backend {
   private async removeFile(key: Key, act: () => Promise<boolean>): Promise<boolean> {
     const isRemoved = await act();
     if (isRemoved) this.index.remove(key);
+    this.hiddenLimit.noteFreed();
     return isRemoved;
   }
 

@@ -1,6 +1,6 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import { CaskError, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB, SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { type BufferPool, isPooled } from "../../core/memory/buffer-pool.ts";
@@ -53,7 +53,7 @@ export interface DiskStageOptions {
   readonly large: boolean;
   readonly diskSpace: () => Promise<{ freeBytes: number; totalBytes: number }>;
   readonly commit: (key: Key, staged: StagedBytes) => Promise<CommitOutcome>;
-  readonly onEnd: () => void;
+  readonly onEnd: (hasLackedSpace: boolean) => void;
   readonly onNotice: (message: string) => void;
 }
 
@@ -137,9 +137,13 @@ export class DiskStage implements Stage, StagedBytes {
 
   private async end(): Promise<void> {
     this.state = "aborted";
-    await this.active.catch(() => undefined); // the rejection belongs to the caller of that method
+    // The rejection belongs to the caller of that method.
+    const hasLackedSpace = await this.active.then(
+      () => false,
+      (error: unknown) => hasCode(error, "NO_SPACE"),
+    );
     await this.release();
-    this.options.onEnd();
+    this.options.onEnd(hasLackedSpace);
   }
 
   inMemory(): Uint8Array | undefined {

@@ -4,6 +4,7 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { BufferPool } from "../../core/memory/buffer-pool.ts";
 import { InFlight } from "../../core/memory/in-flight.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
+import { blockBytesOf } from "../../core/statfs.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
@@ -13,6 +14,8 @@ const PLENTY_BYTES = 8 * SPACE_CHECK_EVERY_BYTES;
 
 /** The staged uploads of a folder. They must leave some space on its disk. */
 export class Staging {
+  /** Called when an upload has found the disk full, and its staged bytes are removed. */
+  onFull: () => void = () => undefined;
   private readonly options: Omit<DiskStageOptions, "pool" | "large" | "diskSpace" | "commit" | "onEnd">;
   private readonly ballast: { readonly sizeBytes: number };
   private readonly pool: BufferPool;
@@ -33,7 +36,10 @@ export class Staging {
     const large = sizeHint !== undefined && sizeHint > WHOLE_BLOB_MAX_BYTES;
     if (sizeHint !== undefined) await this.mustFit(sizeHint, large);
     const diskSpace = () => this.diskSpace();
-    const onEnd = (): void => remove();
+    const onEnd = (hasLackedSpace: boolean): void => {
+      remove();
+      if (hasLackedSpace) this.onFull();
+    };
     const stage = new DiskStage({ ...this.options, pool: this.pool, large, diskSpace, commit, onEnd });
     const remove = this.stages.add(stage);
     return stage;
@@ -56,11 +62,13 @@ export class Staging {
     const { files, layout } = this.options;
     const ballastBeforeBytes = this.ballast.sizeBytes;
     try {
-      const { bavail, bfree, blocks, bsize } = await files.statfs(layout.root);
+      const stats = await files.statfs(layout.root);
+      const { bavail, bfree, blocks } = stats;
+      const blockBytes = blockBytesOf(stats);
       const used = blocks - bfree;
       // If it has changed meanwhile, the difference must not count twice.
       const ballastBytes = Math.min(ballastBeforeBytes, this.ballast.sizeBytes);
-      return { freeBytes: bavail * bsize + ballastBytes, totalBytes: (used + bavail) * bsize };
+      return { freeBytes: bavail * blockBytes + ballastBytes, totalBytes: (used + bavail) * blockBytes };
     } catch (error) {
       throw storageFailure(error, `reading the free space of ${layout.root}`);
     }

@@ -6,6 +6,7 @@ import type { Key } from "../../core/key.ts";
 import { SEGMENT_SCAN_BYTES } from "../../core/limits.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
 import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
+import { isNoSpace } from "../fs/storage-error.ts";
 import { type CheckpointSegment, readCheckpoint, type StoredCheckpoint } from "./checkpoint.ts";
 import { type RecordOf, type RecordTarget, recordBytes, SEGMENT_HEADER_BYTES, SegmentSalt } from "./record-format.ts";
 import { type ScannedRecord, scanSegment, scanWindow } from "./scan.ts";
@@ -24,7 +25,14 @@ export interface LoadSegmentsOptions {
   readonly onNotice: (message: string) => void;
 }
 
+/** A write that makes the end of a segment durable, from `offset` on, and for which the disk had no room. */
+export interface PostponedWrite extends RecordTarget {
+  readonly run: () => Promise<void>;
+}
+
 export interface LoadedSegments {
+  /** See `Segments.finishRecovery`. */
+  readonly postponed: PostponedWrite[];
   /** The last segment, if it has room. */
   readonly active: ActiveSegment | undefined;
   readonly nextId: number;
@@ -57,6 +65,7 @@ class SegmentLoading {
   private readonly cutOff = new Set<string>();
   private readonly window = scanWindow();
   private readonly vanished: number[] = [];
+  private readonly postponed: PostponedWrite[] = [];
   private lostCount = 0;
   private hasUnread = false;
   private scannedBytes = 0;
@@ -80,6 +89,7 @@ class SegmentLoading {
     const nextId = Math.max(this.options.lastSegment, ...present, ...gone, ...this.checkpointed.keys()) + 1;
     return {
       active: await this.openLast(),
+      postponed: this.postponed,
       nextId,
       gone,
       vanished: this.vanished,
@@ -170,7 +180,7 @@ class SegmentLoading {
           from,
           sizeBytes,
           onRecord,
-          settleTail: this.settling(segment),
+          settleTail: (offset, end) => this.writeOrPostpone(segment, offset, () => this.settle(segment, offset, end)),
           pacer: new Pacer(this.options.clock),
           window: this.window,
         }),
@@ -178,10 +188,22 @@ class SegmentLoading {
       for (const { key, offset } of scanned.torn) this.supersede(key, { segment: segment.id, offset });
       segment.endBytes = scanned.endBytes;
       if (scanned.damagedCount > 0) this.lost(`${segment.path} is damaged in ${scanned.damagedCount} places`);
-      if (scanned.endBytes < sizeBytes) await this.cut(segment, sizeBytes);
+      if (scanned.endBytes < sizeBytes) {
+        await this.writeOrPostpone(segment, scanned.endBytes, () => this.cut(segment, sizeBytes));
+      }
     } catch (error) {
       segment.endBytes = sizeBytes;
       this.unread(segment.path, error);
+    }
+  }
+
+  /** A copy-on-write file system needs room even to overwrite or truncate. The records can be read without that. */
+  private async writeOrPostpone({ id }: SegmentFile, offset: number, run: () => Promise<void>): Promise<void> {
+    try {
+      await run();
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      this.postponed.push({ segment: id, offset, run });
     }
   }
 
@@ -189,16 +211,15 @@ class SegmentLoading {
    * Written again before the sync: after a failed sync the kernel shows bytes that it has given up
    * writing, and reports the next sync as a success.
    */
-  private settling({ path }: SegmentFile): (from: number, to: number) => Promise<void> {
-    return (from, to) =>
-      withFile(this.options.files, path, constants.O_RDWR, async (handle) => {
-        const chunk = Buffer.allocUnsafe(Math.min(SEGMENT_SCAN_BYTES, to - from));
-        for (let at = from; at < to; at += chunk.length) {
-          const bytes = await readFully(handle, chunk.subarray(0, Math.min(chunk.length, to - at)), at);
-          await writeAll(handle, bytes, at);
-        }
-        await handle.datasync();
-      });
+  private settle({ path }: SegmentFile, from: number, to: number): Promise<void> {
+    return withFile(this.options.files, path, constants.O_RDWR, async (handle) => {
+      const chunk = Buffer.allocUnsafe(Math.min(SEGMENT_SCAN_BYTES, to - from));
+      for (let at = from; at < to; at += chunk.length) {
+        const bytes = await readFully(handle, chunk.subarray(0, Math.min(chunk.length, to - at)), at);
+        await writeAll(handle, bytes, at);
+      }
+      await handle.datasync();
+    });
   }
 
   private apply(segment: SegmentFile, record: ScannedRecord): void {
@@ -242,6 +263,7 @@ class SegmentLoading {
 
   private async openLast(): Promise<ActiveSegment | undefined> {
     const { files, set, maxSegmentBytes } = this.options;
+    if (this.postponed.length > 0) return undefined;
     const segment = set.all().at(-1);
     if (!segment || this.lostCount > 0 || segment.endBytes >= maxSegmentBytes) return undefined;
     return { segment, handle: await files.open(segment.path, constants.O_RDWR | SYNCING_FLAG) };

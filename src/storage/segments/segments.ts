@@ -11,7 +11,7 @@ import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 import { type BlobIndex, INDEXED_SEGMENT_MAX_ID } from "./blob-index.ts";
 import { type Checkpoint, checkpointBytesFor, writeCheckpoint } from "./checkpoint.ts";
 import { decodeRecord, RECORD_HEADER_BYTES, type RecordLocation, type RecordOf } from "./record-format.ts";
-import { type LoadedSegments, loadSegments } from "./recovery.ts";
+import { type LoadedSegments, loadSegments, type PostponedWrite } from "./recovery.ts";
 import { type ScannedRecord, scanSegment } from "./scan.ts";
 import { SegmentFolder } from "./segment-folder.ts";
 import { type SegmentFile, SegmentSet } from "./segment-set.ts";
@@ -70,6 +70,8 @@ export class Segments {
   private leftovers: RecordOf[] = [];
   /** Segments whose length on disk is uncertain, so that no checkpoint can describe them. */
   private readonly truncating = new Set<SegmentFile>();
+  private readonly postponed: PostponedWrite[];
+  private recovering: Promise<void> | undefined;
   private nextId: number;
   private checkpointing: Promise<void> | undefined;
   private uncheckpointedBytes: number;
@@ -86,6 +88,7 @@ export class Segments {
     this.set = set;
     this.hasLost = loaded.hasLost;
     this.hasUnread = loaded.hasUnread;
+    this.postponed = loaded.postponed;
     this.nextId = loaded.nextId;
     this.vanished = loaded.vanished;
     this.uncheckpointedBytes = loaded.scannedBytes;
@@ -123,6 +126,30 @@ export class Segments {
       complete.onNotice(`could not delete obsolete records, will try again: ${messageOf(error)}`);
     });
     return segments;
+  }
+
+  /**
+   * Makes the writes for which the start had no room. Until then, the last records of some segments are readable, but a
+   * power cut might still take them. So nothing may build on them: no new record, no checkpoint, no compaction, and no
+   * acknowledgement of an equal upload. If it rejects, call it again.
+   */
+  async finishRecovery(): Promise<void> {
+    if (this.postponed.length === 0) return;
+    this.recovering ??= this.writePostponed().finally(() => {
+      this.recovering = undefined;
+    });
+    await this.recovering;
+  }
+
+  private async writePostponed(): Promise<void> {
+    for (const { segment, run } of [...this.postponed]) {
+      try {
+        await run();
+      } catch (error) {
+        throw storageFailure(error, `recovering ${this.folder.segment(segment)}`);
+      }
+      this.postponed.shift();
+    }
   }
 
   /** Writing zeros ahead is optional work, so it stops a little before rebalancing does. */
@@ -188,8 +215,9 @@ export class Segments {
     return { bytes: record.subarray(RECORD_HEADER_BYTES), isIntact };
   }
 
-  /** False if the file was deleted or replaced: the next start would not find the record. */
-  async isInPlace({ segment: id }: RecordLocation): Promise<boolean> {
+  /** False if the file was deleted or replaced, or the record awaits `finishRecovery`: the next start may not find it. */
+  async isInPlace({ segment: id, offset }: RecordLocation): Promise<boolean> {
+    if (this.postponed.some((write) => write.segment === id && write.offset <= offset)) return false;
     const segment = this.set.get(id);
     if (!segment) return false;
     try {
@@ -301,6 +329,7 @@ export class Segments {
 
   async checkpoint(): Promise<void> {
     if (this.hasUnread || this.truncating.size > 0) return;
+    if (this.postponed.length > 0) return;
     this.checkpointing ??= this.writeCheckpoint().finally(() => {
       this.checkpointing = undefined;
     });
@@ -320,6 +349,7 @@ export class Segments {
   }
 
   private async create(): Promise<ActiveSegment> {
+    await this.finishRecovery();
     const id = this.nextId;
     if (id > INDEXED_SEGMENT_MAX_ID) throw new CaskError("STORAGE_FAILED", "the highest possible segment id is in use");
     try {
