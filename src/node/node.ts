@@ -10,7 +10,7 @@ import { summaryOf } from "../config/summary.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { HASH_POOL } from "../core/hashing/hash-pool.ts";
 import { loadLateModules } from "../core/late.ts";
 import { DAY_MS } from "../core/limits.ts";
@@ -26,7 +26,7 @@ import { withS3Answers } from "../s3/main-port.ts";
 import { audited } from "../serving/audit/audit.ts";
 import type { BaseContext, StatusContext } from "../serving/context.ts";
 import { notReadyBecause } from "../serving/status/readiness.ts";
-import { openBackend } from "../storage/open.ts";
+import { type OpenedBackend, openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { buildContinuousBackup } from "./backup/continuous-backup.ts";
 import { Certificates } from "./certificates.ts";
@@ -122,13 +122,27 @@ export async function withParts<T>(
   });
   let metastore: MetadataStore | undefined;
   try {
-    metastore = await openMetadataStore(all);
+    metastore = await openMetadataStoreWithBallast(all, opened);
     new Keyring().renew(config.CASK_ENCRYPTION_KEYS, metastore.table.keyUses().keys());
     return await complete(await buildParts(all, opened, metastore));
   } catch (error) {
     await metastore?.close();
     await opened.backend.close();
     throw error;
+  }
+}
+
+/** Even to read, SQLite must create its write-ahead log if that is missing, as it is after a visit of `sqlite3`. */
+async function openMetadataStoreWithBallast(
+  dependencies: Required<NodeDependencies>,
+  { releaseBallast }: OpenedBackend,
+): Promise<MetadataStore> {
+  for (;;) {
+    try {
+      return await openMetadataStore(dependencies);
+    } catch (error) {
+      if (!hasCode(error, "NO_SPACE") || !(await releaseBallast?.(0))) throw error;
+    }
   }
 }
 

@@ -33,7 +33,8 @@ import { catchingUp } from "./sqlite-file.ts";
 import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
-import { callAlone, LateWriter, type TableCall, type TableWriter, WriterThread } from "./writer/thread.ts";
+import { callAlone, LateWriter, type TableCall, type TableWriter } from "./writer/thread.ts";
+import { WalIndex } from "./writer/wal-index.ts";
 import { type BallastShare, demandedBytesOf, isMaintenance, WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
@@ -95,6 +96,9 @@ export class MetadataStore {
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;
+  private readonly walIndex: WalIndex | undefined;
+  /** For each long read that is running, the function that ends it and closes its connection. */
+  private readonly snapshots = new Set<() => void>();
   private repairing: Promise<void> | undefined;
   private isKnownComplete = false;
   private ownPrefix = "";
@@ -103,7 +107,7 @@ export class MetadataStore {
   /** Caches what every upload reads. Any write that is not part of an upload clears it. */
   private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
 
-  constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter) {
+  constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter, walIndex?: WalIndex) {
     this.options = options;
     this.clock = new ClusterClock(options.clock);
     this.table = table;
@@ -111,25 +115,49 @@ export class MetadataStore {
     this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
     this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
     table.onDamaged = () => this.repairFile("it is damaged");
+    this.walIndex = walIndex;
+    if (walIndex) {
+      walIndex.readers = {
+        isInPlace: () => this.table.isInPlace(),
+        hasSnapshots: () => this.snapshots.size > 0,
+        whileDisconnected: (work) => this.whileDisconnected(work),
+      };
+    }
   }
 
   static async open(options: MetadataStoreOptions): Promise<MetadataStore> {
     const { path, random, log } = options;
     const series = random.hex(SERIES_BYTES);
     if (path === ":memory:") return new MetadataStore(options, openTable(path, series));
-    const writer: TableWriter = await WriterThread.start(path, series).catch(async (error: unknown) => {
-      if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => WriterThread.start(path, series));
+    const walIndex = new WalIndex(options);
+    const writer: TableWriter = await walIndex.open(series).catch(async (error: unknown) => {
+      if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => walIndex.startWriter(series));
+      walIndex.close();
       if (!NOT_A_DATABASE.test(messageOf(error))) throw error;
       await setAside(path);
       log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
-      return WriterThread.start(path, series);
+      return walIndex.open(series);
     });
     const table = openTable(path);
     const indexes = missingIndexes(table);
     if (indexes.length > 0) {
       log.warn({ indexes }, "could not index the metadata, so some listings are slow: free disk space, then restart");
     }
-    return new MetadataStore(options, table, writer);
+    return new MetadataStore(options, table, writer, walIndex);
+  }
+
+  /** Long reads lose their snapshot, so they throw at their next step. */
+  private whileDisconnected(work: () => void): void {
+    for (const end of this.snapshots) end();
+    this.table.disconnect();
+    work();
+    this.table.reconnect();
+  }
+
+  /** Lets other programs open the database again once a full disk has room (see `WalIndex`). Never rejects. */
+  async unlockIfRoom(isLow: boolean): Promise<void> {
+    // Any write will do, and this one changes nothing.
+    if (this.walIndex?.requestSharing(isLow)) await this.write("requireRoom", 0).catch(() => undefined);
   }
 
   private guarded(writer: TableWriter): TableWriter {
@@ -179,14 +207,16 @@ export class MetadataStore {
     const view = this.clock.view?.();
     const hasOthers = view?.isLearner || (view?.nodes.length ?? 0) > 1;
     const isDeleted = this.table.isMissing();
-    if (this.repairing || path === ":memory:" || !(isDeleted || hasOthers)) return;
+    const { walIndex } = this;
+    if (this.repairing || !walIndex || !(isDeleted || hasOthers)) return;
     const repair = async () => {
       log.error({}, `recreates the metadata database, because ${why}: ${path}`);
       const { table } = this;
       await this.writer.close();
+      walIndex.close();
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
-      this.writer = this.guarded(await WriterThread.start(path, random.hex(SERIES_BYTES)));
+      this.writer = this.guarded(await walIndex.open(random.hex(SERIES_BYTES)));
       this.table = openTable(path);
       this.table.onDamaged = table.onDamaged;
       this.backlog.reload();
@@ -206,6 +236,7 @@ export class MetadataStore {
     // The last one to close is read only, so SQLite keeps its extra files. A start on a full disk
     // needs them.
     await this.writer.close();
+    this.walIndex?.close();
     this.table.close();
   }
 
@@ -323,10 +354,19 @@ export class MetadataStore {
     if (path === ":memory:") return yield* [...read(this.table)];
     const table = openTable(path); // holds the snapshot while the answer is sent
     table.hidesRows = this.table.hidesRows;
-    try {
-      yield* read(table);
-    } finally {
+    let items: Generator<T> | undefined;
+    const end = () => {
+      this.snapshots.delete(end);
+      items?.return(undefined);
       table.close();
+    };
+    this.snapshots.add(end);
+    try {
+      items = read(table);
+      yield* items;
+      if (!this.snapshots.has(end)) throw new CaskError("DONT_KNOW", "the metadata database was reopened meanwhile");
+    } finally {
+      end();
     }
   }
 

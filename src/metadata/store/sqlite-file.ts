@@ -4,6 +4,7 @@ import { backup, DatabaseSync, type SQLInputValue, type SQLOutputValue, type Sta
 import { CaskError, NotYetError } from "../../core/errors.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
+import { blockBytesOf } from "../../core/statfs.ts";
 
 export type Row = Record<string, SQLOutputValue>;
 
@@ -24,6 +25,16 @@ const LOG_LIMITS = {
   normal: { pageCount: 1_000, keptBytes: 128 * 2 ** 20 },
   small: { pageCount: 32, keptBytes: 256 * 2 ** 10 },
 };
+
+/** All settings that cask changes, and that SQLite keeps for a connection rather than in the file. */
+const CONNECTION_PRAGMAS = [
+  "cache_size",
+  "synchronous",
+  "fullfsync",
+  "temp_store",
+  "wal_autocheckpoint",
+  "journal_size_limit",
+];
 
 export type LogSize = keyof typeof LOG_LIMITS;
 
@@ -57,7 +68,11 @@ export class SqliteFile {
   /** Set while a backlog is half applied. Statements that read rows then throw DONT_KNOW. */
   hidesRows = false;
   private readonly incarnation: string;
-  private readonly db: DatabaseSync;
+  private readonly isReadOnly: boolean;
+  /** Undefined from `disconnect` until the next use. */
+  private connection: DatabaseSync | undefined;
+  /** The statements that give a new connection the settings of the former one. */
+  private settings = "";
   private readonly statements = new Map<string, StatementSync>();
   private readonly defined = new Set<string>();
   private readonly path: string;
@@ -67,12 +82,41 @@ export class SqliteFile {
 
   /** Opens a database, which is read-only without `series`. `image` is a database in memory, from `serialize`. */
   constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
-    this.db = new DatabaseSync(path, { readOnly: series === undefined, timeout: BUSY_TIMEOUT_MS });
+    this.path = path;
+    this.isReadOnly = series === undefined;
     this.incarnation = series ?? "";
     if (image) this.db.deserialize(image);
     this.db.exec(`PRAGMA cache_size = -${Math.floor(memorySizes().sqliteCacheBytes / 1_024)}`);
-    this.path = path;
     this.opened = statSync(path, { throwIfNoEntry: false });
+  }
+
+  private get db(): DatabaseSync {
+    this.connection ??= this.connect();
+    return this.connection;
+  }
+
+  private connect(): DatabaseSync {
+    const connection = new DatabaseSync(this.path, { readOnly: this.isReadOnly, timeout: BUSY_TIMEOUT_MS });
+    try {
+      connection.exec(this.settings);
+      return connection;
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
+  }
+
+  /** Closes the connection, which must be idle. The next use opens another one with the same settings. */
+  disconnect(): void {
+    if (!this.connection) return;
+    this.settings = CONNECTION_PRAGMAS.map((name) => `PRAGMA ${name} = ${this.pragma(name)};`).join("");
+    this.close();
+    this.connection = undefined;
+  }
+
+  /** Opens the connection now rather than at its next use. */
+  reconnect(): void {
+    this.connection ??= this.connect();
   }
 
   /** The name of the series in which this process numbers its changes. */
@@ -104,7 +148,7 @@ export class SqliteFile {
 
   close(): void {
     this.statements.clear();
-    this.db.close();
+    if (this.connection?.isOpen) this.connection.close();
   }
 
   /** False if the file was deleted or replaced after it was opened: then changes are lost. */
@@ -211,8 +255,8 @@ export class SqliteFile {
   /** Measures the database's disk, which need not be that of the data folder. The ballast does not count as free. */
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
     if (!this.opened) return { freeBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
-    const { bavail, blocks, bsize } = statfsSync(dirname(this.path));
-    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    const stats = statfsSync(dirname(this.path));
+    return { freeBytes: stats.bavail * blockBytesOf(stats), totalBytes: stats.blocks * blockBytesOf(stats) };
   }
 
   /** The size of the database file, without the pages that are only in its log so far. */
@@ -245,8 +289,12 @@ export class SqliteFile {
     return this.withPragma("busy_timeout", READERS_TIMEOUT_MS, truncate);
   }
 
+  private pragma(name: string): SQLOutputValue | undefined {
+    return Object.values(this.db.prepare(`PRAGMA ${name}`).get() as Row)[0];
+  }
+
   private withPragma<T>(name: string, value: string | number, work: () => T): T {
-    const [former] = Object.values(this.db.prepare(`PRAGMA ${name}`).get() as Row);
+    const former = this.pragma(name);
     this.db.exec(`PRAGMA ${name} = ${value}`);
     try {
       return this.checked(work);

@@ -39,6 +39,7 @@ export class FullDisk {
     if (isFull || (volume && isExhausted(volume))) await this.resizeLog("small");
     else if (!isLow && this.logSize === "small") await this.resizeLog("normal");
     if (isFull) await this.lookForRoom();
+    await metastore.unlockIfRoom(isLow);
   }
 
   /** A node that accepts blobs again must not refuse their metadata until the next `check`. Never rejects. */

@@ -2,13 +2,16 @@
 
 import { workerData } from "node:worker_threads";
 import { hasCode, messageOf } from "../../../core/errors.ts";
+import { MIB } from "../../../core/limits.ts";
 import { setBudget } from "../../../core/memory/budget.ts";
 import { answerEach } from "../../../core/threads/thread.ts";
+import { lacksRoomBeside } from "../../../storage/fs/test-write.ts";
 import { type MetadataTable, openTable } from "../table.ts";
 import { isMaintenance } from "../writes.ts";
 import {
   callAlone,
   callTable,
+  type RoomQuestion,
   type TableCall,
   type TableCalls,
   type TableQuestion,
@@ -20,6 +23,16 @@ const SQLITE_FULL = 13;
 /** The index of the write-ahead log could not grow. */
 const SQLITE_IOERR_SHMSIZE = 4_874;
 
+/** SQLite recognizes only ENOSPC, and only in a write. At a quota it reports these codes, as it does for a failing disk. */
+const SQLITE_CANTOPEN = 14;
+const SQLITE_IOERR_WRITE = 778;
+const SQLITE_IOERR_TRUNCATE = 1_546;
+const SQLITE_IOERR_SHMOPEN = 4_618;
+const AMBIGUOUS_CODES = [SQLITE_CANTOPEN, SQLITE_IOERR_WRITE, SQLITE_IOERR_TRUNCATE, SQLITE_IOERR_SHMOPEN];
+
+/** The test write that tells the two apart is this large, because uploads that failed at the same time free their space. */
+const TEST_BYTES = 16 * MIB;
+
 /** Statement journals on disk would double the time of a large transaction. */
 const UNDO_IN_MEMORY = "PRAGMA temp_store = MEMORY";
 
@@ -29,19 +42,34 @@ setBudget(workerData.budgetBytes);
 
 answerEach((question: TableQuestion): TableResult[] => {
   if (question === "open") return [open(workerData)];
-  if (question !== "close") return runInPlace(opened as MetadataTable, question);
-  opened?.close();
-  return [];
+  if (question === "close") {
+    opened?.close();
+    return [];
+  }
+  const table = opened as MetadataTable;
+  if (question === "disconnect") return [attempt(() => table.disconnect())];
+  if ("testedBytes" in question) return [attempt(() => hasRoom(table, question))];
+  const connected = attempt(() => table.reconnect());
+  return "error" in connected ? question.calls.map(() => connected) : runInPlace(table, question);
 });
 
-function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
+function attempt(work: () => unknown): TableResult {
   try {
-    opened = openTable(path, series);
-    opened.exec(UNDO_IN_MEMORY);
-    return { value: undefined };
+    return { value: work() };
   } catch (error) {
     return failure(error);
   }
+}
+
+function hasRoom(table: MetadataTable, { reportedBytes, testedBytes }: RoomQuestion): boolean {
+  return table.diskSpace().freeBytes >= reportedBytes && !lacksRoomBeside(workerData.path, testedBytes);
+}
+
+function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
+  return attempt(() => {
+    opened = openTable(path, series);
+    opened.exec(UNDO_IN_MEMORY);
+  });
 }
 
 function runInPlace(table: MetadataTable, { calls, isSynced }: TableCalls): TableResult[] {
@@ -71,6 +99,11 @@ function runAll(table: MetadataTable, calls: readonly TableCall[]): TableResult[
 function failure(error: unknown): TableResult {
   const { errcode } = error as { errcode?: number };
   const own = (["CORRUPT", "OVERLOADED", "NO_SPACE"] as const).find((each) => hasCode(error, each));
-  const code = own ?? (errcode === SQLITE_FULL || errcode === SQLITE_IOERR_SHMSIZE ? "NO_SPACE" : "STORAGE_FAILED");
-  return { error: { message: messageOf(error), code } };
+  const code = own ?? (isDiskFull(errcode) ? "NO_SPACE" : "STORAGE_FAILED");
+  return { error: { message: messageOf(error), code, errcode } };
+}
+
+function isDiskFull(errcode = 0): boolean {
+  if (errcode === SQLITE_FULL || errcode === SQLITE_IOERR_SHMSIZE) return true;
+  return AMBIGUOUS_CODES.includes(errcode) && lacksRoomBeside(workerData.path, TEST_BYTES);
 }

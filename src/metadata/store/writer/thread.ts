@@ -1,5 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { CaskError, messageOf } from "../../../core/errors.ts";
+import { asCaskError, CaskError, messageOf } from "../../../core/errors.ts";
 import { memorySizes } from "../../../core/memory/budget.ts";
 import { programModule } from "../../../core/program-files.ts";
 import { Thread } from "../../../core/threads/thread.ts";
@@ -23,8 +23,10 @@ export interface TableWriter {
   close(): Promise<void>;
 }
 
-/** `error`: the message of SQLite, and what it means. */
-export type TableResult = { readonly value: unknown } | { readonly error: Pick<CaskError, "message" | "code"> };
+/** The message of SQLite, what it means, and its result code. */
+type TableError = Pick<CaskError, "message" | "code"> & { readonly errcode?: number | undefined };
+
+export type TableResult = { readonly value: unknown } | { readonly error: TableError };
 
 /** Must be called within a transaction. */
 export function callTable(table: MetadataTable, call: TableCall): unknown {
@@ -45,7 +47,24 @@ export interface TableCalls {
   readonly isSynced: boolean;
 }
 
-export type TableQuestion = "open" | TableCalls | "close";
+export interface RoomQuestion {
+  /** What `statfs` must report as free. */
+  readonly reportedBytes: number;
+  /** The size of a test write that must succeed. */
+  readonly testedBytes: number;
+}
+
+export type TableQuestion = "open" | TableCalls | RoomQuestion | "disconnect" | "close";
+
+/** The writer between two transactions. */
+export interface IdleWriter {
+  hasRoom(question: RoomQuestion): Promise<boolean>;
+  /** Closes its connection until the next transaction. */
+  disconnect(): Promise<void>;
+}
+
+/** Runs before each batch of calls. If it rejects, they fail with its error. */
+type BeforeWrites = (writer: IdleWriter) => Promise<void> | undefined;
 
 /** Calls that share one sync. */
 const CALLS_MAX_COUNT = 1_000;
@@ -61,15 +80,23 @@ export class WriterThread implements TableWriter {
   private readonly waiting: Waiting[] = [];
   private isClosed = false;
   private sending: Promise<void> | undefined;
+  private readonly beforeWrites: BeforeWrites | undefined;
+  private readonly idle: IdleWriter = {
+    hasRoom: async (question) => (await this.askOne(question)) === true,
+    disconnect: async () => {
+      await this.askOne("disconnect");
+    },
+  };
 
-  private constructor(path: string, series: string) {
+  private constructor(path: string, series: string, beforeWrites: BeforeWrites | undefined) {
+    this.beforeWrites = beforeWrites;
     const { budgetBytes } = memorySizes();
     this.thread = new Thread(programModule("metadata/store/writer/thread-entry"), { path, series, budgetBytes });
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */
-  static async start(path: string, series: string): Promise<WriterThread> {
-    const writer = new WriterThread(path, series);
+  static async start(path: string, series: string, beforeWrites?: BeforeWrites): Promise<WriterThread> {
+    const writer = new WriterThread(path, series, beforeWrites);
     const [opened] = (await writer.ask("open", 1)) as [TableResult];
     if ("error" in opened) await writer.close();
     valueIn(opened);
@@ -93,6 +120,12 @@ export class WriterThread implements TableWriter {
   private async sendAll(): Promise<void> {
     await turn();
     while (this.waiting.length > 0) {
+      try {
+        await this.beforeWrites?.(this.idle);
+      } catch (cause) {
+        const error = asCaskError(cause, "STORAGE_FAILED", "preparing a write");
+        for (const { resolve } of this.waiting.splice(0)) resolve({ error });
+      }
       const batch = this.waiting.splice(0, CALLS_MAX_COUNT);
       // Uploads do not wait for the sync of others.
       const { notes, changes } = Object.groupBy(batch, ({ call }) =>
@@ -109,6 +142,11 @@ export class WriterThread implements TableWriter {
     for (const [i, { resolve }] of batch.entries()) resolve(results[i] as TableResult);
   }
 
+  private async askOne(question: TableQuestion): Promise<unknown> {
+    const [result] = await this.ask(question, 1);
+    return valueIn(result as TableResult);
+  }
+
   /** Resolves with `count` results, also if the thread has ended. */
   private ask(question: TableQuestion, count: number): Promise<readonly TableResult[]> {
     return this.thread.ask(question).catch((error: unknown) => {
@@ -120,7 +158,8 @@ export class WriterThread implements TableWriter {
 
 function valueIn(result: TableResult): unknown {
   if ("value" in result) return result.value;
-  throw new CaskError(result.error.code, `the metadata database: ${result.error.message}`);
+  const { code, message, errcode } = result.error;
+  throw new CaskError(code, `the metadata database: ${message}`, errcode === undefined ? undefined : { errcode });
 }
 
 /** Opens the table when there is enough space. Until then, all calls reject with NO_SPACE. */
