@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [slow, simulator, mutants, storage, machines, clients]
+        group: [slow, simulator, mutants, storage, file-systems, machines, clients]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

@@ -1,10 +1,10 @@
 import { SystemRandom } from "../../src/core/random.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { whyNoLoopDisk } from "../support/storage/loop-disk.ts";
+import { FILE_SYSTEMS, whyNoLoopDisk } from "../support/storage/loop-disk.ts";
 import { cutPower, type Defect } from "../support/storage/power-cut.ts";
 
 /**
- * `npm run campaign power-cut [-- --cuts=50] [--files] [--without-fsync | --without-file-fsync |
+ * `npm run campaign power-cut [-- --cuts=50] [--on=ext4|xfs|btrfs] [--files] [--without-fsync | --without-file-fsync |
  * --without-folder-fsync] [--seed=N]`: cuts the power of a simulated disk during writes. No other
  * check tests fsync, because the page cache survives the end of a process. Small blobs are in
  * segments, unless `--files` is given. With one of the defects the check must find faults, and
@@ -16,8 +16,10 @@ const cuts = Number(optionValue("cuts") ?? 50);
 const seed = Number(optionValue("seed") ?? Math.floor(new SystemRandom().next() * 2 ** 32));
 const tiers = options.includes("--files") ? "files" : "segments";
 const defect = DEFECTS.find((each) => options.includes(`--${each}`));
+const fileSystem = FILE_SYSTEMS.find((each) => each === (optionValue("on") ?? "ext4"));
+if (!fileSystem) throw new Error(`--on must be one of ${FILE_SYSTEMS.join(", ")}`);
 
-const reason = whyNoLoopDisk();
+const reason = whyNoLoopDisk(fileSystem);
 if (reason) {
   console.error(`power-cut: ${reason}`);
   process.exit(1);
@@ -28,7 +30,7 @@ let acknowledged = 0;
 let faulty = 0;
 let faults = 0;
 for (let cut = 1; cut <= cuts; cut++) {
-  const result = await cutPower(tiers, defect, random);
+  const result = await cutPower(tiers, defect, random, fileSystem);
   acknowledged += result.acknowledged;
   faults += result.faults.length;
   if (result.faults.length > 0) faulty++;
@@ -37,7 +39,7 @@ for (let cut = 1; cut <= cuts; cut++) {
 const seconds = Math.round((performance.now() - startedMs) / 1000);
 const kind = defect ?? "without a defect";
 console.log(
-  `power-cut (${tiers}, ${kind}, seed ${seed}): ${cuts} cuts, ${acknowledged} blobs acknowledged before them, ${faults} faults in ${faulty} cuts, ${seconds} s`,
+  `power-cut (${fileSystem}, ${tiers}, ${kind}, seed ${seed}): ${cuts} cuts, ${acknowledged} blobs acknowledged before them, ${faults} faults in ${faulty} cuts, ${seconds} s`,
 );
 process.exit(faulty > 0 === (defect !== undefined) ? 0 : 1);
 

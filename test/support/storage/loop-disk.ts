@@ -4,13 +4,22 @@ import { mkdir, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { MIB } from "../../../src/core/limits.ts";
 
 const execute = promisify(execFile);
-const PROBE_BYTES = 8 * 1024 * 1024;
 const MAKE_EXT4 = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0"];
 
+export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs"] as const;
+export type FileSystemName = (typeof FILE_SYSTEMS)[number];
+
+const MKFS = {
+  ext4: { flags: MAKE_EXT4, leastBytes: 8 * MIB },
+  xfs: { flags: ["-q"], leastBytes: 300 * MIB },
+  btrfs: { flags: ["-q"], leastBytes: 128 * MIB },
+};
+
 /** Returns in one line why no disk image can be mounted on this machine, or null. */
-export function whyNoLoopDisk(): string | null {
+export function whyNoLoopDisk(fileSystem: FileSystemName = "ext4"): string | null {
   if (process.platform !== "linux" || process.getuid?.() !== 0) return "needs Linux and root, to mount a disk image";
   const folder = mkdtempSync(join(tmpdir(), "cask-probe-"));
   const image = join(folder, "image");
@@ -18,9 +27,9 @@ export function whyNoLoopDisk(): string | null {
   try {
     mkdirSync(mounted);
     writeFileSync(image, "");
-    truncateSync(image, PROBE_BYTES);
+    truncateSync(image, MKFS[fileSystem].leastBytes);
     for (const [command, ...rest] of [
-      ["mkfs.ext4", ...MAKE_EXT4, image],
+      [`mkfs.${fileSystem}`, ...MKFS[fileSystem].flags, image],
       ["mount", "-o", "loop", image, mounted],
       ["umount", mounted],
     ] as const) {
@@ -35,10 +44,19 @@ export function whyNoLoopDisk(): string | null {
 }
 
 /** Creates a file with an empty ext4 file system without reserved blocks. `more`: options of mkfs. */
-export async function makeImage(image: string, sizeBytes: number, more: readonly string[] = []): Promise<void> {
+export function makeImage(image: string, sizeBytes: number, more: readonly string[] = []): Promise<void> {
+  return makeImageOf("ext4", image, sizeBytes, more);
+}
+
+export async function makeImageOf(
+  fileSystem: FileSystemName,
+  image: string,
+  sizeBytes: number,
+  more: readonly string[] = [],
+): Promise<void> {
   await writeFile(image, "");
   await truncate(image, sizeBytes);
-  await execute("mkfs.ext4", [...MAKE_EXT4, ...more, image]);
+  await execute(`mkfs.${fileSystem}`, [...MKFS[fileSystem].flags, ...more, image]);
 }
 
 /** Calls `work` while the image is mounted. `options` are those of mount, for example `ro`. */

@@ -8,11 +8,12 @@ import { promisify } from "node:util";
 import { type Random, SystemRandom } from "../../../src/core/random.ts";
 import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import { Acknowledged } from "../processes/acknowledged.ts";
-import { cutOff, makeImage, whileMounted } from "./loop-disk.ts";
+import { cutOff, type FileSystemName, makeImage, makeImageOf, whileMounted } from "./loop-disk.ts";
 import { openTiers, type Tiers } from "./real-tiers.ts";
 
 const WRITER = resolve("test/support/processes/put-blobs.ts");
 const IMAGE_BYTES = 256 * 1024 * 1024;
+const INNER_IMAGE_BYTES = 512 * 1024 * 1024;
 const LEAST_MS = 150;
 const SPREAD_MS = 700;
 
@@ -27,24 +28,34 @@ export interface CutResult {
 }
 
 /**
- * A process stores blobs on an ext4 image. At a random moment all writes to the image are stopped,
+ * A process stores blobs on a disk image. At a random moment all writes to the image are stopped,
  * and it is copied. (A copy made during writes could contain old data with newer metadata, which no
  * disk does.) Like a disk after a power cut, the copy has everything that had reached the disk, and
  * nothing from the page cache. It is mounted, which replays its journal, and must have all blobs
  * that were acknowledged before.
+ *
+ * `cutOff` works only on ext4. So the image of another file system lies on an ext4 volume, and that one is cut off.
  */
-export async function cutPower(tiers: Tiers, defect: Defect | undefined, random: Random): Promise<CutResult> {
+export async function cutPower(
+  tiers: Tiers,
+  defect: Defect | undefined,
+  random: Random,
+  fileSystem: FileSystemName = "ext4",
+): Promise<CutResult> {
   const folder = await mkdtemp(join(tmpdir(), "cask-power-cut-"));
-  const [image, copy, mounted] = ["image", "copy", "mounted"].map((name) => join(folder, name)) as [
-    string,
-    string,
-    string,
-  ];
+  const ext4Image = join(folder, "image");
+  const ext4 = join(folder, "ext4");
+  const copy = join(folder, "copy");
+  const mounted = join(folder, "mounted");
+  const cut = { ext4, copy, tiers, defect, random };
   try {
-    await makeImage(image, IMAGE_BYTES);
-    const said = await whileMounted(image, mounted, () =>
-      writeUntilCut({ mounted, image, copy, tiers, defect, random }),
-    );
+    await makeImage(ext4Image, fileSystem === "ext4" ? IMAGE_BYTES : 2 * INNER_IMAGE_BYTES);
+    const said = await whileMounted(ext4Image, ext4, async () => {
+      if (fileSystem === "ext4") return writeUntilCut({ ...cut, mounted: ext4, image: ext4Image });
+      const image = join(ext4, "image");
+      await makeImageOf(fileSystem, image, INNER_IMAGE_BYTES);
+      return whileMounted(image, mounted, () => writeUntilCut({ ...cut, mounted, image }));
+    });
     const faults = await whileMounted(copy, mounted, () => faultsOf(join(mounted, "root"), tiers, said));
     return { acknowledged: said.certain, faults };
   } finally {
@@ -53,6 +64,8 @@ export async function cutPower(tiers: Tiers, defect: Defect | undefined, random:
 }
 
 interface Cut {
+  /** The mount point to cut off. */
+  readonly ext4: string;
   readonly mounted: string;
   readonly image: string;
   readonly copy: string;
@@ -65,7 +78,7 @@ interface Cut {
  * The acknowledgements are recorded before the cut, because blobs that are acknowledged later may
  * or may not be in the copy.
  */
-async function writeUntilCut({ mounted, image, copy, tiers, defect, random }: Cut): Promise<Acknowledged> {
+async function writeUntilCut({ ext4, mounted, image, copy, tiers, defect, random }: Cut): Promise<Acknowledged> {
   const args = [WRITER, join(mounted, "root"), "endless", tiers, ...(defect ? [defect] : [])];
   const writer = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "inherit"] });
   const closed = once(writer, "close"); // after the end of its output
@@ -82,7 +95,7 @@ async function writeUntilCut({ mounted, image, copy, tiers, defect, random }: Cu
     const atRead = output.lastIndexOf("\n") + 1;
     said.read(output);
     mustRun(writer);
-    await cutOff(mounted);
+    await cutOff(ext4);
     await execute("cp", ["--reflink=never", "--sparse=always", image, copy]);
     writer.kill("SIGKILL");
     await closed;

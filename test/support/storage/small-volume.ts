@@ -1,13 +1,12 @@
 import { createHash } from "node:crypto";
-import { appendFile, mkdir } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import { systemCode } from "../../../src/core/errors.ts";
-import { KIB, MIB } from "../../../src/core/limits.ts";
+import { KIB } from "../../../src/core/limits.ts";
 import { alone } from "../machines/commands.ts";
 import { Fleet } from "../machines/fleet.ts";
 import { lastingProblem, unless } from "../machines/judge.ts";
 import type { Machine } from "../machines/machine.ts";
-import { makeImage, whileMounted } from "./loop-disk.ts";
+import { exhaust, onVolume, type VolumeKind } from "./volume-kinds.ts";
 
 /** About half of the bytes go to segments. The count is odd, so that every second object has each size. */
 const SIZES = [1, 8, 32, 64, 100, 150, 200, 200, 240, 240, 240, 400, 1_200].map((kib) => kib * KIB);
@@ -22,12 +21,15 @@ export interface Refill {
   readonly refilledBytes: number;
 }
 
-/** Calls `work` with a running `cask server` that has its default settings and an ext4 volume of its own. */
-export async function onSmallVolume(sizeBytes: number, work: (volume: SmallVolume) => Promise<void>): Promise<void> {
+/** Calls `work` with a running `cask server` that has its default settings and a volume of its own. */
+export async function onSmallVolume(
+  sizeBytes: number,
+  work: (volume: SmallVolume) => Promise<void>,
+  kind: VolumeKind = "ext4",
+): Promise<void> {
   const fleet = new Fleet();
   const machine = fleet.add(1);
   machine.env = {};
-  const image = join(fleet.folder, "image");
   const run = async () => {
     try {
       await mkdir(join(machine.mountPoint(1), "data"));
@@ -42,8 +44,7 @@ export async function onSmallVolume(sizeBytes: number, work: (volume: SmallVolum
     }
   };
   try {
-    await makeImage(image, sizeBytes, ["-b", "4096"]);
-    await whileMounted(image, machine.mountPoint(1), run, ["nobarrier"]);
+    await onVolume({ kind, sizeBytes, scratch: fleet.folder, mounted: machine.mountPoint(1) }, run);
   } finally {
     await fleet.remove();
   }
@@ -81,12 +82,7 @@ export class SmallVolume {
 
   /** Takes the last byte, as another program would. */
   async exhaust(): Promise<void> {
-    for (let bytes = MIB; bytes >= 512; ) {
-      await appendFile(join(this.machine.mountPoint(1), "other"), Buffer.alloc(bytes)).catch((error: unknown) => {
-        if (systemCode(error) !== "ENOSPC") throw error;
-        bytes /= 2;
-      });
-    }
+    await exhaust(this.machine.mountPoint(1));
   }
 
   /** Deletes every second object, kills the server while it purges them, fills the volume, and reads everything. */
@@ -122,7 +118,8 @@ export class SmallVolume {
     await untilSolved(async () => unless(200, "ListBuckets", await machine.s3({ method: "GET", path: "/" })));
   }
 
-  private readAll(): Promise<void> {
+  /** Rejects unless each acknowledged object has its content. */
+  readAll(): Promise<void> {
     return forEach([...this.acknowledged], async (number) => {
       const { status, body } = await this.machine.s3({ method: "GET", path: `/app/${number}` });
       if (body !== contentOf(number)) throw new Error(`object ${number} is lost: ${status} ${body.slice(0, 300)}`);
