@@ -164,7 +164,7 @@ export const SETTINGS = {
   }),
   CASK_SSL_CA: v.certificates({
     example: "/etc/cask/ca.pem",
-    desc: "CA certificates (PEM file or folder) to trust for nodes and webhooks, besides the usual ones",
+    desc: "CA certificates (PEM file or folder) to trust for all outgoing connections, besides the usual ones",
   }),
   CASK_VNODES: v.whole(
     1,

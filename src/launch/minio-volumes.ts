@@ -1,6 +1,6 @@
 import { type Config, loadConfig } from "../config/config.ts";
 import { serverSettings } from "../config/minio/translation.ts";
-import { cannotStartYet } from "../config/transient-refusal.ts";
+import { cannotStart } from "../config/minio/variables.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import type { Services } from "../core/services.ts";
@@ -81,7 +81,7 @@ export class MinioVolumes {
 
 function throwTakeoverFailure(error: unknown): never {
   if (hasCode(error, "BAD_CONFIG")) throw error;
-  throw cannotStartYet(
+  throw cannotStart(
     `the takeover of the MinIO volume has failed: ${messageOf(error)}. MinIO's files are unchanged, and the next start resumes the copy`,
   );
 }

@@ -13,7 +13,7 @@ import {
   type TakeoverState,
   writeTakeover,
 } from "../config/minio/takeover-state.ts";
-import { cannotStartYet, TransientRefusal } from "../config/transient-refusal.ts";
+import { cannotStartYet } from "../config/transient-refusal.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import type { Services } from "../core/services.ts";
 import type { OfflineNode } from "../node/offline-node.ts";
@@ -164,7 +164,7 @@ export class Takeover {
   }
 }
 
+/** This refusal is final: a retry could finish in a quiet moment, and would then miss what MinIO writes afterwards. */
 function stillRunning(folder: string): Error {
-  const why = "The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again";
-  return new TransientRefusal(refusal(folder, why).message);
+  return refusal(folder, "The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again");
 }

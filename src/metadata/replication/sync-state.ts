@@ -1,3 +1,4 @@
+import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { formatCount } from "../../core/format.ts";
 import type { Freshness, FreshnessOptions } from "./freshness.ts";
 import type { Link } from "./link.ts";
@@ -5,8 +6,11 @@ import type { Link } from "./link.ts";
 /** How long a starting node waits for a peer that neither answers nor refuses. */
 const START_WAIT_MS = 5_000;
 
-/** A node leaves the load balancer when a backlog has held up its writes for this long, however few rows have arrived. */
-const BACKLOG_GRACE_MS = 5_000;
+/**
+ * A node leaves the load balancer once the writes that wait for a backlog begin to fail, however few rows have arrived. It must
+ * not leave earlier, because a burst of changes reaches all peers of its writer at once.
+ */
+const BACKLOG_GRACE_MS = WAIT_MAX_MS;
 
 /** How current this node's metadata is, as far as the node knows. The README of `metadata/` describes each state. */
 export type SyncState = "filling" | "incomplete" | "starting" | "catchingUp" | "behind" | "current";

@@ -63,11 +63,11 @@ test("a starting node waits five seconds for peers that hang", async () => {
   expect(provided()).toContain("clientService");
 });
 
-test("a running node serves clients during a burst of changes, unless that takes more than five seconds", async () => {
+test("a running node serves clients during a burst of changes, unless that takes more than 20 seconds", async () => {
   const { clock, replicators, release, provided } = await afterAbsence(BACKLOG_COUNT);
   void replicators.a.pull("all");
   await clock.advance(0);
-  await clock.advance(5_000);
+  await clock.advance(20_000);
   expect(provided()).toEqual(["completeCopy", "clientService"]);
   await clock.advance(1);
   expect(provided()).toEqual(["completeCopy"]);
