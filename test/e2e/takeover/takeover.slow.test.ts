@@ -62,10 +62,13 @@ function flipLastBit(file: string): void {
   fs.writeFileSync(file, bytes.fill((bytes.at(-1) as number) ^ 1, bytes.length - 1));
 }
 
-async function refusal(env = {}, ...flags: string[]): Promise<string> {
+const refusal = (env = {}, ...flags: string[]) => refusalWith(2, env, ...flags);
+
+/** The exit code is 1 if a late mount may cure the refusal. */
+async function refusalWith(exitCode: number, env = {}, ...flags: string[]): Promise<string> {
   const cask = await Server.launch(CASK, volume, env, ...flags);
   await until("cask exits or serves", async () => cask.child.exitCode !== null || cask.output.includes(" serves "));
-  expect(cask.child.exitCode).toBe(2);
+  expect(cask.child.exitCode).toBe(exitCode);
   await cask.exited;
   return cask.output;
 }
@@ -181,7 +184,7 @@ check("an interrupted copy resumes, and nothing serves it meanwhile", async () =
     "unfinished copy",
   );
   fs.renameSync(at(".minio.sys"), at(".away"));
-  expect(await refusal()).toContain("unfinished copy");
+  expect(await refusalWith(1, {})).toContain("unfinished copy");
   fs.renameSync(at(".away"), at(".minio.sys"));
   expect(await record(await Server.start(CASK, volume, SECRET))).toEqual(sample.seen);
 });
@@ -236,8 +239,8 @@ check("a copy on another disk is not made again while that disk is missing", asy
   expect(await statusOf(await Server.start(CASK, volume, env), "/docs/SHA1")).toBe(200);
   await Server.stopAll();
   fs.rmSync(env.CASK_DISK_BACKEND_ROOT, { recursive: true });
-  expect(await refusal(env)).toContain("Mount its disk");
-  expect(await refusal()).toContain("CASK_DISK_BACKEND_ROOT");
+  expect(await refusalWith(1, env)).toContain("Mount its disk");
+  expect(await refusalWith(1, {})).toContain("CASK_DISK_BACKEND_ROOT");
 });
 
 /** MinIO accepts customer-provided keys only over TLS. */
