@@ -86,7 +86,13 @@ export class SqliteFile {
     this.isReadOnly = series === undefined;
     this.incarnation = series ?? "";
     if (image) this.db.deserialize(image);
-    this.db.exec(`PRAGMA cache_size = -${Math.floor(memorySizes().sqliteCacheBytes / 1_024)}`);
+    try {
+      this.db.exec(`PRAGMA cache_size = -${Math.floor(memorySizes().sqliteCacheBytes / 1_024)}`);
+    } catch (error) {
+      // A forgotten connection would keep SQLite's record of this file's locks alive, and so defeat the next exclusive one.
+      this.close();
+      throw error;
+    }
     this.opened = statSync(path, { throwIfNoEntry: false });
   }
 
