@@ -13,7 +13,7 @@ jest.mock("../../src/config/config.ts", () => mockConfig);
 jest.mock("../../src/core/threads/read-thread.ts", () => ({ readInThread: mockReadInThread }));
 jest.mock("../../src/core/log.ts", () => ({ createLogger: () => mockLog, LogRing: Object }));
 
-const CONFIG = { CASK_MAX_PROCS: 7 };
+const CONFIG = { CASK_MAX_PROCS: 7, CASK_STATE_DIR: "/state" };
 
 beforeEach(() => {
   jest.resetAllMocks();

@@ -34,7 +34,8 @@ test.each([
   jest.spyOn(SqliteFile.prototype, "get").mockImplementation(() => {
     throw error;
   });
-  expect(write()).toEqual([{ error: { code, message: "why" } }]);
+  const errcode = "errcode" in error ? error.errcode : undefined;
+  expect(write()).toEqual([{ error: { code, errcode, message: "why" } }]);
 });
 
 test("the thread closes its table", () => {

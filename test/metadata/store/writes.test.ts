@@ -4,6 +4,7 @@ import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type TableCall, type TableWriter, WriterThread } from "../../../src/metadata/store/writer/thread.ts";
+import { WalIndex } from "../../../src/metadata/store/writer/wal-index.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
@@ -22,7 +23,9 @@ describe("a metadata store", () => {
   function withWriter(call: TableWriter["call"], path = ":memory:") {
     const options = optionsFor(path);
     const close = jest.fn();
-    return { ...options, close, metastore: new MetadataStore(options, openTable(path, "own"), { call, close }) };
+    const walIndex = path === ":memory:" ? undefined : new WalIndex(options);
+    const metastore = new MetadataStore(options, openTable(path, "own"), { call, close }, walIndex);
+    return { ...options, close, metastore };
   }
 
   test("opens on a full disk only if its file is complete", async () => {
