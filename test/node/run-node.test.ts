@@ -1,4 +1,4 @@
-import { CaskError } from "../../src/core/errors.ts";
+import { CaskError, messageOf } from "../../src/core/errors.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 
@@ -7,7 +7,7 @@ const mockConfig = { environment: jest.fn(), loadConfig: jest.fn(), setDiskThrea
 const mockCreateNode = jest.fn();
 const mockReadInThread = jest.fn();
 const mockLog = spyLog();
-const mockErrors = { CaskError };
+const mockErrors = { CaskError, messageOf };
 jest.mock("../../src/node/node.ts", () => ({ createNode: mockCreateNode }));
 jest.mock("../../src/config/config.ts", () => mockConfig);
 jest.mock("../../src/core/threads/read-thread.ts", () => ({ readInThread: mockReadInThread }));
