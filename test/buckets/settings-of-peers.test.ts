@@ -53,7 +53,7 @@ test("a grant never applies without the restriction that came with it", async ()
   network.answer = async (query) => {
     network.answer = answer;
     const withoutPolicy = await answer(query);
-    await b.objects.bucketRequests.set("docs", {
+    await b.objects.buckets.set("docs", {
       acl: "public-read",
       policy: JSON.stringify({ Version: "2012-10-17", Statement }),
     });
