@@ -93,7 +93,8 @@ metrics:
 backup:
   target: ""
   endpoint: ""
-  # Has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the target.
+  # Has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the target. With CASK_BACKUP_PASSWORD in it, a new target is
+  # encrypted.
   existingSecret: cask-backup
   keep: 7d,4w,12m
   # True: the nodes save their changes every minute (CASK_BACKUP). False: a CronJob makes snapshots.

@@ -201,5 +201,8 @@ function isTemporary(error: unknown): boolean {
 function regionOfProfile(endpoint: string | undefined): () => Promise<string> {
   const ofMachine = NODE_REGION_CONFIG_OPTIONS.default as () => Promise<string>;
   const fallback = async () => (endpoint === undefined ? ofMachine().catch(() => FIRST_REGION) : FIRST_REGION);
-  return loadConfig({ ...NODE_REGION_CONFIG_OPTIONS, default: fallback }, NODE_REGION_CONFIG_FILE_OPTIONS);
+  // Compose passes a variable without a value as an empty one, which the SDK would take for a region.
+  const environmentVariableSelector = (env: Record<string, string | undefined>) => env["AWS_REGION"] || undefined;
+  const options = { ...NODE_REGION_CONFIG_OPTIONS, environmentVariableSelector, default: fallback };
+  return loadConfig(options, NODE_REGION_CONFIG_FILE_OPTIONS);
 }

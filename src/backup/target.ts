@@ -1,4 +1,7 @@
-/** Where backups are stored: files with paths such as `snapshots/a`. Methods reject with STORAGE_FAILED. */
+/**
+ * Where backups are stored: files with paths such as `snapshots/a`. Methods reject with STORAGE_FAILED, and with
+ * BAD_CONFIG if the password does not fit the target.
+ */
 export interface Target {
   /** The target's name in messages. */
   readonly name: string;

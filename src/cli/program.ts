@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError } from "commander";
 import { Cask } from "../client/cask-on-node.ts";
 import { type Environment, environment } from "../config/config.ts";
-import { readSettingFiles } from "../config/setting-files.ts";
+import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
 import { BUILD } from "../core/version.ts";
@@ -241,6 +241,7 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
 
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
+  const targetAccess = () => ({ region, password: backupPasswordIn(env) });
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
   const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
@@ -253,12 +254,12 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
     .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep goes on")
     .action(async (target, options) =>
-      (await commands()).runBackup(admin(), terminal(), target, { ...options, region }),
+      (await commands()).runBackup(admin(), terminal(), target, { ...options, ...targetAccess() }),
     );
   /** `backup` takes the options that it knows, also after the name of a subcommand. */
   const sharedWith = (command: string) => {
     const { keep, every, acceptLoss, ...shared } = backup.opts();
-    if (!(keep ?? every ?? acceptLoss)) return { ...shared, region };
+    if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccess() };
     throw new CaskError("BAD_REQUEST", `--keep, --every and --accept-loss are not for \`cask backup ${command}\``);
   };
   backup
@@ -275,6 +276,15 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .action(async (target, options) =>
       (await commands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
     );
+  backup
+    .command("password <target>")
+    .description("change the password of an encrypted backup, without sending its data again (CASK_BACKUP_PASSWORD)")
+    .option(...endpoint)
+    .requiredOption("--new-password-file <file>", "a file that has the new password")
+    .action(async (target, options) => {
+      const { runChangePassword } = await import("./backup-password.ts");
+      await runChangePassword(terminal(), target, { ...options, ...sharedWith("password") });
+    });
   cask
     .command("restore <target> [place]")
     .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (CASK_CLUSTER_SECRET)")
@@ -290,8 +300,13 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (target, place, options) =>
       options.to !== undefined
-        ? (await commands()).runExport(env, terminal(), { from: target, place }, { ...options, region })
-        : (await commands()).runRestore(admin(), terminal(), { from: target, place }, { ...options, region }),
+        ? (await commands()).runExport(env, terminal(), { from: target, place }, { ...options, ...targetAccess() })
+        : (await commands()).runRestore(
+            admin(),
+            terminal(),
+            { from: target, place },
+            { ...options, ...targetAccess() },
+          ),
     );
 }
 

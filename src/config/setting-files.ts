@@ -67,6 +67,13 @@ export function masterKeysIn(env: Variables): readonly string[] {
   }
 }
 
+/** Returns CASK_BACKUP_PASSWORD, without reading the files of other settings. Throws BAD_CONFIG. */
+export function backupPasswordIn({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE }: Variables): string | undefined {
+  const { env, problems } = readSettingFiles({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE });
+  for (const problem of problems.values()) throw new CaskError("BAD_CONFIG", problem);
+  return env["CASK_BACKUP_PASSWORD"]?.trim() || undefined;
+}
+
 /** The file may be the `cluster-secret` of a drive, which `cask server` encrypts with its master keys. */
 function decrypted(content: string, env: Variables): string {
   if (!isEncryptedSecretFile(content)) return content;

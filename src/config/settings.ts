@@ -405,6 +405,11 @@ export const SETTINGS = {
     example: "/mnt/backup/cask every=5m",
     desc: "Folder or `s3://BUCKET/PREFIX` for a continuous backup, and its options (see docs/backup.md)",
   }),
+  CASK_BACKUP_PASSWORD: v.text({
+    example: "A-LONG-PASSWORD",
+    desc: "Encrypts a new backup target, and opens an encrypted one (see docs/backup-encryption.md)",
+    secret: true,
+  }),
   CASK_WEBHOOKS: v.webhooks({
     default: "",
     example: "thumbnails=http://127.0.0.1:3000/",

@@ -6,6 +6,8 @@ import { formatBytes, formatCount } from "../core/format.ts";
 /** Asks the backup process for one round. */
 export interface RoundRequest {
   readonly setting: BackupSetting;
+  /** CASK_BACKUP_PASSWORD. */
+  readonly password: string | undefined;
   /** CASK_SSL_CA. Each round reads it, because its certificates may be renewed. */
   readonly authoritiesPath?: string | undefined;
   /** The node's port for this process, and the token that it demands. */

@@ -18,7 +18,7 @@ const NONCE_BYTES = 12;
 const PLAIN_BYTES = SEGMENT_BYTES - TAG_BYTES;
 
 /** The associated data, so that one kind of message is never taken for the other. */
-export type Purpose = "cask content" | "cask hashes" | "cask secrets";
+export type Purpose = "cask content" | "cask hashes" | "cask secrets" | `cask backup ${string}`;
 
 type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
@@ -72,8 +72,8 @@ export class Cipher {
   }
 
   /** Releases the chunks. Yields small pieces, which nobody else uses. */
-  async *encryptChunks(chunks: Chunks, random: Random): AsyncGenerator<Uint8Array> {
-    const segments = this.begin("cask content", random);
+  async *encryptChunks(chunks: Chunks, random: Random, purpose: Purpose = "cask content"): AsyncGenerator<Uint8Array> {
+    const segments = this.begin(purpose, random);
     const cutter = new Cutter(PLAIN_BYTES, HEADER_BYTES);
     const header = [segments.header];
     for await (const chunk of chunks) {
@@ -117,6 +117,26 @@ export class Cipher {
     }
     if (number !== segmentAt(end)) throw notAuthentic();
     yield open(cutter.rest);
+  }
+
+  /** Like `decryptChunks`, for a whole message of unknown size. */
+  async *decryptStream(chunks: Chunks, purpose: Purpose): AsyncGenerator<Uint8Array> {
+    const cutter = new Cutter(SEGMENT_BYTES, 0);
+    let segments: Segments | undefined;
+    const open = (pieces: readonly Uint8Array[], isLast: boolean) => {
+      const bytes = joined(pieces);
+      if (segments) return segments.decrypt(bytes, isLast);
+      segments = new Segments(this, bytes.subarray(0, HEADER_BYTES), purpose, 0);
+      return segments.decrypt(bytes.subarray(HEADER_BYTES), isLast);
+    };
+    for await (const chunk of chunks) {
+      try {
+        for (const pieces of cutter.add(chunk)) yield open(pieces, false);
+      } finally {
+        cutter.release(chunk);
+      }
+    }
+    yield open(cutter.rest, true);
   }
 
   private begin(purpose: Purpose, random: Random): Segments {

@@ -38,14 +38,14 @@ function reportingProgress(target: Target): Target {
   return target;
 }
 
-function createRounds({ setting, source }: RoundRequest): Rounds {
+function createRounds({ setting, password, source }: RoundRequest): Rounds {
   const { signal } = stopper;
   const { AWS_REGION, AWS_DEFAULT_REGION } = processVariables();
   const server = { endpoint: setting.endpoint, region: AWS_REGION || AWS_DEFAULT_REGION || undefined, signal };
   return new Rounds({
     cask: new Cask({ nodes: source.url, token: source.token }),
     setting,
-    openTarget: () => reportingProgress(openTarget(setting.target, server)),
+    openTarget: () => reportingProgress(openTarget(setting.target, { ...server, password })),
     clock,
     signal,
     onNote: (text) => tell({ kind: "note", text }),

@@ -34,7 +34,15 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   const scheduler = new BackupScheduler({
     setting,
     url: config.CASK_BASE_URL,
-    runner: new RunnerProcess({ setting, authoritiesPath: config.CASK_SSL_CA, handlerFor, clock, random, log }),
+    runner: new RunnerProcess({
+      setting,
+      password: config.CASK_BACKUP_PASSWORD,
+      authoritiesPath: config.CASK_SSL_CA,
+      handlerFor,
+      clock,
+      random,
+      log,
+    }),
     metastore,
     replicator: objectLayer.replicator,
     view: () => members.cluster.view(),

@@ -23,7 +23,7 @@ const STUCK_MS = 10 * 60_000;
 /** The time in which a stopping process removes its lock and its unfinished uploads. */
 const CLEAN_UP_MS = 3_000;
 
-export interface RunnerProcessOptions extends Services, Pick<RoundRequest, "authoritiesPath"> {
+export interface RunnerProcessOptions extends Services, Pick<RoundRequest, "password" | "authoritiesPath"> {
   readonly setting: BackupSetting;
   /** Returns the handler for the requests of the process, which present this token. */
   readonly handlerFor: (token: string) => Promise<RequestListener>;
@@ -52,7 +52,7 @@ export class RunnerProcess implements Runner {
   }
 
   async round(isNewTarget: boolean): Promise<RoundResult> {
-    const { setting, authoritiesPath, clock } = this.options;
+    const { setting, password, authoritiesPath, clock } = this.options;
     const { child, source } = await this.running();
     const { promise, resolve, reject } = Promise.withResolvers<RoundResult>();
     const idle = new IdleTimeout(clock, STUCK_MS, () => new Error("the target has not responded for ten minutes"));
@@ -65,7 +65,7 @@ export class RunnerProcess implements Runner {
     this.abandonRound = reject;
     child.on("message", onMessage);
     child.send(
-      { setting, authoritiesPath, source, isNewTarget } satisfies RoundRequest,
+      { setting, password, authoritiesPath, source, isNewTarget } satisfies RoundRequest,
       (error) => error && reject(error),
     );
     try {

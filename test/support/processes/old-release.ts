@@ -3,7 +3,7 @@ import { readFileSync, symlinkSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
 
 /** The commits of the releases from which tests upgrade. */
-const COMMITS = { "0.2.0": "c26416e1", "0.5.0": "a9ef0dd5", "0.6.0": "a81460ed" } as const;
+const COMMITS = { "0.2.0": "c26416e1", "0.5.0": "a9ef0dd5", "0.6.0": "a81460ed", "0.7.0": "f313803e" } as const;
 
 type Release = keyof typeof COMMITS;
 
@@ -20,7 +20,7 @@ export function whyNoRelease(release: Release): string | null {
  */
 export function buildRelease(release: Release, folder: string): void {
   const commit = COMMITS[release];
-  const paths = ["src", "deploy", "package.json", "tsconfig*.json"];
+  const paths = ["src", "deploy", "LICENSE", "package.json", "tsconfig*.json"];
   const archive = execFileSync("git", ["archive", commit, ...paths], { maxBuffer: Infinity });
   execFileSync("tar", ["-x", "-C", folder], { input: archive });
   symlinkSync(resolve("node_modules"), join(folder, "node_modules"));
