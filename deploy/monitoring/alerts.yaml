@@ -117,6 +117,12 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} lacks lines"
           action: Check the space and the speed of the disk of CASK_AUDIT_LOG.
+      - alert: CaskBackupShowsLoss
+        expr: max by (job) (cask_backup_shrunk) > 0
+        for: 5m
+        annotations:
+          summary: The cluster has lost much of what its backup has
+          action: Run `cask status`, which says how to restore the objects or to accept the loss.
       - alert: CaskBackupFails
         expr: max by (job) (cask_backup_overdue + cask_backup_problems) > 0
         for: 15m

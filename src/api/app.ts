@@ -4,6 +4,7 @@ import { CaskError } from "../core/errors.ts";
 import type { MainPortContexts } from "../serving/context.ts";
 import { publicRoutes } from "./blobs/blobs.ts";
 import { localRoutes } from "./nodes/routes.ts";
+import { backupRoutes } from "./operators/backup.ts";
 import { adminRoutes } from "./operators/routes.ts";
 
 /** Creates the app with all routes. request-handler.ts answers the most frequent ones before express sees them. */
@@ -15,7 +16,13 @@ export function createApp({ blobs, peers, operators, pages }: MainPortContexts):
     res.setHeader("cache-control", "no-store"); // blob responses override it
     next();
   });
-  app.use(publicRoutes(blobs), localRoutes(peers), adminRoutes(operators), pageRoutes(pages));
+  app.use(
+    publicRoutes(blobs),
+    localRoutes(peers),
+    adminRoutes(operators),
+    backupRoutes(operators, blobs),
+    pageRoutes(pages),
+  );
   app.get("/favicon.ico", (_req, res) => void res.status(204).end());
   app.use(refuse);
   app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {

@@ -2,12 +2,10 @@ import type { RequestListener } from "node:http";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { isEqualSecret } from "../access/secret-check.ts";
 import { CaskError } from "../core/errors.ts";
-import { parseKey } from "../core/key.ts";
 import { sendError, sendJson, sendLines } from "../http/transfer/responses.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { expressPath } from "../protocol/routes.ts";
 import type { MainPortContexts } from "../serving/context.ts";
-import { getBlob } from "./blobs/blobs.ts";
 import { clusterState, noteState, sendContent, sendListing } from "./operators/backup.ts";
 import { answerMissingBlobs } from "./operators/blobs.ts";
 import { lostLines } from "./operators/lost-objects.ts";
@@ -29,7 +27,7 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
     next();
   });
   app.get(expressPath("backup"), (req, res) => sendListing(operators, req, res));
-  app.get(expressPath("backup-content"), (req, res) => sendContent(operators, req, res, INTERNAL));
+  app.get(expressPath("backup-content"), (req, res) => sendContent(blobs, req, res, INTERNAL));
   app.get(expressPath("backup-state"), async (req, res) => {
     sendJson(res, 200, await clusterState(operators, req.query));
   });
@@ -40,7 +38,6 @@ export function backupSourceHandler({ operators, blobs }: MainPortContexts, toke
     await answerMissingBlobs(operators, await fields(operators, req), res);
   });
   app.get(expressPath("files-lost"), (_req, res) => sendLines(res, lostLines(operators, closeSignal(res))));
-  app.get(expressPath("file"), (req, res) => getBlob(blobs, req, res, parseKey(req.params["key"] as string), INTERNAL));
   app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {
     sendError(req, res, error, operators);
   });

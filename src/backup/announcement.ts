@@ -21,14 +21,13 @@ export interface AnnouncementOptions {
 }
 
 /** Like `whileHeld`, and reports the new snapshot for the dashboard. */
-export function whileAnnounced<T extends { readonly problems: number; readonly shrunk?: boolean }>(
-  options: AnnouncementOptions,
-  work: () => Promise<T>,
-): Promise<T> {
-  return whileHeld(options, work, ({ problems, shrunk }) => ({
+export function whileAnnounced<
+  T extends { readonly problems: number; readonly shrunk?: boolean; readonly rolledBack?: true },
+>(options: AnnouncementOptions, work: () => Promise<T>): Promise<T> {
+  return whileHeld(options, work, ({ problems, shrunk, rolledBack }) => ({
     state: "saved",
     problems,
-    shrunk: shrunk || undefined,
+    shrunk: shrunk || rolledBack,
   }));
 }
 

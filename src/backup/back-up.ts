@@ -13,6 +13,7 @@ import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
 import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, clusterWith, readCatalog } from "./snapshots/catalog.ts";
+import { describeRollbacks } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import type { Target } from "./target.ts";
@@ -43,6 +44,8 @@ export interface BackupResult {
   readonly problems: number;
   /** Whether the new snapshot lacks much of an earlier snapshot. */
   readonly shrunk: boolean;
+  /** The backup has changes that the cluster lost by a rollback of its disks, and nobody has accepted that. */
+  readonly rolledBack?: true;
   /** Why blobs that were stored by their hash may be missing. The list of objects is complete even then. */
   readonly unverified?: string;
 }
@@ -140,7 +143,15 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
     }
     noteCaveats(header, catalog, options);
-    return { snapshot, ...saver.result(), shrunk: header.shrunk === true, ...(unverified && { unverified }) };
+    const rollbacks = describeRollbacks([...ownSnapshots, { ...header, name: snapshot, isEmpty: false }]);
+    for (const text of rollbacks) onNote?.(`WARNING: ${text}. Afterwards, run "cask backup" once with --accept-loss`);
+    return {
+      snapshot,
+      ...saver.result(),
+      shrunk: header.shrunk === true,
+      ...(rollbacks.length > 0 && { rolledBack: true as const }),
+      ...(unverified && { unverified }),
+    };
   });
 }
 
@@ -163,6 +174,6 @@ function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote 
 function lossAdvice(previous: string): string {
   return (
     `WARNING: the cluster lacks many objects of the snapshot ${previous}, or of one of its buckets. ` +
-    'If they were lost, run "cask restore". If that is intended, run this command once with --accept-loss'
+    'If they were lost, run "cask restore". Afterwards, or if that is intended, run "cask backup" once with --accept-loss'
   );
 }

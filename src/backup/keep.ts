@@ -87,7 +87,7 @@ async function divideFiles(
   const catalog = await readCatalog(target, undefined, options.knownSnapshots);
   const changes = await listAllChanges(target);
   const blobLists = await listBlobLists(target);
-  const plan = await planRemoval(target, { catalog, changes, blobLists }, rules, options);
+  const plan = planRemoval({ catalog, changes, blobLists }, rules, options);
   const keptSnapshots = new Set(catalog.map(({ name }) => name).filter((name) => !plan.old.includes(name)));
   const keepsChanges = (name: string) => keptSnapshots.has(name) && !plan.withOldChanges.includes(name);
   const oldLists = new Set(plan.oldBlobLists);

@@ -89,6 +89,11 @@ export async function savedBlobs(
   return wantedIn(blobLists);
 }
 
+/** Lets the cluster verify that saved blobs are lost, so that its status and `cask lost` show them. */
+export async function reportMissingBlobs(cask: Cask, missing: Iterable<Key>): Promise<void> {
+  for await (const _key of givenUp(cask, missing, false));
+}
+
 /** Tells the cluster which blobs are missing. Yields those that an operator has deleted, or whose loss is accepted. */
 async function* givenUp(cask: Cask, missing: Iterable<Key>, acceptsLoss: boolean): AsyncGenerator<Key> {
   let batch: Key[] = [];

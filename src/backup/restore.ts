@@ -74,12 +74,14 @@ export interface RestoreResult extends RestoredState {
   readonly newer: number;
   /** The number of objects that were left out because they have expired since the backup. */
   readonly expired: number;
+  /** The number of blobs that were left out because an operator has deleted them. It is omitted if there are none. */
+  readonly deleted?: number;
   readonly problems: number;
 }
 
 interface Step {
   readonly run: () => Promise<Outcome | readonly Outcome[] | null>;
-  readonly sizeBytes?: number;
+  readonly sizeBytes?: number | undefined;
 }
 
 /** Stores what a snapshot has and the cluster lacks. May be interrupted and repeated at any time. */
@@ -166,6 +168,7 @@ export class Restore {
     unchanged: 0,
     newer: 0,
     expired: 0,
+    deleted: 0,
     problems: 0,
   };
 
@@ -206,7 +209,8 @@ export class Restore {
           '"cask lost" lists them, and "cask restore TARGET sha1:…" searches all snapshots for one',
       );
     }
-    return this.counts;
+    const { deleted, ...counts } = this.counts;
+    return { ...counts, ...(deleted > 0 && { deleted }) };
   }
 
   private async *steps(snapshot: AsyncIterable<Saved>): AsyncGenerator<Step> {
@@ -227,7 +231,8 @@ export class Restore {
         // One at a time: policies precede their users, and users their service accounts.
         const outcome = await ("accessKey" in saved ? this.restoreKey(saved) : this.restorePolicy(saved));
         yield { run: async () => outcome };
-      } else if ("blob" in saved) yield { run: () => this.restoreBlob(saved.blob) };
+      } else if ("blob" in saved)
+        yield { run: () => this.restoreBlob(saved.blob), sizeBytes: this.sender.expectedBlobBytes() };
       else if ("lines" in saved) yield await this.stepOf(saved);
       else {
         const current = await this.currentVersion(saved.file);
@@ -449,6 +454,7 @@ export class Restore {
       return "restored";
     } catch (error) {
       if (hasCode(error, "PRECONDITION_FAILED")) return "newer";
+      if (hasCode(error, "DELETED")) return "deleted";
       const concernsOneItem = error instanceof CaskError && !error.retry;
       if (!concernsOneItem || hasCode(error, "FORBIDDEN") || hasCode(error, "UNAUTHORIZED")) throw error;
       this.options.onProblem(`${what}: ${messageOf(error)}`);

@@ -1,4 +1,5 @@
 import type { Cask } from "../client/cask-on-node.ts";
+import type { NodeRequest } from "../client/node-requests.ts";
 import { inOrder } from "../core/async/concurrently.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
@@ -11,6 +12,7 @@ import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { Backlog } from "./backlog.ts";
+import { BlobRoute } from "./blob-route.ts";
 import type { ChangeLine } from "./changes/change-file.ts";
 import type { SavedVersions } from "./changes/saved-versions.ts";
 import { type Contents, isUnreadable } from "./contents.ts";
@@ -22,9 +24,8 @@ import { plainFetch } from "./streams/plain-fetch.ts";
 import { resumed } from "./streams/resumed.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
-const OBJECTS_CONCURRENCY = 32;
-/** Limits concurrent transfers of standalone blobs. It is low because their sizes are not known in advance. */
-const BLOBS_CONCURRENCY = 8;
+/** Limits the concurrent transfers of objects, or of standalone blobs. */
+const CONCURRENCY = 32;
 /** Limits the concurrent part transfers of one object. */
 const PARTS_CONCURRENCY = 4;
 
@@ -58,8 +59,9 @@ export class Saver {
   private readonly largeTransfers = new Semaphore(
     "large parts",
     memorySizes().backupTransferCount,
-    OBJECTS_CONCURRENCY * PARTS_CONCURRENCY,
+    CONCURRENCY * PARTS_CONCURRENCY,
   );
+  private readonly blobRoute = new BlobRoute("BAD_REQUEST");
   private problems = 0;
 
   constructor(options: SaverOptions, contents: Contents, earlier: Earlier = {}) {
@@ -94,7 +96,7 @@ export class Saver {
   /** Yields a line for each standalone blob among these hashes, after the target has stored it. */
   async *saveBlobs(blobs: KeyTable): AsyncGenerator<SavedBlob> {
     this.backlog.blobs = blobs.count;
-    for await (const key of inOrder(blobs.keys(), BLOBS_CONCURRENCY, (each) => this.saveBlob(each))) {
+    for await (const key of inOrder(blobs.keys(), CONCURRENCY, (each) => this.saveBlob(each))) {
       this.options.signal?.throwIfAborted();
       this.backlog.blobs--;
       if (key === null) continue;
@@ -145,7 +147,7 @@ export class Saver {
       if ("file" in line) return weightOfSize(line.file.sizeBytes);
       return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
     };
-    for await (const saved of inOrder(metadata, OBJECTS_CONCURRENCY, work, weightOf)) {
+    for await (const saved of inOrder(metadata, CONCURRENCY, work, weightOf)) {
       this.options.signal?.throwIfAborted();
       if (saved === "unreadable") this.unreadableVersions++;
       if (saved) yield saved;
@@ -217,22 +219,18 @@ export class Saver {
   }
 
   private async readPart(part: ObjectPart): Promise<AsyncIterable<Uint8Array>> {
-    const open = async (offset: number) => {
-      const request = offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } };
-      const response = await this.options.cask.requests.send(pathOf(part), { ...request, fetch: plainFetch });
-      if (!response) throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-      return bodyOf(response);
-    };
-    const failed = (error: unknown) =>
-      new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
-    return resumed(await open(0), open, failed);
+    const request = (range: Pick<NodeRequest, "headers">) =>
+      this.options.cask.requests.send(pathOf(part), { ...range, fetch: plainFetch });
+    return resumedDownload(part.key, await request({}), request);
   }
 
   /** Returns null for blobs that belong to objects which were replaced or deleted. */
   private async saveBlob(key: Key, mayBeLarge = false): Promise<Key | null> {
     if (this.contents.has(hexOf(key))) return key;
     try {
-      const response = await this.options.cask.fetch(key);
+      const request = (range: Pick<NodeRequest, "headers">) =>
+        this.blobRoute.use((route) => this.options.cask.requests.send(pathTo(route, key), range));
+      const response = await request({});
       if (!response) return null;
       const sizeBytes = Number(response.headers.get("content-length") ?? 0);
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES && !mayBeLarge) {
@@ -241,7 +239,9 @@ export class Saver {
         return await this.largeTransfers.run(() => this.saveBlob(key, true));
       }
       this.backlog.bytes += sizeBytes;
-      await this.send(hexOf(key), sizeBytes, async () => bodyOf(response)).finally(() => discardUnread(response));
+      const send = () => this.send(hexOf(key), sizeBytes, async () => resumedDownload(key, response, request));
+      const needsTurn = weightOfSize(sizeBytes) > 1 && !mayBeLarge;
+      await (needsTurn ? this.largeTransfers.run(send) : send()).finally(() => discardUnread(response));
       return key;
     } catch (error) {
       this.reportUnreadable(key, error);
@@ -260,6 +260,23 @@ export class Saver {
 
 function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
   return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
+}
+
+/** Reads a response, and requests the rest if it breaks. Throws NOT_FOUND if there is none. */
+function resumedDownload(
+  key: Key,
+  first: Response | null,
+  request: (range: Pick<NodeRequest, "headers">) => Promise<Response | null>,
+): AsyncIterable<Uint8Array> {
+  const chunksOf = (response: Response | null) => {
+    if (!response) throw new CaskError("NOT_FOUND", `no node has ${key}`);
+    return bodyOf(response);
+  };
+  const reopen = async (offset: number) =>
+    chunksOf(await request(offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } }));
+  const failed = (error: unknown) =>
+    new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
+  return resumed(chunksOf(first), reopen, failed);
 }
 
 async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {

@@ -67,6 +67,12 @@ export interface SavedPolicy {
 
 export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedObject | SavedNoncurrent | SavedBlob;
 
+export interface BucketTotals {
+  readonly bucket: string;
+  readonly files: number;
+  readonly bytes: number;
+}
+
 /** The first line of a snapshot. Those of version 0.2 have none of these fields. */
 export interface Header {
   /** A sequence number, greater than that of all earlier snapshots in the target. */
@@ -87,12 +93,16 @@ export interface Header {
   readonly rolledBackFrom?: { readonly snapshot: string; readonly time: string } | undefined;
   /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
-  /** After a second loss: the snapshot before this one, which had shrunk itself, and of which this one lacks much. */
+  /** After a second loss: a snapshot that had shrunk itself, and of which this one lacks much. */
   readonly shrunkAgainFrom?: string | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */
   readonly partial?: true | undefined;
   /** The operator has accepted all losses of the cluster up to this snapshot. */
   readonly accepted?: true | undefined;
+  /** The `number` of the cluster's last `accepted` snapshot before this one, which may be pruned. */
+  readonly lastAccepted?: number | undefined;
+  /** The totals of the largest buckets. They show without a download whether a later state may have shrunk. */
+  readonly buckets?: readonly BucketTotals[] | undefined;
   readonly files: number;
   readonly bytes: number;
   readonly blobs: number;

@@ -1,18 +1,13 @@
 import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
-import { listBlobLists, listsAfter } from "../backup/changes/blob-lists.ts";
-import { listAllChanges } from "../backup/changes/change-file.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
+import { withAdviceIfFull } from "../backup/full-target.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
 import { assertIntended } from "../backup/new-target.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { restore } from "../backup/restore.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
-import type { CatalogEntry } from "../backup/snapshots/catalog.ts";
-import { changesUntilOf } from "../backup/snapshots/choice.ts";
-import { listBackup } from "../backup/snapshots/list.ts";
-import type { Target } from "../backup/target.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { parseKeep, targetLabel } from "../config/backup-setting.ts";
 import type { Environment } from "../config/config.ts";
@@ -23,7 +18,7 @@ import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
 import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
 import { Keyring } from "../encryption/keyring.ts";
-import { type Terminal, table } from "./terminal.ts";
+import type { Terminal } from "./terminal.ts";
 import { timeIn } from "./times.ts";
 
 /** Time to remove unfinished uploads and the lock after Ctrl-C. */
@@ -38,6 +33,7 @@ const NOT_FOR_EXPORTS = [
 interface Options {
   readonly endpoint?: string;
   readonly region?: string | undefined;
+  readonly password?: string | undefined;
   /** MB per second. */
   readonly rate: string;
 }
@@ -49,7 +45,11 @@ export interface BackupCommandOptions extends Options {
 }
 
 export function runBackup(cask: Cask, terminal: Terminal, to: string, options: BackupCommandOptions): Promise<void> {
-  return untilInterrupted((signal) => saveAndRemove(cask, terminal, to, { ...options, signal }));
+  return untilInterrupted((signal) => saveAndRemove(cask, terminal, to, { ...options, signal })).catch(
+    (error: unknown) => {
+      throw withAdviceIfFull(error, "--keep");
+    },
+  );
 }
 
 /** After Ctrl-C or SIGTERM, the process ends by that signal when `work` has ended. A second one ends it at once. */
@@ -129,85 +129,6 @@ async function removeSnapshots(terminal: Terminal, remove: () => Promise<Removal
   }
 }
 
-export async function runList(terminal: Terminal, from: string, options: Omit<Options, "rate">): Promise<void> {
-  const target = openTarget(from, options);
-  const entries = await listBackup(target, (text) => terminal.note(text));
-  if (entries.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
-  const changesUntil = await timesOfLastChanges(target, entries);
-  const shown = entries.map(
-    ({
-      name,
-      cluster,
-      files = null,
-      bytes = null,
-      blobs = null,
-      shrunk = false,
-      partial,
-      previous = null,
-      encryptionKeys,
-      error,
-    }) => ({
-      snapshot: name,
-      cluster,
-      files,
-      bytes,
-      blobs,
-      shrunk,
-      partial,
-      previous,
-      encryption_keys: encryptionKeys,
-      changes_until: changesUntil.get(name),
-      problem: error?.message ?? null,
-    }),
-  );
-  if (entries.some(({ error }) => error)) process.exitCode = 1;
-  if (terminal.isJson) {
-    for (const each of shown) await terminal.result(each, "");
-    return;
-  }
-  const rows = shown.map(
-    ({
-      snapshot,
-      cluster,
-      files,
-      bytes,
-      blobs,
-      shrunk,
-      partial,
-      previous,
-      problem,
-      encryption_keys,
-      changes_until,
-    }) => [
-      snapshot,
-      cluster.slice(0, 8) || "-",
-      String(files ?? "-"),
-      bytes === null ? "-" : formatBytes(bytes),
-      String(blobs ?? "-"),
-      problem ?? completenessNote({ shrunk, partial, previous }),
-      encryption_keys?.length ? `needs the keys ${encryption_keys.join(", ")}` : "",
-      changes_until ? `changes until ${changes_until}` : "",
-    ],
-  );
-  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
-}
-
-/** Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it. */
-async function timesOfLastChanges(
-  target: Target,
-  entries: readonly CatalogEntry[],
-): Promise<Map<string, string | undefined>> {
-  const changes = await listAllChanges(target);
-  const uncounted = new Set(await listBlobLists(target));
-  const times = new Map<string, string | undefined>();
-  for (const entry of entries.toReversed()) {
-    const laterLists = listsAfter(entry, [...uncounted]);
-    for (const list of laterLists) uncounted.delete(list);
-    times.set(entry.name, changesUntilOf({ changes: changes.get(entry.name) ?? [], laterLists }));
-  }
-  return times;
-}
-
 export interface CheckCommandOptions extends Options {
   readonly deleteDamaged?: boolean;
 }
@@ -256,7 +177,7 @@ export async function runRestore(
   const result = await terminal.progress("restore", null, (onProgress) =>
     restore({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
-  const { restored, unchanged, newer, expired, problems } = result;
+  const { restored, unchanged, newer, expired, deleted, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw notInState(result, place, options.exact);
   const lines = [
@@ -264,6 +185,10 @@ export async function runRestore(
   ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
+  if (deleted)
+    lines.push(
+      `left out ${formatCount(deleted, "blob")} that an operator has deleted; to restore one, lift its ban first`,
+    );
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
   await terminal.result(result, lines.join("\n"));
   if (problems > 0) process.exitCode = 1;
@@ -312,7 +237,7 @@ function choiceIn(terminal: Terminal, place: string | undefined, options: Restor
   return { ...options, onPlanned, place, atMs: atMsIn(options), bytesPerSecond: rateIn(options) };
 }
 
-function atMsIn({ at }: RestoreCommandOptions): number | undefined {
+export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">): number | undefined {
   if (at === undefined) return undefined;
   // `now` means the newest state, even if this machine's clock is behind the cluster's.
   return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
@@ -336,9 +261,4 @@ function rateIn({ rate }: Options): number {
   const bytesPerSecond = parseMegabyteRate(rate);
   if (bytesPerSecond > 0) return bytesPerSecond;
   throw new CaskError("BAD_REQUEST", `--rate ${rate}: expected a number of megabytes per second`);
-}
-
-function completenessNote({ shrunk, partial, previous }: Record<"shrunk" | "partial" | "previous", unknown>): string {
-  if (shrunk) return `lacks many objects of ${previous}`;
-  return partial ? "partial" : "";
 }

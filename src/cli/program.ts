@@ -263,10 +263,15 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     throw new CaskError("BAD_REQUEST", `--keep, --every and --accept-loss are not for \`cask backup ${command}\``);
   };
   backup
-    .command("list <target>")
-    .description("list the snapshots of a backup, without reading its contents")
+    .command("list <target> [place]")
+    .description("list the snapshots of a backup, or its objects in <bucket>/<prefix>, without reading their contents")
     .option(...endpoint)
-    .action(async (target) => (await commands()).runList(terminal(), target, sharedWith("list")));
+    .option("--points", "list the restore points, with what each added and removed")
+    .option("--snapshot <time>", "list the objects of the snapshot whose name begins with this")
+    .option("--at <time>", "list the objects of the last state that was saved by then")
+    .action(async (target, place, options) =>
+      (await import("./backup-list.ts")).runList(terminal(), target, { ...options, ...sharedWith("list"), place }),
+    );
   backup
     .command("check <target>")
     .description("list the snapshots of a backup, and verify all its contents")

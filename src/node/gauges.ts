@@ -123,13 +123,14 @@ function addSpace(metrics: Metrics, sources: StatusContext, readSpace: () => Pro
 }
 
 function addBackup(metrics: Metrics, { objects: { backups }, backupStatus }: StatusContext): void {
-  /** Reports the worst of all targets. Both gauges that use it exist together, because alert rules add them. */
-  const worst = (read: (backup: { overdue: boolean; problems: number }) => number) => () => {
-    const continuous = backupStatus();
-    const all = [backups.last(), ...backups.schedules.list(), continuous && { ...continuous, problems: 0 }];
-    const values = all.filter((backup) => backup !== null).map(read);
-    return values.length > 0 ? Math.max(...values) : null;
-  };
+  /** Reports the worst of all targets. The gauges that use it exist together, because alert rules add them. */
+  const worst =
+    (read: (backup: { overdue: boolean; problems: number; shrunk?: boolean | undefined }) => number) => () => {
+      const continuous = backupStatus();
+      const all = [backups.last(), ...backups.schedules.list(), continuous && { ...continuous, problems: 0 }];
+      const values = all.filter((backup) => backup !== null).map(read);
+      return values.length > 0 ? Math.max(...values) : null;
+    };
   const overdue = "1 if CASK_BACKUP or a job with `cask backup --every` is late, else 0";
   const problems = "Objects and blobs that the last backup could not save";
   const lag = "Age of the newest state that CASK_BACKUP has saved completely";
@@ -148,6 +149,11 @@ function addBackup(metrics: Metrics, { objects: { backups }, backupStatus }: Sta
     "cask_backup_problems",
     problems,
     worst((backup) => backup.problems),
+  );
+  metrics.gauge(
+    "cask_backup_shrunk",
+    "1 if the cluster has lost much of what a backup has, else 0",
+    worst((backup) => Number(backup.shrunk === true)),
   );
   metrics.gauge("cask_backup_lag_seconds", lag, () => backupStatus()?.lag_seconds ?? null);
   metrics.gauge("cask_backup_blobs_lag_seconds", blobsLag, () => backupStatus()?.blobs_lag_seconds ?? null);

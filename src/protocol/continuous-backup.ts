@@ -26,6 +26,8 @@ export interface RoundResult {
   readonly snapshotMs: number | null;
   /** What needs the operator's attention. Another node would do no better. */
   readonly problem: string | null;
+  /** Whether `problem` reports that the cluster has lost much of what the backup has. */
+  readonly hasLoss?: boolean;
 }
 
 /** What a round has still to send, at most. A blob counts toward `bytes` only once its transfer has begun. */
@@ -55,6 +57,8 @@ export interface ContinuousBackupStatus {
   readonly unsent_bytes: number;
   readonly unsent_blobs: number;
   readonly overdue: boolean;
+  /** Only present while the cluster has shrunk, or its disks were rolled back. */
+  readonly shrunk?: true;
   readonly error: string | null;
 }
 

@@ -75,7 +75,7 @@ const TABLE = {
   verify: { at: ["/verify/"], methods: { GET: "operate", POST: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
-  "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate" } },
+  "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate", PUT: "operate" } },
   "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },
   keys: { at: ["/keys/"], methods: { GET: "operate", POST: "operate" } },
   "remove-key": { at: ["/keys/remove/"], methods: { POST: "operate" } },

@@ -291,6 +291,15 @@ describe("a round", () => {
     expect(await listSnapshots(target)).toHaveLength(2);
   });
 
+  test.each(["Bucket quota exceeded", "Forbidden: Bucket size quota is reached"])(
+    "says what helps if the lock is refused with %j",
+    async (reason) => {
+      const { target, clients, round } = await setUp();
+      target.put = () => Promise.reject(new CaskError("STORAGE_FAILED", reason));
+      await expect(clients.put("docs", "a").then(round)).rejects.toThrow(`${reason}. Raise the target's quota`);
+    },
+  );
+
   test("reports nothing as saved while the snapshot lacks an object, and soon repeats that", async () => {
     const { site, clients, runner, round } = await setUp();
     await clients.put("docs", "a");
@@ -527,10 +536,10 @@ describe("a restore", () => {
     expect((await saved()).get("tags of docs")).toBe("red");
   });
 
-  test("asks for --at after many small deletions", async () => {
+  test("offers the states before and after many small deletions", async () => {
     const { clients, round, saved } = await setUp();
     for (let i = 0; i < 7; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`).then(round);
-    await expect(saved()).rejects.toThrow("--at now   the last saved state, with 5 objects");
+    await expect(saved()).rejects.toThrow(/--at \S+ {2}12 files.*\n.*--at \S+ {2}5 files.*after the loss/);
     expect((await saved(NOW)).has("docs/lasting/1")).toBe(false);
   });
 
@@ -549,6 +558,19 @@ describe("a restore", () => {
       expect(onDamaged.mock.calls).toEqual([report, report]);
     },
   );
+
+  test("offers the state before a mass deletion also after the disks were lost, and the new cluster has a backup", async () => {
+    const { target, clients, round, saved } = await setUp();
+    await clients.postBlob();
+    await clients.put("docs", "large", "x".repeat(10_000)).then(round);
+    await clients.remove("docs", "large");
+    for (let i = 0; i < 9; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`);
+    await round();
+    const successor = await newServer(target, 2);
+    await successor.site.skip(HOUR_MS);
+    await successor.clients.put("docs", "probe").then(() => successor.runner.backUp());
+    await expect(saved()).rejects.toThrow(/13 files, .*1 blob, .*with 10 of the missing/);
+  });
 
   async function withRestoredCopy() {
     const production = await setUp();

@@ -109,11 +109,10 @@ describe("with a file and a blob", () => {
       if (path === "/files-lost/") return null;
       return path === "/backup/?versions&encrypted&rewritten&position"
         ? listOf(...names, { done: true })
-        : transfer("file", request);
+        : transfer(path.includes(BLOB) ? "a blob" : "file", request);
     };
     return stub({
       requests: { send, json: async () => ({}), clock: new ManualClock() },
-      fetch: () => transfer("a blob"),
     });
   }
 
@@ -198,11 +197,9 @@ describe("with a file and a blob", () => {
 
   test("a restore says why a node did not take something", async () => {
     const options = await saved();
-    await restore({ ...options, cask: cluster([], [], async () => null) });
-    expect(options.onProblem.mock.calls.flat().sort()).toEqual([
-      "docs/a: a node has no /backup/: upgrade all nodes",
-      `${BLOB}: an operator deleted these bytes for ever`,
-    ]);
+    const result = await restore({ ...options, cask: cluster([], [], async () => null) });
+    expect(result).toMatchObject({ problems: 1, deleted: 1 });
+    expect(options.onProblem.mock.calls.flat().sort()).toEqual(["docs/a: a node has no /backup/: upgrade all nodes"]);
   });
 
   test("a backup waits a quarter of an hour for a removal, and says so once", async () => {

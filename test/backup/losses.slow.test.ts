@@ -33,6 +33,11 @@ async function nights(site: Site, count: number, keep: string | null = "1d"): Pr
   return names;
 }
 
+async function firstChoice(site: Site): Promise<string> {
+  const question = await site.restore().catch(String);
+  return /--snapshot (\S+)/.exec(String(question))?.[1] ?? "nothing was offered";
+}
+
 const placesIn = async (site: Site) => Object.keys(await site.files());
 
 test("snapshots stay for two days, whatever the rules say", async () => {
@@ -46,18 +51,18 @@ test("snapshots stay for two days, whatever the rules say", async () => {
   expect(site.notes).toEqual(["memory has no snapshots yet: this is the first one"]);
 });
 
-test("after a loss, the last good snapshot stays until a person agrees, and the dashboard says so", async () => {
+test("after a loss, all earlier snapshots stay until a person agrees, and the dashboard says so", async () => {
   const site = await siteWith("docs/a", "docs/b", "docs/c");
   const notices = async () => JSON.stringify((await site.cask.requests.json<StatusOfAll>("/status/?notices")).notices);
   const before = await nights(site, 2);
   for (const name of ["a", "b"]) await site.delete(`docs/${name}`);
   for (const name of ["d", "e", "f"]) await site.put(`logs/${name}`);
   const after = await nights(site, 4);
-  expect(await listSnapshots(target)).toEqual([before[1], after[0], ...after.slice(2)]);
+  expect(await listSnapshots(target)).toEqual([...before, after[0], ...after.slice(2)]);
   expect(site.notes.at(-2)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
-    `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster\n  --snapshot ${after[3]}  4 files`,
+    `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster: before the loss, with 2 of the missing\n  --snapshot ${after[3]}  4 files`,
   );
   expect(await site.backUp("1d", { acceptsLoss: true })).toMatchObject({ shrunk: false });
   const later = await nights(site, 3);
@@ -169,7 +174,7 @@ test("new nodes with a backup of their own can choose among all clusters", async
   await expect(a.restore()).rejects.toThrow(`--snapshot ${ofA}`);
 });
 
-test("a cluster that shrinks in small steps keeps its larger snapshots, and a restore names one", async () => {
+test("a cluster that shrinks in small steps keeps its larger snapshots, and a restore offers the fullest", async () => {
   const places = [..."abcdefgh"].map((name) => `docs/${name}`);
   const site = await siteWith(...places);
   const [good] = await nights(site, 1);
@@ -179,10 +184,57 @@ test("a cluster that shrinks in small steps keeps its larger snapshots, and a re
   }
   await nights(site, 3);
   expect(await listSnapshots(target)).toContain(good);
-  await site.restore();
-  expect(site.notes.at(-1)).toContain(`--snapshot ${good}`);
+  await expect(site.restore()).rejects.toThrow(`Choose:\n  --snapshot ${good}  8 files`);
   await site.backUp("1d", { acceptsLoss: true });
   expect(await listSnapshots(target)).not.toContain(good);
+});
+
+test.each([{ steps: [4, 5] }, { steps: [4, 6] }, { steps: [1, 8] }, { steps: [3, 3, 3] }])(
+  "the first choice undoes deletions of $steps of ten objects, a week later",
+  async ({ steps }) => {
+    const places = [..."abcdefghij"].map((name) => `docs/${name}`);
+    const site = await siteWith(...places);
+    const left = [...places];
+    for (const count of steps) {
+      await nights(site, 1);
+      for (const place of left.splice(0, count)) await site.delete(place);
+    }
+    await nights(site, 7);
+    expect(await (await site.cask.requests.send("/metrics"))?.text()).toContain("\ncask_backup_shrunk 1\n");
+    await site.restore({ snapshot: await firstChoice(site) });
+    expect(await placesIn(site)).toEqual(places);
+  },
+);
+
+test("the first choice has the last versions of the missing objects, even if an older state has more objects", async () => {
+  const site = await siteWith("docs/a", "docs/b", "docs/c", "docs/draft");
+  await nights(site, 1);
+  await site.delete("docs/draft");
+  for (const name of "ab") await site.put(`docs/${name}`, "edited");
+  const [edited] = await nights(site, 1);
+  for (const name of "ab") await site.put(`docs/${name}`, "");
+  await nights(site, 1);
+  expect(await firstChoice(site)).toBe(edited);
+});
+
+test("a bucket that shrinks in small steps is a loss, even while another one grows", async () => {
+  const site = await siteWith(...[..."abcde"].map((name) => `docs/${name}`));
+  for (const names of ["ab", "c"]) {
+    await nights(site, 1);
+    for (const name of names) await site.delete(`docs/${name}`).then(() => site.put(`logs/${name}`));
+  }
+  expect(await site.backUp()).toMatchObject({ shrunk: true });
+});
+
+test("a loss stays accepted after the snapshot that accepted it is pruned", async () => {
+  const site = await siteWith("docs/a", "docs/b", "docs/c");
+  const monthly = await nights(site, 1);
+  calendar.nowMs += 31 * DAY_MS;
+  for (const name of "ab") await site.delete(`docs/${name}`);
+  await site.backUp("2m", { acceptsLoss: true });
+  const later = await nights(site, 5, "2m");
+  expect(await listSnapshots(target)).toEqual([...monthly, ...later.slice(3)]);
+  expect(await site.backUp()).toMatchObject({ shrunk: false });
 });
 
 test("a restore names an earlier snapshot that has more blobs", async () => {

@@ -62,7 +62,7 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
     return new Response(textOf([...(path.endsWith("?blobs") ? [{ keys: blobs.map(keyOf) }] : names), { done: true }]));
   };
   const json = jest.fn().mockResolvedValue({});
-  const cask = stub<BackupOptions["cask"]>({ requests: { send, json, clock }, fetch: transfer });
+  const cask = stub<BackupOptions["cask"]>({ requests: { send, json, clock } });
   return { files, transfer, json, cask, target, clock, bytesPerSecond: 1e12, onProblem: jest.fn(), onNote: jest.fn() };
 }
 
@@ -88,7 +88,7 @@ describe("a backup", () => {
     [8, "large files", { names: numbers(9).map((name) => listed(name, 1e6)) }],
     [4, "parts of a file", { names: [inParts("a")] }],
     [8, "parts of all files", { names: ["a", "b", "c"].map(inParts) }],
-    [8, "blobs", { blobs: numbers(9) }],
+    [32, "blobs", { blobs: numbers(33) }],
   ])("reads %i %s at a time", async (count, _what, content) => {
     const options = setUp(content);
     expect(await concurrencyOf(options.transfer, () => backUp(options))).toBe(count);
@@ -112,6 +112,16 @@ describe("a backup", () => {
     });
     expect((await backUp(options)).sent).toBe(0);
     expect(options.clock.pendingTimers).toBe(0);
+  });
+
+  test("fetches blobs from an older node through the clients' route", async () => {
+    const options = setUp({ blobs: ["a"] });
+    options.transfer.mockRejectedValueOnce(new CaskError("BAD_REQUEST", "size")).mockResolvedValue(new Response("a"));
+    expect(await backUp(options)).toMatchObject({ blobs: 1, problems: 0 });
+    expect(options.transfer.mock.calls.map(([path]) => path)).toEqual([
+      `/backup/${keyOf("a")}/`,
+      `/file/${keyOf("a")}/`,
+    ]);
   });
 
   test("writes no snapshot after it has lost its lock", async () => {
@@ -176,6 +186,26 @@ describe("a restore", () => {
       saved: Array(129).fill({ file: { bucket: "a", name: "a", modifiedMs: 1 }, contents: [["", size]] }),
     });
     expect(await concurrencyOf(options.transfer, () => restore(options))).toBe(count);
+  });
+
+  test("sends blobs to an older node through the clients' route", async () => {
+    const options = setUp({ saved: [{ blob: sha1Of("a") }] });
+    options.transfer.mockRejectedValueOnce(new CaskError("BAD_METHOD", "PUT")).mockResolvedValue(new Response());
+    expect(await restore(options)).toMatchObject({ restored: 1, problems: 0 });
+    expect(options.transfer.mock.calls.map(([path]) => path)).toEqual([
+      `/backup/${keyOf("a")}/`,
+      `/file/${keyOf("a")}/`,
+    ]);
+  });
+
+  test("sends 128 blobs at a time once the first ones were small", async () => {
+    const options = setUp({ saved: Array(200).fill({ blob: sha1Of("a") }) });
+    options.files.set(contentPath(sha1Of("a")), Buffer.from("a"));
+    const later = jest.fn();
+    options.transfer.mockImplementation((_path, { body }) =>
+      options.transfer.mock.calls.length > 64 ? later() : listOf(body()).then(() => new Response()),
+    );
+    expect(await concurrencyOf(later, () => restore(options))).toBe(128);
   });
 
   /** Returns the first line of each request, the notes, and the counts that are not 0. */

@@ -4,6 +4,7 @@ test.each([
   ["backup check none --rate 0", "--rate 0: expected"],
   ["backup check none --endpoint http://127.0.0.1:1", "--endpoint is for targets"],
   ["backup check none --keep 1d", "not for `cask backup check`"],
+  ["backup list none --points --at now", "leave out --snapshot and --at"],
   ["backup none --every often", "--every often: expected"],
   ["restore none docs/ --keys", "--keys: keys are not in docs/"],
   ["restore none --to out --replace", "--replace is not for --to"],

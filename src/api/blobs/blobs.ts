@@ -44,13 +44,14 @@ export function getBlob(
   req: IncomingMessage,
   res: ServerResponse,
   key: Key,
-  { isInternal = false } = {},
+  { isInternal = false, headers = {} } = {},
 ): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
   return serveBlob(req, res, {
     key,
     content: publicContent(context, key, isRange),
     isInternal,
+    headers,
     stallMs: context.writeTimeoutMs,
   });
 }

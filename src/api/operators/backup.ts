@@ -26,14 +26,15 @@ import { readFooter } from "../../replica/footer.ts";
 import { bytesOf } from "../../replica/opened.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { OperatorContext } from "../../serving/context.ts";
+import type { BlobContext, OperatorContext } from "../../serving/context.ts";
+import { getBlob, putBlob } from "../blobs/blobs.ts";
 import { listingLines } from "./backup-lines.ts";
 import { operation } from "./operation.ts";
 
 const WRITE_MIN_CHARS = 32_768;
 
-/** What `cask backup` and `cask restore` need beside the routes for clients. */
-export function backupRoutes(context: OperatorContext): Router {
+/** What `cask backup` and `cask restore` need. */
+export function backupRoutes(context: OperatorContext, blobs: BlobContext): Router {
   const router = Router();
   const forOperators: RequestHandler = (req, _res, next) => {
     authorize(context, req, {});
@@ -48,7 +49,10 @@ export function backupRoutes(context: OperatorContext): Router {
     const { secret: _checked, ...given } = await operation(context, req, res);
     sendJson(res, 200, await noteState(context, given, req.query));
   });
-  router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(context, req, res));
+  router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(blobs, req, res));
+  router.put(expressPath("backup-content"), forOperators, (req, res) =>
+    putBlob(blobs, req, res, parseKey(req.params["key"] as string)),
+  );
   return router;
 }
 
@@ -92,15 +96,17 @@ async function* withFinalLine(
 
 /**
  * `GET /backup/<key>/?size=…&blob=…`: the bytes before the footer of a blob that belongs to an object. HEAD returns
- * their hash. Both sizes are in the metadata listing.
+ * their hash. Both sizes are in the metadata listing. Without them, it sends a standalone blob.
  */
 export async function sendContent(
-  context: OperatorContext,
+  context: BlobContext,
   req: Request,
   res: Response,
   { isInternal = false } = {},
 ): Promise<void> {
   const key = parseKey(req.params["key"] as string);
+  const isStandalone = req.query["size"] === undefined && req.query["blob"] === undefined;
+  if (isStandalone) return getBlob(context, req, res, key, { isInternal, headers: { "cache-control": "no-store" } });
   const sizeBytes = sizeIn(req, "size");
   const blobBytes = sizeIn(req, "blob");
   if (sizeBytes >= blobBytes) throw new CaskError("BAD_REQUEST", "blob: expected more bytes than size");
@@ -123,44 +129,48 @@ function sizeIn({ query }: Request, name: string): number {
   throw new CaskError("BAD_REQUEST", `${name}: expected a number of bytes`);
 }
 
+async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
+  const body = new LineAndBytes(receivedChunks(req, context));
+  try {
+    await restoreLine(context, body, closeSignal(res));
+    sendJson(res, 200, { restored: true });
+  } finally {
+    await body.close();
+  }
+}
+
 /**
  * Restores the settings of a bucket, an access key, a policy, a delete marker, or an object whose contents follow the
  * first line.
  */
-async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
+export async function restoreLine(context: OperatorContext, body: LineAndBytes, signal: AbortSignal): Promise<void> {
   const { objects, multipart } = context;
-  const body = new LineAndBytes(receivedChunks(req, context));
-  try {
-    const given = parseJsonObject(await body.line());
-    if (given["settings"] !== undefined) {
-      await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
-    } else if (given["isFromMinio"] === true) {
-      await objects.bucketRequests.setMinioOrigin();
-    } else if (given["accessKey"] !== undefined) {
-      await context.storedKeys.restore(context.backupSeals.fromBackup(sealedKeyIn(given["accessKey"])));
-    } else if (given["accessPolicy"] !== undefined) {
-      await context.policies.restore(context.backupSeals.fromBackup(sealedPolicyIn(given["accessPolicy"])));
-    } else if (given["lost"] !== undefined) {
-      const saved = given["saved"] === undefined ? undefined : fileIn(given["saved"]);
-      await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), closeSignal(res), saved);
-      await body.end();
-    } else if (given["marker"] !== undefined) {
-      await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), objects);
-    } else {
-      const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
-      const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
-      const restoring = { objects, multipart, expected, cover, observerOf: partObserver, signal: closeSignal(res) };
-      const object = fileIn(given["file"]);
-      if (!object.encryption && objects.keyring.isEmpty && objects.buckets.encrypts(object.bucket)) {
-        const advice = "set CASK_ENCRYPTION_KEYS to any key on all nodes, and repeat the restore";
-        throw new CaskError("BAD_REQUEST", `its bucket has default encryption: ${advice}`);
-      }
-      if (given["version"] === undefined) await restoreObject(object, body, restoring);
-      else await restoreVersion(object, versionIn(given["version"]), body, restoring);
+  const given = parseJsonObject(await body.line());
+  if (given["settings"] !== undefined) {
+    await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
+  } else if (given["isFromMinio"] === true) {
+    await objects.bucketRequests.setMinioOrigin();
+  } else if (given["accessKey"] !== undefined) {
+    await context.storedKeys.restore(context.backupSeals.fromBackup(sealedKeyIn(given["accessKey"])));
+  } else if (given["accessPolicy"] !== undefined) {
+    await context.policies.restore(context.backupSeals.fromBackup(sealedPolicyIn(given["accessPolicy"])));
+  } else if (given["lost"] !== undefined) {
+    const saved = given["saved"] === undefined ? undefined : fileIn(given["saved"]);
+    await objects.lostData.restore(String(given["lost"]), (bytes) => body.take(bytes), signal, saved);
+    await body.end();
+  } else if (given["marker"] !== undefined) {
+    await restoreMarker(markerIn(given["marker"]), versionIn(given["version"]), objects);
+  } else {
+    const expected = given["expected"] === undefined ? undefined : String(given["expected"]);
+    const cover = given["cover"] === undefined ? undefined : versionIn(given["cover"]);
+    const restoring = { objects, multipart, expected, cover, observerOf: partObserver, signal };
+    const object = fileIn(given["file"]);
+    if (!object.encryption && objects.keyring.isEmpty && objects.buckets.encrypts(object.bucket)) {
+      const advice = "set CASK_ENCRYPTION_KEYS to any key on all nodes, and repeat the restore";
+      throw new CaskError("BAD_REQUEST", `its bucket has default encryption: ${advice}`);
     }
-    sendJson(res, 200, { restored: true });
-  } finally {
-    await body.close();
+    if (given["version"] === undefined) await restoreObject(object, body, restoring);
+    else await restoreVersion(object, versionIn(given["version"]), body, restoring);
   }
 }
 

@@ -200,9 +200,10 @@ const backupPaths = {
       inQuery("size", "Bytes before the footer", size),
       inQuery("blob", "All bytes", size),
     ],
-    get: operation("Fetch a part of an object, for `cask backup`", {
+    get: operation("Fetch a part of an object, or without sizes a blob, for `cask backup`", {
       200: { description: "The bytes without the footer", content: bytes },
     }),
+    put: operation("Restore a blob by its hash, for `cask restore`", jsonResponse, upload),
   },
   [openApiPath("files-lost")]: { get: operation("List objects and blobs whose bytes no node has", linesResponse) },
   [openApiPath("blobs-missing")]: {

@@ -19,7 +19,6 @@ import { takeConclusiveSnapshot } from "../../serving/status/snapshot.ts";
 import { statusJson } from "../../serving/status/status.ts";
 import { statusOfAll } from "../../serving/status/status-of-all.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
-import { backupRoutes } from "./backup.ts";
 import { blobRoutes } from "./blobs.ts";
 import { answerEncryption } from "./encryption.ts";
 import { keyRoutes } from "./keys.ts";
@@ -62,13 +61,7 @@ export function adminRoutes(context: OperatorContext): Router {
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(
-    backupRoutes(context),
-    blobRoutes(context),
-    webhookRoutes(context),
-    keyRoutes(context),
-    policyRoutes(context),
-  );
+  router.use(blobRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
   return router;
 }
 

@@ -5,6 +5,7 @@ import { pathTo } from "../../protocol/routes.ts";
 import type { Header } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
+import { listBlobLists, listsAfter } from "./blob-lists.ts";
 import { changeMs, listChanges, verifyChanges } from "./change-file.ts";
 
 /**
@@ -21,7 +22,10 @@ export async function findRollback(
   const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;
   const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
   // Nodes before 0.6 don't answer the question.
-  return state.has_position === false ? { snapshot: snapshot.name, time: new Date(timeMs).toISOString() } : undefined;
+  if (state.has_position !== false) return undefined;
+  const lastList = listsAfter(snapshot, await listBlobLists(target)).at(-1);
+  const untilMs = lastList ? Math.max(timeMs, changeMs(lastList)) : timeMs;
+  return { snapshot: snapshot.name, time: new Date(untilMs).toISOString() };
 }
 
 async function lastStateOf(target: Target, snapshot: CatalogEntry) {

@@ -91,7 +91,7 @@ export class BlobWriter {
     await this.followTarget(context, snapshot);
     const hasAllHashes = () => hasAllMembers && this.closedGapsCount === this.gapsCount;
     if (!hasAllHashes() && !this.finished && this.searches.isDue(context.clock)) {
-      await this.searches.start(context.clock, () => this.search(context, snapshot, atMs));
+      await this.searches.start(context.clock, () => this.search(context, snapshot, atMs, hasAllMembers));
     }
     const searchedUntilMs = this.takeSearchResult();
     if (hasAllHashes()) {
@@ -177,13 +177,19 @@ export class BlobWriter {
     }
   }
 
-  private async search(context: RoundContext, snapshot: CatalogEntry, begunMs: number): Promise<void> {
+  private async search(
+    context: RoundContext,
+    snapshot: CatalogEntry,
+    begunMs: number,
+    hasAllMembers: boolean,
+  ): Promise<void> {
     const { clock } = context;
     const { gapsCount } = this;
     const startMs = clock.nowMs();
     let problem: string | null;
     try {
-      this.finished = { ...(await searchUnsavedBlobs(context, snapshot, this.handled)), begunMs, gapsCount };
+      const found = await searchUnsavedBlobs(context, snapshot, { handled: this.handled, hasAllMembers });
+      this.finished = { ...found, begunMs, gapsCount };
       problem = this.finished.doubt;
     } catch (error) {
       problem = `could not search for new blobs: ${messageOf(error)}`;

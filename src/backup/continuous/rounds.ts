@@ -11,18 +11,14 @@ import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
+import { isTargetFull, withAdviceIfFull } from "../full-target.ts";
 import { type RemovalOptions, removeOld } from "../keep.ts";
 import { assertIntended } from "../new-target.ts";
 import { MIN_AGE_MS } from "../retention.ts";
 import { SharedTarget } from "../shared-target.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
-import {
-  type CatalogEntry,
-  clusterWith,
-  describeRollbacks,
-  hasGeneratedName,
-  readCatalog,
-} from "../snapshots/catalog.ts";
+import { type CatalogEntry, clusterWith, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
+import { describeRollbacks, lastLoss } from "../snapshots/losses.ts";
 import type { Target } from "../target.ts";
 import { BlobWriter } from "./blob-writer.ts";
 import { ChangeWriter, type RoundContext } from "./change-writer.ts";
@@ -33,10 +29,6 @@ const HOUR_MS = 3_600_000;
 const FIRST_RETRY_MS = 5 * 60_000;
 /** A round logs only this many unreadable objects, because each round meets them again. */
 const NOTED_PROBLEMS_COUNT = 3;
-
-/** How file systems and S3 servers say that they are full. They have no common code for it. */
-const FULL_TARGET =
-  /ENOSPC|EDQUOT|system error -122|StorageFull|InsufficientStorage|QuotaExceeded|cap exceeded|status 507|is full/i;
 
 export interface RoundsOptions {
   readonly cask: Cask;
@@ -117,7 +109,7 @@ export class Rounds {
       this.target = undefined;
       // The first round after an outage must not fail with an error from its beginning.
       this.blobs.dismissFailure();
-      throw error;
+      throw withAdviceIfFull(error, "keep=");
     }
   }
 
@@ -159,6 +151,7 @@ export class Rounds {
       blobsSavedUntilMs: this.blobs.savedUntilMs,
       snapshotMs: completeSnapshotMs(inventory),
       problem: failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss),
+      hasLoss: loss !== null,
     };
   }
 
@@ -181,7 +174,7 @@ export class Rounds {
     const unknown = catalog.at(-1)?.error;
     if (unknown && unknown.code !== "CORRUPT") throw unknown;
     const cluster = clusterWith(volumes, catalog);
-    const own = catalog.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
+    const own = snapshotsOf(cluster, catalog);
     const newest = own.at(-1);
     const isSameSnapshot = newest?.name === former?.own.at(-1)?.name;
     const writer = isSameSnapshot ? former?.writer : newest?.position && new ChangeWriter(newest, newest.position);
@@ -260,7 +253,8 @@ export class Rounds {
     }
     if (!this.dailySnapshots.isDue(clock)) return false;
     const onError = (error: unknown) => {
-      this.dailySnapshots.postpone(clock, HOUR_MS, `changes are saved, but a new snapshot failed: ${messageOf(error)}`);
+      const reason = messageOf(withAdviceIfFull(error, "keep="));
+      this.dailySnapshots.postpone(clock, HOUR_MS, `changes are saved, but a new snapshot failed: ${reason}`);
     };
     const work = () => this.makeSnapshot({ ...round, backlog: undefined }).catch(onError);
     return (await this.dailySnapshots.start(clock, work)) && this.dailySnapshots.problem === null;
@@ -285,7 +279,7 @@ export class Rounds {
    * always stays. What earlier attempts have sent goes only if the target says that it is full.
    */
   private async makeRoom(round: Round, inventory: Inventory, error: Error): Promise<void> {
-    await this.pruneIfDue(round, inventory, { keepsUnnamed: !FULL_TARGET.test(error.message) });
+    await this.pruneIfDue(round, inventory, { keepsUnnamed: !isTargetFull(error) });
     this.pruning.problem = null;
   }
 
@@ -311,7 +305,7 @@ export class Rounds {
       );
       this.pruning.postpone(clock, options.keepsUnnamed ? HOUR_MS : DAY_MS);
     } catch (error) {
-      const text = `old snapshots stay: ${messageOf(error)}`;
+      const text = `old snapshots stay: ${messageOf(withAdviceIfFull(error, "keep="))}`;
       const isByRule = hasCode(error, "PRECONDITION_FAILED");
       if (isByRule) onNote(text);
       this.pruning.postpone(clock, HOUR_MS, isByRule ? null : text);
@@ -321,11 +315,15 @@ export class Rounds {
   private lossIn({ own }: Inventory): string | null {
     const newest = own.at(-1);
     if (!newest) return null;
-    const accept = `run "${this.command("backup")} --accept-loss"`;
-    const rollback = describeRollbacks(newest, own).at(-1);
-    if (rollback) return `${rollback}. Afterwards, ${accept}`;
-    if (!newest.shrunk) return null;
-    return `the cluster lacks many objects of the snapshot ${newest.previous}, which is therefore kept. Restore them, or ${accept}`;
+    const losses = describeRollbacks(own).slice(-1);
+    if (newest.shrunk && !lastLoss(own)?.rolledBackFrom) {
+      losses.push(
+        `the cluster lacks many objects of the snapshot ${newest.previous}, so all states before the loss are kept. ` +
+          `To choose one to restore, run "${this.command("restore")}"`,
+      );
+    }
+    if (losses.length === 0) return null;
+    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"`;
   }
 
   /** Returns a command line for this target, for advice to the operator. */

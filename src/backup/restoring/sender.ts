@@ -3,10 +3,13 @@ import { CaskError } from "../../core/errors.ts";
 import { hexOf, type Key } from "../../core/key.ts";
 import type { RestoreLine } from "../../protocol/backup.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { BlobRoute } from "../blob-route.ts";
 import { readContent } from "../contents.ts";
 import { paced, type Rate } from "../streams/paced.ts";
 import { plainFetch } from "../streams/plain-fetch.ts";
 import type { Target } from "../target.ts";
+
+const SAMPLE_MIN_COUNT = 16;
 
 /** Streams saved contents from the target to the cluster. */
 export class Sender {
@@ -14,6 +17,8 @@ export class Sender {
   private readonly cask: Cask;
   private readonly target: Target;
   private readonly rate: Rate;
+  private readonly blobRoute = new BlobRoute("BAD_METHOD");
+  private readonly sentBlobs = { count: 0, bytes: 0 };
 
   constructor(cask: Cask, target: Target, rate: Rate) {
     this.cask = cask;
@@ -32,8 +37,27 @@ export class Sender {
     if (!isStored) throw new CaskError("NOT_BUILT", "a node has no /backup/: upgrade all nodes");
   }
 
+  /**
+   * Estimates the size of the next blob, which no snapshot records. Blobs come in the order of their hashes, so those
+   * that were sent are a random sample. Returns undefined while that is too small.
+   */
+  expectedBlobBytes(): number | undefined {
+    const { count, bytes } = this.sentBlobs;
+    return count < SAMPLE_MIN_COUNT ? undefined : bytes / count;
+  }
+
+  /** Rejects with DELETED if the cluster bans the blob. */
   async sendBlob(key: Key): Promise<void> {
-    const isStored = await this.request("PUT", pathTo("file", key), () => this.read([hexOf(key)]));
+    const { sentBlobs } = this;
+    const read = this.read.bind(this);
+    async function* body() {
+      for await (const chunk of read([hexOf(key)])) {
+        sentBlobs.bytes += chunk.length;
+        yield chunk;
+      }
+      sentBlobs.count++;
+    }
+    const isStored = await this.blobRoute.use((route) => this.request("PUT", pathTo(route, key), body));
     if (!isStored) throw new CaskError("DELETED", "an operator deleted these bytes for ever");
   }
 

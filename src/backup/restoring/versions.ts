@@ -7,7 +7,7 @@ import { hashesIn } from "../keep.ts";
 import type { Saved, SavedNoncurrent, SavedObject } from "../snapshot.ts";
 import type { ListedObject } from "./listed-objects.ts";
 
-export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "problems";
+export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "deleted" | "problems";
 
 type SavedVersion = Required<Omit<SavedObject, "placement">> | SavedNoncurrent;
 

@@ -58,11 +58,12 @@ export function clusterWith(volumes: readonly string[], entries: readonly Catalo
   return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
 }
 
-/** Returns the snapshots of the same cluster before `last`, back to the last one at which a person accepted a loss. */
-export function sinceAccepted(last: CatalogEntry, entries: readonly CatalogEntry[]): CatalogEntry[] {
-  const own = entries.slice(0, entries.indexOf(last) + 1).filter((entry) => entry.cluster === last.cluster);
-  const acceptedAt = own.findLastIndex(({ accepted }) => accepted);
-  return own.slice(Math.max(0, acceptedAt), -1);
+/** Returns the readable snapshots that cask has made of one cluster. */
+export function snapshotsOf<Entry extends CatalogEntry>(
+  cluster: string | undefined,
+  entries: readonly Entry[],
+): Entry[] {
+  return entries.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
 }
 
 /** Returns null if a removal has deleted the snapshot since it was listed. */
@@ -74,14 +75,4 @@ async function entryOf(target: Target, name: string): Promise<CatalogEntry | nul
     if (!(error instanceof CaskError)) throw error;
     return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
   }
-}
-
-/** Describes the states that the cluster of `last` has lost by a rollback of its disks, unless a person accepted that. */
-export function describeRollbacks(last: CatalogEntry, entries: readonly CatalogEntry[]): string[] {
-  const lost = [...sinceAccepted(last, entries), last].flatMap(({ rolledBackFrom }) => rolledBackFrom ?? []);
-  return lost.map(
-    ({ snapshot, time }) =>
-      "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
-      `To get them back, restore with --snapshot ${snapshot} --at ${time}`,
-  );
 }

@@ -1,7 +1,5 @@
-/** Decides which of several snapshots a restore takes, or that the operator must choose. */
+/** Decides which of several snapshots a restore takes, or among which the operator must choose. */
 
-import { CaskError } from "../../core/errors.ts";
-import { formatBytes, formatCount } from "../../core/format.ts";
 import type { BlobList } from "../changes/blob-lists.ts";
 import { type ChangeFile, changeMs } from "../changes/change-file.ts";
 import type { CatalogEntry } from "./catalog.ts";
@@ -13,45 +11,31 @@ export interface Candidate extends CatalogEntry {
 }
 
 /**
- * Returns the best candidate, unless a later one is unreadable. That one might have been the right choice, so it is
- * returned first: its error must reach the operator before older data is restored.
+ * Returns the best candidate, or several if only the operator can know which cluster is meant. If a later one is
+ * unreadable, it might have been the right choice, so it is returned first: its error must reach the operator before
+ * older data is restored.
  */
-export function nextToTry(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate {
+export function nextToTry(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate[] {
   const newest = candidates.at(-1) as Candidate;
-  if (newest.error) return newest;
-  const best = chooseAmongNonEmpty(candidates, ownCluster) ?? newest;
+  if (newest.error) return [newest];
+  const choices = chooseAmongNonEmpty(candidates, ownCluster);
+  if (choices.length > 1) return choices;
+  const best = choices[0] ?? newest;
   const unreadable = laterThan(best, candidates).findLast(({ error }) => error);
-  return unreadable ?? best;
+  return [unreadable ?? best];
 }
 
 export function laterThan(entry: Candidate, entries: readonly Candidate[]): Candidate[] {
   return entries.slice(entries.indexOf(entry) + 1);
 }
 
-/**
- * Returns the newest snapshot with data, if there is one. Throws PRECONDITION_FAILED if the choice is ambiguous.
- *
- * Scheduled backups keep running after a loss, so the newest snapshot may record the loss rather than the data. Only
- * the operator knows whether a shrunk snapshot or its predecessor is wanted, or which of several clusters.
- */
-function chooseAmongNonEmpty(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate | undefined {
+/** Returns the newest snapshot with data of each cluster that may be meant. */
+function chooseAmongNonEmpty(candidates: readonly Candidate[], ownCluster: string | undefined): Candidate[] {
   const nonEmpty = candidates.filter(({ isEmpty, error }) => !isEmpty && !error);
   // A cluster whose snapshots have all shrunk may be the replacement for any of the other clusters.
   const isEstablished = candidates.some(({ cluster, shrunk }) => cluster === ownCluster && !shrunk);
   const newest = newestByCluster(nonEmpty, isEstablished ? ownCluster : undefined);
-  const beforeLoss = nonEmpty.filter(({ name }) => newest.some(({ shrunk, previous }) => shrunk && previous === name));
-  const choices = nonEmpty.filter((entry) => newest.includes(entry) || beforeLoss.includes(entry));
-  if (choices.length <= 1) return choices[0];
-
-  const why =
-    beforeLoss.length > 0
-      ? "the last snapshot lacks many objects of an earlier one"
-      : "several clusters use this target";
-  const lines = choices.map((entry) => describeChoice(entry, ownCluster));
-  if (beforeLoss.some(({ changes }) => changes.length > 0)) {
-    lines.push("Changes include deletions. To undo these, give --at a time before them.");
-  }
-  throw new CaskError("PRECONDITION_FAILED", [`nothing was restored, because ${why}. Choose:`, ...lines].join("\n"));
+  return nonEmpty.filter((entry) => newest.includes(entry));
 }
 
 /**
@@ -84,16 +68,4 @@ export function lastAdditionTo({ changes, laterLists }: Pick<Candidate, "changes
 export function changesUntilOf(files: Pick<Candidate, "changes" | "laterLists">): string | undefined {
   const name = lastAdditionTo(files);
   return name && new Date(changeMs({ name })).toISOString();
-}
-
-function describeChoice(entry: Candidate, own: string | undefined): string {
-  const time = changesUntilOf(entry);
-  if (!time) return `  --snapshot ${entry.name}  ${describeSnapshot(entry, own)}`;
-  return `  --snapshot ${entry.name} --at ${time}  a snapshot of ${describeSnapshot(entry, own)}, plus later changes`;
-}
-
-function describeSnapshot({ files, bytes = 0, cluster }: Candidate, own: string | undefined): string {
-  if (files === undefined) return "made by version 0.2";
-  const whose = cluster === own ? "this cluster" : "another cluster, or lost disks";
-  return `${formatCount(files, "file")}, ${formatBytes(bytes)}, from ${whose}`;
 }

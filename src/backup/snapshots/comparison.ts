@@ -4,10 +4,13 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { ListingCursor } from "../restoring/listed-objects.ts";
-import { type Saved, type SavedObject, sizeOf } from "../snapshot.ts";
+import { type BucketTotals, type Header, type Saved, type SavedObject, sizeOf } from "../snapshot.ts";
 
 /** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
+
+/** Limits the size of a snapshot's first line. */
+const HEADER_BUCKETS_MAX_COUNT = 1_000;
 
 /** Standalone blobs are counted under this name, which no bucket can have. */
 const BLOBS = "";
@@ -46,6 +49,13 @@ export class Totals {
     this.bytes += sizeOf(saved);
     countIn(this.buckets, saved);
   }
+
+  /** Returns `Header.buckets`. */
+  largestBuckets(): BucketTotals[] {
+    const weightOf = ({ files, bytes }: Amount) => files / BUCKET_MIN.files + bytes / BUCKET_MIN.bytes;
+    const all = [...this.buckets].flatMap(([bucket, amount]) => (amount.files > 0 ? { bucket, ...amount } : []));
+    return all.sort((a, b) => weightOf(b) - weightOf(a)).slice(0, HEADER_BUCKETS_MAX_COUNT);
+  }
 }
 
 function countIn(buckets: Map<string, Amount>, saved: SavedObject): void {
@@ -72,6 +82,17 @@ export interface Comparison {
   readonly hasAll: boolean;
   /** Both snapshots have a version with the same id. Ids are random, and a restore keeps them only with versioning. */
   readonly isSameCluster: boolean;
+}
+
+/** Whether the totals in a snapshot's first line have decreased so much that `compare` is worth its download. */
+export function mayHaveShrunk(
+  { files = 0, bytes = 0, blobs = 0, buckets = [] }: Partial<Header>,
+  now: Totals,
+): boolean {
+  if (files > 2 * now.files || bytes > 2 * now.bytes || blobs > 2 * now.blobs.count) return true;
+  const losses = new Losses();
+  for (const before of buckets) losses.addAmount(before.bucket, before, now.buckets.get(before.bucket) ?? NOTHING);
+  return losses.exceed(1 / 2);
 }
 
 /**
@@ -144,13 +165,21 @@ class Losses {
 
   /** Counts one object of the earlier snapshot. `nowBytes` is null if it is missing now. */
   add(bucket: string, beforeBytes: number, nowBytes: number | null): void {
+    this.addAmount(
+      bucket,
+      { files: 1, bytes: beforeBytes },
+      nowBytes === null ? NOTHING : { files: 1, bytes: nowBytes },
+    );
+  }
+
+  addAmount(bucket: string, earlier: Amount, now: Amount): void {
     const ofBucket = this.buckets.get(bucket) ?? noLoss();
     this.buckets.set(bucket, ofBucket);
     for (const { before, lost } of [this.all, ofBucket]) {
-      before.files++;
-      before.bytes += beforeBytes;
-      if (nowBytes === null) lost.files++;
-      lost.bytes += Math.max(0, beforeBytes - (nowBytes ?? 0));
+      for (const unit of UNITS) {
+        before[unit] += earlier[unit];
+        lost[unit] += Math.max(0, earlier[unit] - now[unit]);
+      }
     }
   }
 

@@ -1,5 +1,4 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
-import { formatCount } from "../../core/format.ts";
 import { hexOf, type Key } from "../../core/key.ts";
 import { describeMissingLists, listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
@@ -8,17 +7,11 @@ import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import {
-  type CatalogEntry,
-  clusterWith,
-  describeRollbacks,
-  hasGeneratedName,
-  readCatalog,
-  sinceAccepted,
-  stateMsOf,
-} from "./catalog.ts";
+import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
-import { compare, type NewSnapshot, Totals } from "./comparison.ts";
+import { Totals } from "./comparison.ts";
+import { describeRollbacks, sinceAccepted } from "./losses.ts";
+import { Offers } from "./offers.ts";
 
 const SHOWN_COUNT = 20;
 
@@ -41,6 +34,8 @@ export interface FoundSnapshot<T> {
   /** The time of the last change file or blob list that the lines include, if they include any. */
   readonly changesUntil: string | undefined;
   readonly lines: T;
+  /** Lets `readState` read the lines again. */
+  readonly state: SavedState;
 }
 
 /**
@@ -52,20 +47,25 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const ownCluster = clusterWith(query.volumes, catalog);
   let candidates = await candidatesFor(target, catalog, query);
   while (candidates.length > 0) {
-    const entry = nextToTry(candidates, ownCluster);
+    const choices = nextToTry(candidates, ownCluster);
+    const entry = choices[0] as Candidate;
+    const offers = new Offers(target, candidates, ownCluster);
     try {
+      if (choices.length > 1) throw await offers.askForCluster(choices);
       if (entry.error) throw entry.error;
       const chain = await newestIntactChain(target, changesFor(entry, candidates), query.onDamaged);
       const listed = await readBlobLists(target, entry.laterLists);
       for (const problem of [...listed.damage, ...describeMissingLists(listed, entry, catalog)])
         query.onDamaged(problem);
-      const lines = await readChosen(target, { snapshot: entry.name, chain, blobs: listed.blobs }, query);
+      const state = { snapshot: entry.name, chain, blobs: listed.blobs };
+      const { lines, totals } = await readChosen(target, state, query);
+      if (query.atMs === undefined) await offers.assertNoLoss(entry, state, totals);
       const skipped = laterThan(entry, candidates);
       if (skipped.some(({ isEmpty }) => isEmpty)) {
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines };
+      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines, state };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
@@ -109,10 +109,10 @@ export async function findSnapshotWithBlob(
 }
 
 /** Returns the snapshots that the query allows, each with the change files that it allows. */
-async function candidatesFor(
+export async function candidatesFor(
   target: Target,
   catalog: readonly CatalogEntry[],
-  { wanted, atMs }: SnapshotQuery<unknown>,
+  { wanted, atMs }: Pick<SnapshotQuery<unknown>, "wanted" | "atMs">,
 ): Promise<Candidate[]> {
   const isTooLate = (ms: number) => atMs !== undefined && ms > atMs;
   const allChanges = wanted === "" || atMs !== undefined ? await listAllChanges(target) : undefined;
@@ -154,9 +154,14 @@ function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readon
   return [...ahead, ...chosen.changes].sort((a, b) => changeMs(a) - changeMs(b));
 }
 
-async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQuery<T>): Promise<T> {
+/** Returns `totals` only for a state with change files, because a snapshot's first line has its own. */
+async function readChosen<T>(
+  target: Target,
+  state: SavedState,
+  query: SnapshotQuery<T>,
+): Promise<{ readonly lines: T; readonly totals?: Totals }> {
   const last = state.chain.at(-1);
-  if (!last) return query.read(readState(target, state));
+  if (!last) return { lines: await query.read(readState(target, state)) };
 
   const totals = new Totals();
   async function* counted() {
@@ -167,24 +172,9 @@ async function readChosen<T>(target: Target, state: SavedState, query: SnapshotQ
   }
   const lines = await query.read(counted());
   const changesUntil = new Date(changeMs(last)).toISOString();
-  if (query.atMs === undefined) await assertNotShrunk(target, state, { totals, timeMs: changeMs(last) });
   if (!isComplete(last))
     query.onNote(`some objects were unreadable at ${changesUntil}, so their last changes are missing`);
-  return lines;
-}
-
-/** Change files save deletions too. A state is compared with its snapshot, so that many small deletions add up. */
-async function assertNotShrunk(target: Target, state: SavedState, summary: Omit<NewSnapshot, "lines">): Promise<void> {
-  const lines = readState(target, state);
-  const comparing = compare(readSnapshot(target, state.snapshot), { ...summary, lines });
-  const { hasShrunk } = await comparing.finally(() => lines.return(undefined));
-  if (!hasShrunk) return;
-  const message = [
-    `nothing was restored, because many objects were deleted after the snapshot ${state.snapshot}. Choose:`,
-    `  --at TIME  the state at a time before the deletions, such as '2 hours ago'`,
-    `  --at now   the last saved state, with ${formatCount(summary.totals.files, "object")}`,
-  ];
-  throw new CaskError("PRECONDITION_FAILED", message.join("\n"));
+  return { lines, totals };
 }
 
 /** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
@@ -213,8 +203,9 @@ function noteCaveats(
     );
   }
   if (chosen.name === wanted) return;
-  for (const text of describeRollbacks(chosen, catalog)) onNote(text);
-  const fullest = sinceAccepted(chosen, catalog).reduce(fuller, chosen);
+  const own = snapshotsOf(chosen.cluster, catalog).filter(({ number }) => number <= chosen.number);
+  for (const text of describeRollbacks(own)) onNote(text);
+  const fullest = sinceAccepted(own).reduce(fuller, chosen);
   if (fullest !== chosen) {
     onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${fullest.name}`);
   }

@@ -6,9 +6,10 @@ import { listChanges } from "../changes/change-file.ts";
 import { readState } from "../changes/saved-state.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName } from "./catalog.ts";
+import { type CatalogEntry, clusterWith, hasGeneratedName, snapshotsOf } from "./catalog.ts";
 import { lastAdditionTo } from "./choice.ts";
 import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
+import { findMuchLarger, lastAcceptedNumber } from "./losses.ts";
 
 export interface NextSnapshot extends NewSnapshot {
   readonly volumes: readonly string[];
@@ -19,7 +20,7 @@ export interface NextSnapshot extends NewSnapshot {
 
 /**
  * Finds the cluster and the predecessor of a new snapshot, and whether it has shrunk. The predecessor is
- * the cluster's last snapshot that has not shrunk. New nodes have none, and take that of another cluster.
+ * the cluster's last snapshot, or the one that reveals a loss. New nodes have none, and take that of another cluster.
  */
 export async function nextHeader(
   target: Target,
@@ -31,21 +32,26 @@ export async function nextHeader(
   const found = await compareWithPredecessor(target, catalog, known, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
   const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
-  const lastOwn = catalog.findLast((entry) => entry.cluster === cluster && !entry.error);
+  const own = snapshotsOf(cluster, catalog);
+  const lastOwn = own.at(-1);
   const hasShrunk = found !== null && showsLoss(found, cluster, lastOwn);
-  // What was stored after a loss is not in the predecessor, and can be lost too.
-  const sinceLoss = lastOwn?.shrunk && !isAccepted ? await compareWithLast(target, [lastOwn], next) : null;
+  // The predecessor reveals neither a loss in small steps, nor the loss of what was stored after an earlier loss.
+  const isNewLoss = hasShrunk && !lastOwn?.shrunk;
+  const suspect = lastOwn?.shrunk ? lastOwn.name : undefined;
+  const larger = isAccepted || isNewLoss ? undefined : await findMuchLarger(target, own, next, suspect);
   const keys = [...totals.encryptionKeys].sort();
   return {
     number: 1 + catalog.reduce((last, { number }) => Math.max(last, number), 0),
     cluster,
     volumes,
-    previous: found?.previous.name,
+    previous: larger && !hasShrunk ? larger.name : found?.previous.name,
     ...(found && originOf(found, cluster, { isAccepted, hasShrunk })),
-    shrunk: (hasShrunk && !isAccepted) || undefined,
-    shrunkAgainFrom: sinceLoss?.hasShrunk ? sinceLoss.previous.name : undefined,
+    shrunk: (hasShrunk && !isAccepted) || larger !== undefined || undefined,
+    shrunkAgainFrom: lastOwn?.shrunk ? larger?.name : undefined,
     partial: next.isPartial || undefined,
     accepted: isAccepted || undefined,
+    lastAccepted: lastAcceptedNumber(own) || undefined,
+    buckets: totals.largestBuckets(),
     files: totals.files,
     bytes: totals.bytes,
     blobs: totals.blobs.count,
@@ -85,7 +91,13 @@ function compareWithPredecessor(
 ): Promise<PredecessorComparison | null> {
   const usable = catalog.filter((entry) => hasGeneratedName(entry) && !entry.error && !entry.shrunk);
   const own = usable.filter(({ cluster }) => cluster === ownCluster);
-  if (own.length > 0) return compareWithOwn(target, own, next);
+  if (own.length > 0) {
+    // Until a loss is undone, the snapshot that revealed it stays the predecessor, because later ones may be depleted.
+    const allOwn = snapshotsOf(ownCluster, catalog);
+    const last = allOwn.at(-1);
+    const beforeLoss = allOwn.filter(({ name }) => last?.shrunk && name === last.previous);
+    return compareWithOwn(target, [...own, ...beforeLoss], next);
+  }
   const nonEmpty = usable.filter(({ isEmpty }) => !isEmpty);
   // A new cluster was restored from the last state of the former one, which includes its change files.
   return compareWithLast(target, nonEmpty, next, { withChanges: true });

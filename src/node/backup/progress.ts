@@ -31,6 +31,8 @@ export interface Progress {
   readonly blobsSavedUntilMs: number | null;
   /** This is no time, because a runner before 0.7 passes on unknown fields unchanged, and a time would grow old. */
   readonly isSnapshotOverdue?: boolean;
+  /** See `RoundResult`. It counts only with an `error`, because a runner before 0.7 never resets it. */
+  readonly hasLoss?: boolean | undefined;
   readonly unsent?: Unsent | undefined;
   readonly error: string | null;
 }
@@ -74,6 +76,7 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
     unsent_bytes: unsent?.bytes ?? 0,
     unsent_blobs: unsent?.blobs ?? 0,
     overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress) || areBlobsOverdue || isSnapshotOverdue,
+    ...(progress.hasLoss && error !== null && { shrunk: true }),
     error,
   };
 }

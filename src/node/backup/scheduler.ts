@@ -135,11 +135,12 @@ export class BackupScheduler {
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
     try {
-      const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem } = await runner.round(before.isNewTarget);
+      const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem, hasLoss } = await runner.round(before.isNewTarget);
       this.pauseIntervalsCount = 1;
       await this.recordRound(problem, {
         isFailing: false,
         isNewTarget: false,
+        hasLoss,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
         blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,
         isSnapshotOverdue: isOverdueForDaily(before, snapshotMs, metastore.clock.wallMs()),

@@ -10,17 +10,21 @@ const CHECK_JOB = 'Check the job that runs "cask backup".';
 
 export function aboutBackup(status: Status): Notice[] {
   const { last_backup: last, scheduled_backups: scheduled, continuous_backup: continuous } = status;
+  // The continuous backup describes a loss in full, so the reports of its snapshots need not repeat it.
+  const withoutRepeatedLoss = <T extends object>(backup: T) =>
+    continuous?.shrunk ? { ...backup, shrunk: false } : backup;
   return [
     ...(continuous ? aboutContinuous(continuous) : []),
-    ...scheduled.flatMap(aboutScheduled),
-    ...(last ? aboutLast(last, scheduled) : []),
+    ...scheduled.flatMap((job) => aboutScheduled(job.target === continuous?.target ? withoutRepeatedLoss(job) : job)),
+    ...(last ? aboutLast(withoutRepeatedLoss(last), scheduled) : []),
   ];
 }
 
 function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
   const { target, saved_until, lag_seconds, blobs_lag_seconds, overdue, error } = backup;
   const subject = `The continuous backup to ${target}`;
-  if (!overdue) return error === null ? [] : [notice("warn", "backup_failed", `${subject} has a problem: ${error}.`)];
+  const code = backup.shrunk ? "backup_shrunk" : "backup_failed";
+  if (!overdue) return error === null ? [] : [notice("warn", code, `${subject} has a problem: ${error}.`)];
   const lag = `is ${formatSeconds(lag_seconds)} behind, and ${formatSeconds(blobs_lag_seconds)} for blobs stored by hash`;
   const state = saved_until === null ? "is not complete yet" : lag;
   return [
@@ -64,7 +68,8 @@ function aboutContents(subject: string, { shrunk, problems }: Pick<LastBackup, "
   const notices: Notice[] = [];
   if (shrunk) {
     const summary = `${subject} lacks many objects of an earlier one, which is therefore kept.`;
-    const remedy = 'If the objects were lost, run "cask restore". If not, run "cask backup" once with --accept-loss.';
+    const remedy =
+      'If the objects were lost, run "cask restore". Afterwards, or if not, run "cask backup" once with --accept-loss.';
     notices.push(notice("warn", "backup_shrunk", summary, remedy));
   }
   if (problems > 0) {

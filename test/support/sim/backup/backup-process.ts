@@ -1,16 +1,21 @@
-import { clusterState, noteState } from "../../../../src/api/operators/backup.ts";
+import { buffer } from "node:stream/consumers";
+import { clusterState, noteState, restoreLine } from "../../../../src/api/operators/backup.ts";
 import { listingLines } from "../../../../src/api/operators/backup-lines.ts";
 import { type BackupOptions, backUp } from "../../../../src/backup/back-up.ts";
 import { CHORE_WAIT_MS } from "../../../../src/backup/continuous/chore.ts";
 import { Rounds } from "../../../../src/backup/continuous/rounds.ts";
+import { type RestoreOptions, restore } from "../../../../src/backup/restore.ts";
 import type { Target } from "../../../../src/backup/target.ts";
 import type { Cask } from "../../../../src/client/cask-on-node.ts";
 import { readBackupSetting } from "../../../../src/config/backup-setting.ts";
 import { CaskError, hasCode, messageOf } from "../../../../src/core/errors.ts";
 import type { Key } from "../../../../src/core/key.ts";
+import { LineAndBytes } from "../../../../src/http/transfer/line-and-bytes.ts";
 import { endsWithFooter, readFooter } from "../../../../src/replica/footer.ts";
 import { bytesOf } from "../../../../src/replica/opened.ts";
 import type { OperatorContext } from "../../../../src/serving/context.ts";
+import { streamOf } from "../../fakes/stub.ts";
+import { bodyOf } from "../names/requests.ts";
 import type { Host } from "../sim-cluster.ts";
 import type { Node, Site } from "./site.ts";
 
@@ -21,6 +26,8 @@ export class BackupProcess {
   readonly target: Target;
   /** The requests to the target, such as "put locks/a.json". */
   readonly requests: string[] = [];
+  /** The saved blobs that this process has reported as missing in the cluster. */
+  readonly missingBlobs: Key[] = [];
   /** Called at the points between two steps, such as "before put changes". It may throw an error of the target. */
   onPoint: (point: string) => Promise<void> = async () => undefined;
   /** Whether the node can't read the data of objects and blobs. */
@@ -42,7 +49,6 @@ export class BackupProcess {
     const json = async (...args: Parameters<typeof send>) => (await send(...args))?.json();
     this.cask = {
       requests: { send, json, clock: site.clock },
-      fetch: (key: Key) => send(`/file/${key}/`),
     } as unknown as Cask;
     const timer = (ms: number, then: () => void) => {
       if (ms !== CHORE_WAIT_MS) return () => undefined;
@@ -92,10 +98,20 @@ export class BackupProcess {
     return backUp({ cask, target, clock: site.clock, bytesPerSecond: 1e12, onProblem: () => undefined, ...more });
   }
 
-  private async send(path: string, request?: { body?: () => Blob }): Promise<Response | null> {
+  /** Does what `cask restore` does. */
+  restore(more: Partial<RestoreOptions> = {}) {
+    const { cask, target, site } = this;
+    return restore({ cask, target, clock: site.clock, bytesPerSecond: 1e12, onProblem: () => undefined, ...more });
+  }
+
+  private async send(
+    path: string,
+    request?: { body?: () => Blob | AsyncIterable<Uint8Array> },
+  ): Promise<Response | null> {
     const { pathname, searchParams } = new URL(path, "http://node");
     const query = Object.fromEntries(searchParams);
-    const body = await request?.body?.().text();
+    const sent = request?.body?.();
+    const body = sent && (sent instanceof Blob ? Buffer.from(await sent.text()) : await buffer(sent));
     if ("versions" in query) await this.onPoint("before listing");
     if (this.isKilled) throw new CaskError("FORBIDDEN", "killed");
     return this.site.ask(this.host, async (node) => {
@@ -105,9 +121,18 @@ export class BackupProcess {
         lostBlobs: { noteWitnessed: async () => undefined },
       };
       const context = { ...node, ...more } as unknown as OperatorContext;
-      if (pathname === "/blobs/missing/") return Response.json({ given_up: [] });
-      if (pathname.startsWith("/file/")) return this.blob(node, pathname.split("/")[2] as Key);
-      if (body) return Response.json(await noteState(context, JSON.parse(body), query));
+      if (pathname === "/blobs/missing/") {
+        this.missingBlobs.push(...JSON.parse(String(body)).keys);
+        return Response.json({ given_up: [] });
+      }
+      if (body && pathname === "/backup/") {
+        await restoreLine(context, new LineAndBytes(streamOf(body)), new AbortController().signal);
+        return new Response();
+      }
+      if (body && pathname.startsWith("/backup/")) return node.blobs.put.put(bodyOf(body)).then(() => new Response());
+      if (pathname.startsWith("/backup/sha1") && !("size" in query))
+        return this.blob(node, pathname.split("/")[2] as Key);
+      if (body) return Response.json(await noteState(context, JSON.parse(String(body)), query));
       if (pathname === "/backup-state/") return Response.json(await clusterState(context, query));
       if ("size" in query) return this.content(node, pathname.split("/")[2] as Key, Number(query["size"]));
       const lines = pathname === "/backup/" ? await listing(context, query) : [];

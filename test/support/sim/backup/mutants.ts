@@ -99,7 +99,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-resends-after-failure",
     what: "any failure of the target counts as a lack of space",
     hunter: "backup",
-    edits: [{ file: "src/backup/continuous/rounds.ts", from: "!FULL_TARGET.test(error.message)", to: "false" }],
+    edits: [{ file: "src/backup/continuous/rounds.ts", from: "!isTargetFull(error)", to: "false" }],
   },
   {
     name: "backup-fears-turnover",
@@ -112,5 +112,76 @@ export const BACKUP_MUTANTS = [
     what: "pruning frees no space",
     hunter: "backup",
     edits: [{ file: "src/backup/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
+  },
+  {
+    name: "backup-prunes-before-loss",
+    what: "only the last snapshot before a loss stays",
+    hunter: "backup",
+    edits: [
+      { file: "src/backup/retention.ts", from: "number <= loss.number", to: "[0, 1].includes(loss.number - number)" },
+    ],
+  },
+  {
+    name: "backup-holds-after-loss",
+    what: "nothing is pruned after a loss",
+    hunter: "backup",
+    edits: [{ file: "src/backup/retention.ts", from: "loss && number <= loss.number", to: "loss" }],
+  },
+  {
+    name: "backup-prunes-lists-before-loss",
+    what: "the blob lists from before a loss are pruned",
+    hunter: "backup",
+    edits: [{ file: "src/backup/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
+  },
+  {
+    name: "backup-misses-slow-loss",
+    what: "a loss in small steps goes unnoticed",
+    hunter: "backup",
+    edits: [{ file: "src/backup/snapshots/next-header.ts", from: "isAccepted || isNewLoss ?", to: "true ?" }],
+  },
+  {
+    name: "backup-renews-loss",
+    what: "the same loss is noticed again every day",
+    hunter: "backup",
+    edits: [{ file: "src/backup/snapshots/losses.ts", from: "lastLoss(own)?.number ?? ", to: "" }],
+  },
+  {
+    name: "backup-forgets-acceptance",
+    what: "an accepted loss returns when the accepting snapshot is pruned",
+    hunter: "backup",
+    test: "test/backup/losses",
+    edits: [
+      { file: "src/backup/snapshots/next-header.ts", from: "lastAcceptedNumber(own) || undefined", to: "undefined" },
+    ],
+  },
+  {
+    name: "backup-offers-snapshots-only",
+    what: "the choices leave out what was stored after the snapshot",
+    hunter: "backup",
+    edits: [{ file: "src/backup/timeline/timeline.ts", from: "[...snapshot.changes, ...lists]", to: "[]" }],
+  },
+  {
+    name: "backup-offers-one-state",
+    what: "the choices leave out what was stored during the loss",
+    hunter: "backup",
+    edits: [{ file: "src/backup/timeline/before-loss.ts", from: "POINTS_MAX_COUNT = 5", to: "POINTS_MAX_COUNT = 1" }],
+  },
+  {
+    name: "backup-offers-turnover",
+    what: "rotating keys decide which states are offered",
+    hunter: "backup",
+    edits: [{ file: "src/backup/timeline/before-loss.ts", from: "missing.forgetTurnover();", to: "" }],
+  },
+  {
+    name: "backup-rollback-omits-blobs",
+    what: "the advice after a rollback leaves out the last blobs",
+    hunter: "backup",
+    edits: [{ file: "src/backup/changes/rollback.ts", from: "lastList ?", to: "false ?" }],
+  },
+  {
+    name: "backup-hides-rolled-back-blobs",
+    what: "a rollback that loses only blobs is not reported",
+    hunter: "backup",
+    edits: [{ file: "src/backup/continuous/blob-search.ts", from: "if (revealsLosses) await", to: "if (false) await" }],
   },
 ] as const;

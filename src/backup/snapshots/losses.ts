@@ -1,0 +1,63 @@
+/** Reads from the snapshots of one cluster, given the oldest first, which losses an operator has yet to accept. */
+
+import { ignoring } from "../../core/errors.ts";
+import { readSnapshot } from "../snapshot.ts";
+import type { Target } from "../target.ts";
+import type { CatalogEntry } from "./catalog.ts";
+import { compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
+
+/** Returns the number of the last snapshot that was made with `--accept-loss`, even if it was pruned, or 0. */
+export function lastAcceptedNumber(own: readonly CatalogEntry[]): number {
+  const numbers = own.map(({ accepted, number, lastAccepted = 0 }) => (accepted ? number : lastAccepted));
+  return numbers.reduce((greatest, number) => Math.max(greatest, number), 0);
+}
+
+/** Leaves out the snapshots from before the last `--accept-loss`. */
+export function sinceAccepted<Entry extends CatalogEntry>(own: readonly Entry[]): Entry[] {
+  const acceptedNumber = lastAcceptedNumber(own);
+  return own.filter(({ number }) => number >= acceptedNumber);
+}
+
+/** Returns the snapshot that noticed the last loss or rollback, unless an operator has accepted that. */
+export function lastLoss(own: readonly CatalogEntry[]): CatalogEntry | undefined {
+  return sinceAccepted(own).findLast(({ shrunk, previous, shrunkAgainFrom, rolledBackFrom }, index, entries) => {
+    const before = entries[index - 1];
+    const isKnownLoss = before?.shrunk && before.previous === previous;
+    return (shrunk && !isKnownLoss) || shrunkAgainFrom || rolledBackFrom;
+  });
+}
+
+/**
+ * Returns the newest snapshot of which a state lacks more than half, so that a loss in small steps adds up. Snapshots from
+ * before the last loss don't count, because they would reveal that same loss again every day. The snapshot
+ * named `suspect` is compared even if its totals give no reason to.
+ */
+export async function findMuchLarger(
+  target: Target,
+  own: readonly CatalogEntry[],
+  now: NewSnapshot,
+  suspect: string | undefined,
+): Promise<CatalogEntry | undefined> {
+  const firstNumber = lastLoss(own)?.number ?? lastAcceptedNumber(own);
+  for (const entry of own.toReversed()) {
+    if (entry.number < firstNumber) break;
+    if (entry.name !== suspect && !mayHaveShrunk(entry, now.totals)) continue;
+    if (await hasShrunkSince(target, entry, now).catch(ignoring("CORRUPT", "NOT_FOUND"))) return entry;
+  }
+  return undefined;
+}
+
+async function hasShrunkSince(target: Target, { name }: CatalogEntry, now: NewSnapshot): Promise<boolean> {
+  for await (const _line of readSnapshot(target, name)); // verifies the checksum before any line is used
+  return (await compare(readSnapshot(target, name), now)).hasShrunk;
+}
+
+/** Describes the states that the cluster has lost by a rollback of its disks. */
+export function describeRollbacks(own: readonly CatalogEntry[]): string[] {
+  const lost = sinceAccepted(own).flatMap(({ rolledBackFrom }) => rolledBackFrom ?? []);
+  return lost.map(
+    ({ snapshot, time }) =>
+      "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
+      `To get them back, restore with --snapshot ${snapshot} --at ${time}`,
+  );
+}
