@@ -2,15 +2,19 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { contentPath } from "../../../../src/backup/contents.ts";
 import { hashesIn } from "../../../../src/backup/keep.ts";
-import type { Saved } from "../../../../src/backup/snapshot.ts";
+import { type Saved, sizeOf } from "../../../../src/backup/snapshot.ts";
 import { readCatalog } from "../../../../src/backup/snapshots/catalog.ts";
 import { findSnapshot, type SnapshotQuery } from "../../../../src/backup/snapshots/find-snapshot.ts";
+import { listRestorePoints } from "../../../../src/backup/snapshots/list.ts";
+import type { RestorePoint } from "../../../../src/backup/timeline/timeline.ts";
 import { contextInBackup } from "../../../../src/iam/key-validation.ts";
 import { contextOfPolicy } from "../../../../src/iam/stored-policies.ts";
 import { MemoryTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
 import type { Clients, Write } from "./clients.ts";
 import { SEALS, type Site } from "./site.ts";
+
+const CHECKED_POINTS_COUNT = 6;
 
 /** Returns what a restore into a new cluster would use, with secrets decrypted. All its contents must be intact. */
 export async function restorable(target: MemoryTarget, query: Partial<SnapshotQuery<Saved[]>> = {}) {
@@ -51,6 +55,17 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget
   for (const sha1 of blobsIn(lines)) assert(freshBlobs.has(sha1), `the backup has the extra blob ${sha1}`);
   assert.equal(blobsIn(lines).size, lines.length - lines.filter(isNoBlob).length, "a blob is listed twice");
   return lines;
+}
+
+/** Asserts that the options of the last restore points lead to states with the listed totals. */
+export async function assertPointsAsListed(target: MemoryTarget): Promise<void> {
+  const points: RestorePoint[] = [];
+  for await (const point of listRestorePoints(target, { onDamaged: assert.fail })) points.push(point);
+  for (const { snapshot, at, files, bytes } of points.slice(-CHECKED_POINTS_COUNT)) {
+    const { lines } = await restorable(target, { wanted: snapshot, atMs: at ? Date.parse(at) : undefined });
+    const sizes = lines.flatMap((line) => ("file" in line ? sizeOf(line) : []));
+    assert.deepEqual({ at, files, bytes }, { at, files: sizes.length, bytes: sizes.reduce((a, b) => a + b, 0) });
+  }
 }
 
 /** What a restore would give. It reads the target again only if more than its locks has changed. */

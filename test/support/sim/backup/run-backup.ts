@@ -8,7 +8,8 @@ import { MemoryTarget } from "../../backup/memory-target.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { Clients, GENERATION_BYTES } from "./clients.ts";
-import { assertEqualsFreshSnapshot, RestoreCheck, restorable } from "./judge.ts";
+import { DISASTER_EVENTS, Disasters } from "./disasters.ts";
+import { assertEqualsFreshSnapshot, assertPointsAsListed, RestoreCheck, restorable } from "./judge.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 
 const EPISODES_COUNT = 5;
@@ -33,9 +34,10 @@ export const EVENTS = [
   ...["overlapping rounds", "manual backup", "incomplete round", "idle round", "snapshot by a runner"],
   ...["snapshots pruned", "changes pruned", "contents pruned", "earlier state restored"],
   ...["blob", "blobs pruned", "blobs behind", "rotation", "slow request", "slow chore", "round beside a chore"],
+  ...DISASTER_EVENTS,
 ];
 
-/** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. */
+/** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. Disasters follow. */
 export async function runBackup(seed: number) {
   const site = await Site.start(seed, [3, 3, 1, 4][seed % 4] as number);
   let problem: string | null = null;
@@ -102,6 +104,7 @@ class Run {
     const keptCount = target.sizeBytes / GENERATION_BYTES;
     assert(keptCount < KEPT_GENERATIONS_MAX_COUNT, `the target holds ${keptCount.toFixed(1)} generations`);
     await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
+    await new Disasters(site, this.clients, target).all();
   }
 
   /** One runner fails after it has sent a generation, and its successor before it has seen that. Nothing is sent twice. */
@@ -252,6 +255,7 @@ class Run {
       assert.deepEqual((await restorable(target, { atMs: state.atMs })).lines, state.lines);
       site.note("earlier state restored");
     }
+    await assertPointsAsListed(target);
     this.earlierStates.push({ atMs: site.nowMs, lines });
   }
 }
