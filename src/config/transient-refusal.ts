@@ -1,4 +1,4 @@
-import { readdirSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import path from "node:path";
 import { CaskError, systemCode } from "../core/errors.ts";
 
@@ -16,10 +16,11 @@ export function cannotStartYet(why: string): TransientRefusal {
   return new TransientRefusal(`cask cannot start: ${why}`);
 }
 
-/** Whether a file's folder is missing or empty, as it is before its mount. Among other files, a missing one is a typo. */
-export function mayBeUnmounted(file: string): boolean {
+/** Whether a folder, or that of a file, is missing or empty, as it is before its mount. Among other files, a missing one is a typo. */
+export function mayBeUnmounted(fileOrFolder: string): boolean {
   try {
-    return readdirSync(path.dirname(file)).length === 0;
+    const isFolder = statSync(fileOrFolder, { throwIfNoEntry: false })?.isDirectory();
+    return readdirSync(isFolder ? fileOrFolder : path.dirname(fileOrFolder)).length === 0;
   } catch (error) {
     return systemCode(error) !== "EACCES" && systemCode(error) !== "ENOTDIR";
   }

@@ -98,7 +98,12 @@ export type MetadataTable = SqliteFile & { [Name in Exclude<keyof Functions, "re
  */
 export function openTable(path: string, series?: string, image?: Uint8Array): MetadataTable {
   const db = new SqliteFile(path, { series, image });
-  if (series !== undefined) prepare(db);
+  try {
+    if (series !== undefined) prepare(db);
+  } catch (error) {
+    db.close(); // an open connection would defeat the exclusive lock with which `WalIndex` tries again
+    throw error;
+  }
   const writes = Object.entries(WRITES).map(([name, { run }]) => [name, run] as const);
   const bound = [...Object.entries(QUERIES), ...writes].map(([name, work]) => {
     const run = (work as (db: SqliteFile, ...args: unknown[]) => unknown).bind(null, db);
