@@ -4,9 +4,9 @@ import { localHost } from "./planner.ts";
 
 /**
  * Tells a person where to connect, and as whom. Scripts wait for these lines, so the server must be serving already.
- * `config` must have the ports that are really used.
+ * `config` must have the ports that are really used. `isJson`: MinIO's flag `--json`, with which every line is JSON.
  */
-export function logBanner(config: Config, log: Logger): void {
+export function logBanner(config: Config, log: Logger, isJson: boolean): void {
   if (!["trace", "debug", "info"].includes(config.CASK_LOG_LEVEL)) return;
   const { CASK_HOST: host, CASK_S3_API_HOST: s3Host = host, CASK_CONSOLE_URL: consoleUrl = "off" } = config;
   const urlOf = (bound: string, port = 0) =>
@@ -16,5 +16,5 @@ export function logBanner(config: Config, log: Logger): void {
   log.info({}, `Console: ${consoleUrl === "off" ? urlOf(host, config.CASK_PORT) : consoleUrl}`);
   log.info({}, `Root user: ${config.CASK_ADMIN_KEY?.name ?? "none; use a key of CASK_ACCESS_KEYS"}`);
   // Testcontainers waits for "API:" in the standard error, where MinIO prints it.
-  process.stderr.write(`${readyLine}\n`);
+  process.stderr.write(`${isJson ? JSON.stringify({ msg: readyLine }) : readyLine}\n`);
 }

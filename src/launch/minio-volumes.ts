@@ -24,13 +24,14 @@ export class MinioVolumes {
   }
 
   /** Call it before anything is written to the drives. Returns whether `copy` must follow. Rejects with BAD_CONFIG. */
-  async begin(drives: readonly Drive[], config: Config): Promise<boolean> {
+  async begin(drives: readonly Drive[], config: Config, { isInPod = false } = {}): Promise<boolean> {
     const isAlone = drives.length === 1 && config.CASK_NEIGHBORS.length === 0;
-    for (const { folder, stateFolder } of drives.filter(({ takeover }) => takeover)) {
+    for (const { folder, stateFolder, takeover } of drives.filter((drive) => drive.takeover)) {
       keepYoungGenerationSmall(); // until the node serves, because a takeover would leave it large
       const { Takeover } = await import("../takeover/takeover.ts");
       this.takeover = new Takeover({ ...this.services, folder, stateFolder, config, isAlone });
       this.report(this.takeover, config);
+      if (isInPod && isAlone && takeover === "due") await this.takeover.waitForMinioToStop();
       if (await this.takeover.begin().catch(throwTakeoverFailure)) return true;
       await this.close();
     }
@@ -80,7 +81,7 @@ export class MinioVolumes {
 }
 
 function throwTakeoverFailure(error: unknown): never {
-  if (hasCode(error, "BAD_CONFIG")) throw error;
+  if (hasCode(error, "BAD_CONFIG") || hasCode(error, "ROOT_IN_USE")) throw error;
   throw cannotStart(
     `the takeover of the MinIO volume has failed: ${messageOf(error)}. MinIO's files are unchanged, and the next start resumes the copy`,
   );

@@ -77,7 +77,8 @@ export async function openMachine(
   const inspected = await inspect(args, env, services);
   const volumes = new MinioVolumes(services);
   try {
-    const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config);
+    const isInPod = Boolean(env["KUBERNETES_SERVICE_HOST"]);
+    const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config, { isInPod });
     if (mustCopy) await inspected.layout.inspect(); // an outdated copy may have been discarded
     const machine = await enroll(inspected);
     if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.args, only.env));

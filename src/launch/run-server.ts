@@ -61,7 +61,8 @@ export async function runServer(args: readonly string[], env: Environment, log: 
       log.error({ err: error }, `the secrets on the drives keep their former master keys: ${messageOf(error)}`);
     }),
   );
-  if (machine.folders.length > 1) return supervise(machine, services);
+  const isJson = args.includes("--json");
+  if (machine.folders.length > 1) return supervise(machine, services, isJson);
   // The only node runs in this process, which saves the memory and the start of a second one.
   const only = await machine.prepare(0);
   const drive = new OwnDrive(only.drive, (id) => void machine.noteClusterId(id));
@@ -70,7 +71,7 @@ export async function runServer(args: readonly string[], env: Environment, log: 
     drive,
     onListening: machine.confirmStart,
     onStart({ port, s3ApiPort }) {
-      logBanner({ ...machine.config, CASK_PORT: port, CASK_S3_API_PORT: s3ApiPort }, log);
+      logBanner({ ...machine.config, CASK_PORT: port, CASK_S3_API_PORT: s3ApiPort }, log, isJson);
     },
   });
 }
@@ -87,7 +88,7 @@ export function runDrive(args: readonly string[], env: Environment): Promise<voi
   });
 }
 
-async function supervise(machine: OpenMachine, services: Services): Promise<void> {
+async function supervise(machine: OpenMachine, services: Services, isJson: boolean): Promise<void> {
   keepYoungGenerationSmall();
   const {
     CASK_HOST: host,
@@ -141,7 +142,7 @@ async function supervise(machine: OpenMachine, services: Services): Promise<void
   process.on("SIGHUP", () => supervisor.signal("SIGHUP"));
   const serve = async () => {
     await gateway.open({ main: { host, port }, s3: { host: s3Host, port: s3Port } }, machine.confirmStart);
-    if (!supervisor.stopping.aborted) logBanner(machine.config, services.log);
+    if (!supervisor.stopping.aborted) logBanner(machine.config, services.log, isJson);
   };
   try {
     [process.exitCode] = await Promise.all([supervisor.run(), serve()]);

@@ -13,11 +13,15 @@ import type { buildAccess } from "./access.ts";
 import type { ContinuousBackup } from "./backup/continuous-backup.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
+import { minioMetricsReader } from "./gauges.ts";
+import type { MinioWatch } from "./minio-watch.ts";
 import type { NodeParts } from "./parts.ts";
 import type { buildStandaloneBlobs } from "./standalone-blobs.ts";
 
 export interface Parts extends NodeParts, ReturnType<typeof buildEvents>, ReturnType<typeof buildStandaloneBlobs> {
   readonly continuousBackup: ContinuousBackup;
+  /** Only a drive that was taken over has one. */
+  readonly minioWatch: MinioWatch | undefined;
   readonly declaredBuckets: DeclaredBuckets;
   /** Known after the start, because CASK_PORT may be 0. */
   readonly bound: { port: number };
@@ -71,6 +75,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     gossip: () => members.gossip?.gossip.status() ?? null,
     backendKind: parts.config.CASK_BACKEND,
     metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
+    volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
     s3Figures: parts.opened.s3Figures,
     backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,
@@ -87,6 +92,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     view: () => status.cluster.view(),
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
+    minioMetrics: minioMetricsReader(status),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     isLocalhostListed: config.CASK_ALLOWED_HOSTS.includes("localhost"),
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,

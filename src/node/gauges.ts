@@ -6,6 +6,7 @@ import type { ClusterSpace } from "../protocol/status.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { clusterSpaceOf } from "../serving/status/capacity.ts";
 import { assessHealth, SEVERITY } from "../serving/status/health/health.ts";
+import { minioMetricsAt } from "../serving/status/minio-metrics.ts";
 import { measureHealth } from "../serving/status/snapshot.ts";
 import { extraReplicaBytesOf, ownSpace, readObjectSizes } from "../serving/status/space.ts";
 import type { Survey } from "../serving/status/survey.ts";
@@ -85,6 +86,24 @@ function shared<Args extends unknown[], T>(
       last = { atMs: clock.nowMs(), result: measure(...args).catch(() => null) };
     }
     return last.result;
+  };
+}
+
+/** Returns a function that renders the gauges for one of MinIO's paths. */
+export function minioMetricsReader(sources: StatusContext): (path: string) => Promise<string> {
+  const { cluster, objects, replicator } = sources;
+  const readFacts = shared(sources, HEALTH_MAX_AGE_MS, () => measureHealth(sources));
+  const readBuckets = shared(sources, HEALTH_MAX_AGE_MS, async () => {
+    if (!replicator.provides("completeCopy")) return null;
+    const totals = new Map(objects.buckets.totals().map((each) => [each.bucket, each]));
+    for await (const bucket of objects.buckets.each()) {
+      if (!totals.has(bucket)) totals.set(bucket, { bucket, files: 0, bytes: 0 });
+    }
+    return [...totals.values()];
+  });
+  return async (path) => {
+    const [facts, buckets] = await Promise.all([readFacts(), readBuckets()]);
+    return minioMetricsAt(path, { facts, buckets, server: new URL(cluster.baseUrl).host });
   };
 }
 

@@ -37,6 +37,7 @@ import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLossSearches } from "./loss-searches.ts";
 import { thisMachine } from "./machine.ts";
+import { type FinishedTakeover, MinioWatch } from "./minio-watch.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
@@ -86,10 +87,10 @@ export interface CaskNode extends Supervisable {
 
 /** Creates all parts of a node. Does not listen for requests yet. */
 export async function createNode(dependencies: NodeDependencies): Promise<CaskNode> {
-  let isTakenOver = false;
+  let finished: FinishedTakeover | undefined;
   for (const folder of [dependencies.config.CASK_STATE_DIR, dependencies.config.CASK_DISK_BACKEND_ROOT]) {
     const takeover = existsSync(join(folder, TAKEOVER_FILE)) ? await readTakeover(folder) : null;
-    isTakenOver ||= takeover?.state === "done";
+    if (takeover?.state === "done") finished ??= { stateFolder: folder, state: takeover };
     if (takeover?.state === "running")
       throw new CaskError(
         "BAD_ROOT",
@@ -97,8 +98,8 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
       );
   }
   return withParts(dependencies, (parts) => {
-    parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = isTakenOver;
-    return withServers(parts);
+    parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = finished !== undefined;
+    return withServers(parts, finished && new MinioWatch(finished, parts));
   });
 }
 
@@ -146,13 +147,14 @@ async function openMetadataStoreWithBallast(
   }
 }
 
-async function withServers(built: NodeParts): Promise<CaskNode> {
+async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined): Promise<CaskNode> {
   const guards = buildAccess(built);
   const searches = buildLossSearches(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.objectLayer, cluster, hasGossip: gossip !== null });
   const continuousBackup = buildContinuousBackup(built, () => servers.contexts);
   const workers = [...built.workers, guards.keysWorker, ...searches.workers, ...continuousBackup.workers];
+  if (minioWatch) workers.push(minioWatch.worker);
   if (!declaredBuckets.isDone) {
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
@@ -163,6 +165,7 @@ async function withServers(built: NodeParts): Promise<CaskNode> {
     ...buildStandaloneBlobs(built),
     ...searches,
     continuousBackup,
+    minioWatch,
     guards,
     declaredBuckets,
     workers,

@@ -26,6 +26,7 @@ import { asS3Error, S3Error, subjectOf } from "./errors.ts";
 import { beginResponse } from "./header-spelling.ts";
 import { adviceForEndpoint, disambiguate, isAmbiguous, parseWithKnownBuckets } from "./localhost.ts";
 import { withEffectiveAcl, withObjectKey } from "./minio/compat.ts";
+import { admitPrometheusToken } from "./minio/prometheus-token.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
@@ -69,7 +70,12 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   checkHeaders(http);
   const parsed = parseRequest(http, context);
   const request = withObjectKey(context, isAmbiguous(context, parsed) ? await disambiguate(context, parsed) : parsed);
-  if (asksForMetrics(context, request)) return context.sendMetrics(http, response);
+  if (asksForMetrics(context, request)) {
+    return context.sendMetrics(http, response, {
+      admit: () => admitPrometheusToken(context, http),
+      furtherMetrics: () => context.minioMetrics(request.key),
+    });
+  }
   if (redirectToConsole(context, request, response)) return;
   // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
   const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);

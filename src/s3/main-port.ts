@@ -4,9 +4,10 @@ import type { S3Context } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
 import { invalidArgument } from "./errors.ts";
 import { sendS3Error } from "./handler.ts";
+import { locationOfConsoleLink } from "./minio/console-link.ts";
 import { answerMainPortProbe } from "./probes.ts";
 
-/** Answers what arrives at the main port although it was written for an S3 port: health checks, and misdirected clients. */
+/** Answers what arrives at the main port but was written for another: health checks, MinIO's links, and misdirected clients. */
 export function withS3Answers(
   context: S3Context,
   s3Port: number | undefined,
@@ -14,6 +15,12 @@ export function withS3Answers(
 ): RequestListener {
   return (req, res) => {
     if (answerMainPortProbe(context, req, res)) return;
+    const location = locationOfConsoleLink(req, s3Port);
+    if (location !== null) {
+      measure(context, "other", req, res);
+      res.writeHead(302, { location, "content-length": 0 }).end();
+      return;
+    }
     if (!isFromS3Client(req)) return handler(req, res);
     measure(context, "other", req, res);
     sendS3Error(context, req, res, invalidArgument(`this is the console's port. ${directionsTo(s3Port)}`));

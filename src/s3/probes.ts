@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { methodsOf, pathOf, routeAt } from "../protocol/routes.ts";
 import type { Check, S3Context } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
-import { parseWithKnownBuckets } from "./localhost.ts";
+import { isAmbiguous, parseWithKnownBuckets } from "./localhost.ts";
 import type { S3Request } from "./request.ts";
 
 /** For each path, what must work for an answer of 200. */
@@ -76,8 +76,11 @@ function isForBucketOrObject(context: S3Context, req: IncomingMessage): boolean 
   if (req.headers.authorization !== undefined || SIGNATURE_IN_URL.test(req.url as string)) return true;
   const { objects, log } = context;
   try {
-    const { bucket, key, isInHost } = parseWithKnownBuckets(context, req);
+    const request = parseWithKnownBuckets(context, req);
+    const { bucket, key, isInHost } = request;
     if (bucket === "") return false;
+    // Below localhost, a name that is no bucket may be the endpoint itself.
+    if (isAmbiguous(context, request) && key.startsWith("minio/")) return objects.buckets.isKnown(bucket);
     return isInHost || (key === "" ? objects.buckets.exists(bucket) : objects.findUnguarded(bucket, key) !== null);
   } catch (error) {
     log.debug({ err: error }, "S3 API: cannot tell whether an object has the path of a health check");

@@ -83,7 +83,14 @@ export type Check = "process" | "node" | "main port" | "downloads" | "uploads";
 export type HealthCheck = (check: Check, isStopping: boolean) => Promise<{ status: number; text: string }>;
 
 /** Rejects with UNAUTHORIZED or FORBIDDEN if the port needs an access key for metrics (CASK_PUBLIC_METRICS). */
-export type MetricsHandler = (req: IncomingMessage, res: ServerResponse) => Promise<void>;
+export type MetricsHandler = (req: IncomingMessage, res: ServerResponse, extension?: MetricsExtension) => Promise<void>;
+
+/** What MinIO's paths add to the metrics page. */
+export interface MetricsExtension {
+  /** Returns false if the request must have the usual credentials. */
+  admit(): Promise<boolean>;
+  furtherMetrics(): Promise<string>;
+}
 
 /** What every API gets. Each extends it with its own dependencies, which `node/contexts.ts` supplies. */
 export interface BaseContext {
@@ -114,6 +121,8 @@ export interface S3Context extends BaseContext {
   readonly random: Random;
   readonly checkHealth: HealthCheck;
   readonly sendMetrics: MetricsHandler;
+  /** See `minioMetricsAt`. */
+  readonly minioMetrics: (path: string) => Promise<string>;
   /** Host names of this node, for virtual-hosted style requests. */
   readonly hosts: readonly string[];
   /** Whether the operator has named `localhost` as such a host, so that every name below it is a bucket. */
@@ -220,6 +229,8 @@ export interface StatusContext extends BaseContext {
   readonly backendKind: string;
   /** The network file system that holds the metadata database, or null. */
   readonly metadataShare: string | null;
+  /** Returns the volume to which MinIO has written since its takeover, or null. */
+  readonly volumeTouchedByMinio: () => string | null;
   readonly s3Figures: () => S3Figures | null;
   readonly writes: WriteState;
   readonly put: Put;

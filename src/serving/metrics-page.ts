@@ -11,12 +11,14 @@ export function metricsHandler(
   publicMetrics: "main" | "all" | "none",
   machineAddress?: { readonly port: number; metrics(): Promise<string | null> },
 ): MetricsHandler {
-  return async (req, res) => {
-    if (publicMetrics !== "all" && publicMetrics !== port) access.check(req, { action: "cask:Inspect", bucket: null });
+  return async (req, res, extension) => {
+    const isAdmitted = publicMetrics === "all" || publicMetrics === port || (await extension?.admit());
+    if (!isAdmitted) access.check(req, { action: "cask:Inspect", bucket: null });
     const isForMachine = machineAddress && (port === "s3" || req.socket.localPort === machineAddress.port);
     const text = isForMachine ? await machineAddress.metrics() : (await metrics.page()).text;
     if (text === null) throw new CaskError("DONT_KNOW", "the metrics of this machine's drives did not arrive in time");
+    const further = (await extension?.furtherMetrics()) ?? "";
     res.setHeader("content-type", metrics.contentType);
-    res.end(text);
+    res.end(further + text);
   };
 }

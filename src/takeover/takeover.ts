@@ -21,10 +21,14 @@ import { type HeldLock, lockFolder } from "../storage/fs/folder-lock.ts";
 import { Copy } from "./copy.ts";
 import { assertUsable, bothHaveData, discardCopy } from "./data-folder.ts";
 import { Problems, refusal } from "./problems.ts";
+import { QUIET_MS, untilQuiet } from "./quiet-volume.ts";
 import { assertSingleDrive, checkSpace, readSetup, type Survey, summaryOf, survey } from "./survey.ts";
 import { Volume } from "./volume.ts";
 
 const LEFT_OUT_FILE = "takeover-left-out.txt";
+
+const RECREATE_ADVICE =
+  "In Kubernetes, the Deployment needs `strategy: Recreate`, because a rolling update keeps MinIO running";
 
 export interface TakeoverOptions extends Services {
   readonly folder: string;
@@ -60,7 +64,11 @@ export async function inspectVolume({
     if (!isAlone) throw refusal(folder, "Start cask on this folder alone, and add drives and machines afterwards");
     await assertUsable(folder, config, former);
   }
-  const now = { activity: await activityOf(folder), digest: await volume.digest() };
+  const now = {
+    activity: await activityOf(folder),
+    digest: await volume.digest(),
+    volume: path.relative(stateFolder, folder),
+  };
   if (former?.state === "done" && former.digest !== now.digest) throw bothHaveData(folder, stateFolder);
   return { volume, former, now };
 }
@@ -74,6 +82,16 @@ export class Takeover {
 
   constructor(options: TakeoverOptions) {
     this.options = options;
+  }
+
+  /** In a pod, this must precede `begin`. */
+  async waitForMinioToStop(): Promise<void> {
+    const { folder, clock, signal } = this.options;
+    const { progress } = this;
+    this.progress = () =>
+      `waiting until MinIO has not written to ${folder} for ${QUIET_MS / 1_000} seconds. ${RECREATE_ADVICE}`;
+    await untilQuiet(folder, clock, signal);
+    this.progress = progress;
   }
 
   /** Returns whether `copy` must follow. Refuses with BAD_CONFIG before it writes anything. */
@@ -166,5 +184,8 @@ export class Takeover {
 
 /** This refusal is final: a retry could finish in a quiet moment, and would then miss what MinIO writes afterwards. */
 function stillRunning(folder: string): Error {
-  return refusal(folder, "The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again");
+  return refusal(
+    folder,
+    `The volume has changed meanwhile, so MinIO is still running. Stop it, and start cask again. ${RECREATE_ADVICE}`,
+  );
 }

@@ -55,6 +55,13 @@ describe("AssumeRole", () => {
     expect(await outcome(session, "PUT /docs/a/1")).toBe("AccessDenied");
   });
 
+  test("gives 12 hours to a client that asks for a week", async () => {
+    const answer = await node.assume(BOSS, { DurationSeconds: String(7 * 86_400) });
+    const endsMs = Date.parse(/<Expiration>(.*?)</.exec(answer.body)?.[1] ?? "");
+    expect(Math.round((endsMs - Date.now()) / 3_600_000)).toBe(12);
+    expect(await outcome(credentialsIn(answer))).toBe("ok");
+  });
+
   test("makes credentials that need their own token, and expire", async () => {
     const session = credentialsIn(await node.assume(BOSS, { DurationSeconds: "300" }));
     const other = await node.session(BOSS);
@@ -89,7 +96,7 @@ describe("AssumeRole", () => {
   test.each([
     ["MalformedPolicyDocument", { Policy: "" }],
     ["PackedPolicyTooLarge", { Policy: policy(ALL).padEnd(2_049) }],
-    ["InvalidParameterValue", { DurationSeconds: "43201" }],
+    ["InvalidParameterValue", { DurationSeconds: "31536001" }],
     ["InvalidParameterValue", { "PolicyArns.member.1.arn": "a" }],
     ["InvalidAction", { Action: "GetSessionToken" }],
   ])("answers a wrong request with %s", async (code, fields) => {

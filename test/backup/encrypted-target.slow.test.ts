@@ -1,4 +1,5 @@
 import { hash, randomBytes } from "node:crypto";
+import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkBackup } from "../../src/backup/check.ts";
@@ -100,7 +101,7 @@ test("the same content has another name in each target", async () => {
   stored.files.clear();
   await open().put(path, streamOf(Buffer.from("a")));
   expect(storedPaths(/^contents/)).not.toEqual(first);
-  expect(await Array.fromAsync(open().list("contents/"))).toEqual([path]);
+  expect(await Readable.from(open().list("contents/")).toArray()).toEqual([path]);
 });
 
 test("later backups send only what is new, and pruning removes unused contents", async () => {

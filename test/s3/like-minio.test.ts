@@ -1,3 +1,6 @@
+import type { IncomingMessage } from "node:http";
+import { locationOfConsoleLink } from "../../src/s3/minio/console-link.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { nodeWithKeys } from "../support/s3/node-with-keys.ts";
 
 const usual = nodeWithKeys();
@@ -74,4 +77,39 @@ test("CASK_S3_API_ORIGINS applies until a bucket has rules, and gives no permiss
   const rule = "<CORSRule><AllowedOrigin>https://b.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod></CORSRule>";
   await wide.boss.s3(`PUT /${bucket}?cors`, `<CORSConfiguration>${rule}</CORSConfiguration>`);
   expect(await preflight(origin)).toBe(403);
+});
+
+describe("a link from MinIO's console", () => {
+  const follow = async (bucket: string, query: string) => {
+    const { status, headers } = await wide
+      .clientOf(null)
+      .http(`GET /api/v1/buckets/${bucket}/objects/download?${query}`);
+    expect(status).toBe(302);
+    return wide.clientOf(null).http(`GET ${headers.location}`);
+  };
+
+  test.each([
+    ["img/a b+ü.png", "preview=true&prefix=img%2Fa%20b%2B%C3%BC.png&version_id=null"],
+    ["img/logo.png", `prefix=${btoa("img/logo.png")}`],
+    ["YWJj", "prefix=YWJj"],
+  ])("leads to the public object %s", async (key, query) => {
+    await wide.boss.http(`PUT /files/site/${encodeURIComponent(key)}`, key);
+    expect((await follow("site", query)).body).toBe(key);
+  });
+
+  test("opens no private object", async () => {
+    await wide.boss.http("PUT /files/private/a.txt", "text");
+    expect((await follow("private", "prefix=a.txt")).status).toBe(401);
+  });
+
+  test("keeps its version id", () => {
+    const url = "/api/v1/buckets/site/objects/download?prefix=a.txt&version_id=1-2";
+    const request = stub<IncomingMessage>({ method: "GET", url, headers: { host: "files.test:9001" } });
+    expect(locationOfConsoleLink(request, 9000)).toBe("//files.test:9000/site/a.txt?versionId=1-2");
+  });
+});
+
+test("MinIO's liveness probe works under a name below localhost that is no bucket", async () => {
+  const { status } = await usual.clientOf(null).s3("GET /minio/health/live", "", { host: "storage.shop.localhost" });
+  expect(status).toBe(200);
 });

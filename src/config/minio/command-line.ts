@@ -27,8 +27,9 @@ const OPTIONS = {
   quiet: { type: "boolean", short: "q" },
   "new-cluster": { type: "boolean" },
   "dry-run": { type: "boolean" },
-  // The rest has no effect. Outside a terminal the log is JSON anyway, and it never has secrets.
+  // Outside a terminal the log is JSON anyway, so this changes only the line that `logBanner` writes beside it.
   json: { type: "boolean" },
+  // The rest has no effect. The log never has secrets.
   anonymous: { type: "boolean" },
   compat: { type: "boolean" },
   "no-compat": { type: "boolean" },

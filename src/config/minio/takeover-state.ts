@@ -13,6 +13,8 @@ const STATE = v.object({
   digest: v.string(),
   /** `activityOf` when the digest was made. */
   activity: v.string(),
+  /** The path of the volume, relative to the state folder. Releases before 0.8 omit it. */
+  volume: v.optional(v.string()),
 });
 
 export type TakeoverState = v.InferOutput<typeof STATE>;
@@ -30,12 +32,20 @@ export function writeTakeover(stateFolder: string, state: TakeoverState): Promis
   return new StateFile(stateFolder, TAKEOVER_FILE).write(state, state.state === "done");
 }
 
+/** `activityOf` a folder without MinIO's files. */
+export const NO_ACTIVITY = ",";
+
 /** Changes when MinIO starts, or stores or deletes an object, and also when the volume is copied. */
 export async function activityOf(folder: string): Promise<string> {
+  return (await activityTimesOf(folder)).map((ms) => ms ?? "").join();
+}
+
+/** The modification times of the folders through which MinIO writes and deletes. Null stands for a missing one. */
+export function activityTimesOf(folder: string): Promise<(number | null)[]> {
   const timeOf = (name: string) =>
     stat(path.join(folder, MINIO_FOLDER, name)).then(
       ({ mtimeMs }) => mtimeMs,
-      () => "",
+      () => null,
     );
-  return (await Promise.all(["tmp", "tmp/.trash"].map(timeOf))).join();
+  return Promise.all(["tmp", "tmp/.trash"].map(timeOf));
 }

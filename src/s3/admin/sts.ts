@@ -19,6 +19,9 @@ const BODY_MAX_BYTES = 64 * KIB;
 const USUAL_SECONDS = 3_600;
 const MAX_SECONDS = 43_200;
 
+/** MinIO grants up to a year. Such a request gets `MAX_SECONDS`, which the client learns from `Expiration`. */
+const REQUESTED_MAX_SECONDS = 365 * 86_400;
+
 /** These parameters cannot be ignored: each restricts a session, or proves something about its user. */
 const UNSUPPORTED = /^(PolicyArns|SerialNumber|TokenCode|ProviderId|ProvidedContexts)\b/;
 
@@ -120,8 +123,9 @@ function identityOf({ webIdentities }: S3Context, fields: Map<string, string>): 
 
 function secondsIn(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
-  if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= MAX_SECONDS) return Number(text);
-  throw invalid(`DurationSeconds must be from 1 to ${MAX_SECONDS}`);
+  const seconds = Number(text);
+  if (/^\d+$/.test(text) && seconds >= 1 && seconds <= REQUESTED_MAX_SECONDS) return Math.min(seconds, MAX_SECONDS);
+  throw invalid(`DurationSeconds must be from 1 to ${REQUESTED_MAX_SECONDS}`);
 }
 
 function invalid(why: string): S3Error {

@@ -9,6 +9,7 @@ export function statusJson(context: StatusContext) {
   const gossip = context.gossip();
   const peers = new Map(cluster.view().nodes.map(({ uuid, peer }) => [uuid, peer]));
   const probes = new Map(gossip?.members.map(({ name, probeMs }) => [name, probeMs]));
+  const touchedVolume = context.volumeTouchedByMinio();
   const purge = context.erasure.status();
   return {
     node: {
@@ -24,6 +25,7 @@ export function statusJson(context: StatusContext) {
       no_room_for: writes.shortage ?? null,
       ...(writes.isMetadataStuck && { metadata_stuck: true }),
       ...(context.metadataShare && { network_share: context.metadataShare }),
+      ...(touchedVolume && { minio_wrote_to: touchedVolume }),
       points: own.points,
       total_bytes: writes.totalBytes,
       zone: own.zone || null,

@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { S3 } from "@aws-sdk/client-s3";
 import { loadConfig } from "../../../src/config/config.ts";
 import { serverSettings } from "../../../src/config/minio/translation.ts";
+import { TransientRefusal } from "../../../src/config/transient-refusal.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { inspectDrive } from "../../../src/launch/layout/drive.ts";
 import { MinioVolumes } from "../../../src/launch/minio-volumes.ts";
@@ -193,13 +194,35 @@ check("a MinIO that writes during the copy stops the start, and the outdated cop
   const { copy } = await begin();
   const minio = await Server.start(MINIO, volume);
   await minio.send("PUT /docs/late", "late");
-  await expect(copy()).rejects.toThrow("MinIO is still running");
+  const copying = copy();
+  await expect(copying).rejects.toThrow(/MinIO is still running.*strategy: Recreate/);
+  await expect(copying).rejects.not.toBeInstanceOf(TransientRefusal);
   await minio.send("DELETE /docs/cask.json");
   const seen = await record(minio);
   await minio.stop();
   fs.writeFileSync(at(".cask/notes.txt"), "");
   expect(await record(await Server.start(CASK, volume))).toEqual(seen);
   expect(fs.existsSync(at(".cask/notes.txt"))).toBe(true);
+});
+
+check("in a pod, the copy waits if MinIO has just written to the volume", async () => {
+  const cask = await Server.launch(CASK, volume, { KUBERNETES_SERVICE_HOST: "127.0.0.1" });
+  await until("it says why it waits", async () => cask.output.includes("strategy: Recreate"), 60_000);
+  expect(fs.existsSync(at(".cask"))).toBe(false);
+  await cask.stop();
+  expect(await cask.exited).toBe(0);
+});
+
+check("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
+  const cask = await Server.start(CASK, volume, { CASK_DISK_BACKEND_ROOT: join(dirname(volume), "elsewhere") });
+  const isReported = async () => (await cask.cask("status").catch((end) => end)).stdout.includes("MinIO has run on");
+  expect(await isReported()).toBe(false);
+  const minio = await Server.start(MINIO, volume);
+  await minio.send("PUT /docs/late", "late");
+  await until("it is reported", isReported);
+  await minio.stop();
+  fs.renameSync(at(".minio.sys"), at(".away"));
+  await until("the report ends", async () => !(await isReported()));
 });
 
 check("during a long copy the ports open after 20 seconds, and only liveness probes succeed", async () => {

@@ -59,6 +59,7 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
         : 'Add space, or delete objects and run "cask purge" through another node. It then recovers by itself.';
     notices.push(notice("bad", "metadata_stuck", summary, remedy));
   }
+  if (node.minio_wrote_to) notices.push(minioRanNotice(node.minio_wrote_to));
   if (node.network_share) {
     const summary = `The metadata database is on ${node.network_share}, which SQLite does not support.`;
     notices.push(notice("warn", "network_share", summary, SHARE_REMEDY));
@@ -203,4 +204,12 @@ function aboutWorkers({ workers }: Status): Notice[] {
     if (state !== "paused") return [];
     return [{ ...notice("warn", "worker_paused", `An operator paused the worker "${name}".`), subject: name }];
   });
+}
+
+export function minioRanNotice(volume: string): Notice {
+  const summary = `MinIO has run on ${volume} since the takeover, and cask lacks whatever it has stored since.`;
+  const remedy =
+    'Send all clients to cask, and copy what is missing from MinIO with "rclone copy --update". ' +
+    `Then stop MinIO, and move ${volume}/.minio.sys out of the way. In Kubernetes, \`strategy: Recreate\` prevents this.`;
+  return notice("bad", "minio_ran", summary, remedy);
 }

@@ -40,6 +40,7 @@ export type NoticeCode =
   | "records_damaged"
   | "fetching_metadata"
   | "network_share"
+  | "minio_ran"
   | "cut_off"
   | "older_nodes"
   | "orphaned_blobs"
