@@ -1,3 +1,5 @@
+import { program } from "../../src/cli/program.ts";
+import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { SECRET } from "../support/processes/local-nodes.ts";
@@ -15,6 +17,7 @@ beforeEach(async () => {
   await startEmptyNode();
 });
 afterEach(() => node.stop());
+afterEach(() => jest.restoreAllMocks());
 afterAll(() => folders.removeAll());
 
 async function startEmptyNode(): Promise<void> {
@@ -28,9 +31,11 @@ async function startEmptyNode(): Promise<void> {
 
 const run = (line: string) => printedBy(node.url, line, { CASK_CLUSTER_SECRET: SECRET });
 
-async function listed(args: string) {
-  const lines = await run(`backup list ${target} ${args} --json`);
-  return lines.filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
+async function listed(args: string): Promise<{ readonly snapshot?: string }[]> {
+  const result = jest.spyOn(Terminal.prototype, "result").mockClear().mockResolvedValue();
+  jest.spyOn(Terminal.prototype, "note").mockReturnValue();
+  await program({}).parseAsync(["backup", "list", target, "--json", ...args.split(" ")], { from: "user" });
+  return result.mock.calls.map(([json]) => json);
 }
 
 test.each([0, 500_000, 3_000_000])("the cluster secret saves and restores a blob of %i bytes", async (sizeBytes) => {
@@ -67,7 +72,7 @@ test("the list shows what each restore point changed, and the objects that it ha
     { files: 2, bytes: 6, blobs: 1, added: 1, overwritten: 1, removed: 1 },
   ]);
   expect(await listed("docs/a/ --points")).toMatchObject([{ files: 2 }, { files: 1, added: 0, removed: 1 }]);
-  expect(await listed(`docs/a/ --snapshot ${points[0].snapshot}`)).toMatchObject([{ name: "a/1" }, { name: "a/2" }]);
+  expect(await listed(`docs/a/ --snapshot ${points[0]?.snapshot}`)).toMatchObject([{ name: "a/1" }, { name: "a/2" }]);
   expect(await listed("docs/a/ --at now")).toMatchObject([{ bucket: "docs", name: "a/2", size: 3 }]);
   await expect(listed("doc")).rejects.toThrow("has no objects that begin with doc/");
 });
