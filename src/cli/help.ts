@@ -6,6 +6,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Store and fetch objects:": ["mb", "put", "get", "ls", "rm", "share"],
   "Undo a mistake:": ["undelete", "versions", "rollback"],
   "Back up and restore:": ["backup", "restore"],
+  "Move from another server:": ["import"],
   "Manage access and encryption:": ["key", "encrypt", "secret"],
   "Follow changes:": ["watch", "events"],
   "Check health:": ["status", "wait", "lost", "verify"],

@@ -48,6 +48,7 @@ export function program(env: Environment = environment()): Command {
   addKeyCommands(cask, admin, terminal);
   addEventCommands(cask, { terminal, client, admin });
   addBackup(cask, { terminal, client, admin }, env);
+  addImport(cask, { terminal, client, admin }, env);
   addMaintenance(cask, { terminal, client, admin });
   cask
     .command("start [folders...]")
@@ -240,7 +241,7 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
 }
 
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
-  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
+  const region = regionIn(env);
   const targetAccess = () => ({ region, password: backupPasswordIn(env) });
   const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
   const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
@@ -313,6 +314,33 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
             { ...options, ...targetAccess() },
           ),
     );
+}
+
+function addImport(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
+  cask
+    .command("import <url> [buckets...]")
+    .description(
+      "copy objects, settings and users from a running S3 server; sends only what is new (CASK_CLUSTER_SECRET)",
+    )
+    .option("--dry-run", "only print what would be left out, and whether the space suffices")
+    .option("--delete", "also delete the imported objects, buckets, users and policies that the source has deleted")
+    .option("--rate <MB/s>", "read at most this many megabytes per second")
+    .addHelpText(
+      "after",
+      "\nAWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are for the source. The exit code is 0 if nothing was left out.",
+    )
+    .action(async (address, buckets, options) =>
+      (await import("./import.ts")).runImport(admin(), terminal(), {
+        ...options,
+        address,
+        buckets,
+        region: regionIn(env),
+      }),
+    );
+}
+
+function regionIn(env: Environment): string | undefined {
+  return env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || undefined;
 }
 
 function wholeNumber(text: string): number {

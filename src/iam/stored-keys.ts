@@ -501,7 +501,8 @@ export class StoredKeys {
     return true;
   }
 
-  private open(row: StoredKey): AccessKey | null {
+  /** Returns the access key with its secret, or null if that can't be decrypted. The key may be disabled. */
+  open(row: StoredKey): AccessKey | null {
     if (row.isCorrupt) return null;
     const decrypt = (isRestricted: boolean) => this.seals.decrypt(row.sealed, contextOf(row, isRestricted));
     const secret = decrypt(hasState(row)) ?? decrypt(!hasState(row));

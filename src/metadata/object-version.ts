@@ -46,7 +46,7 @@ export interface Lock {
 export interface VersionDetails {
   /** True if versioning was enabled, and false if it was suspended. Unless it is true, this is a *null version*. */
   readonly isVersioned?: boolean | undefined;
-  /** The version id on the MinIO volume that was taken over: a UUID, or `null`. */
+  /** The version id on the server that was taken over or imported. It may be `null`. */
   readonly foreignId?: string | undefined;
   /** Set if a restore reused the version's id. It makes the blob differ from the former, deleted one. */
   readonly nonce?: string | undefined;

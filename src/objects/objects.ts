@@ -24,6 +24,9 @@ import { closeOpened, type Opened } from "../replica/opened.ts";
 import { type Expected, observe } from "./conditional-writes.ts";
 import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
+import { ImportedBuckets } from "./imports/imported-buckets.ts";
+import { ImportedVersions } from "./imports/imported-versions.ts";
+import { ImportLedger } from "./imports/ledger.ts";
 import { type ListQuery, Lookup } from "./lookup.ts";
 import { type ContentObserver, copyOf, type NewObject } from "./new-object.ts";
 import { ObjectContent } from "./object-content.ts";
@@ -68,6 +71,9 @@ export class Objects {
   readonly deletedBlobs: DeletedBlobs;
   readonly backups: Backups;
   readonly history: History;
+  readonly importLedger: ImportLedger;
+  readonly importedBuckets: ImportedBuckets;
+  readonly importedVersions: ImportedVersions;
   readonly uploads: Uploads;
   readonly lookup: Lookup;
   readonly reencryption: Reencryption;
@@ -89,6 +95,13 @@ export class Objects {
     this.feed = new ChangeFeed({ ...options, reader: this.events });
     this.bucketRequests = new BucketRequests({ ...options, events: this.events });
     this.history = new History(options);
+    this.importLedger = new ImportLedger(options);
+    this.importedBuckets = new ImportedBuckets({
+      ...options,
+      bucketRequests: this.bucketRequests,
+      ledger: this.importLedger,
+    });
+    this.importedVersions = new ImportedVersions({ ...options, claims: this.importedBuckets });
     this.reencryption = new Reencryption(options);
     this.lostData = new LostData({ ...options, reencryption: this.reencryption });
     this.deletedBlobs = new DeletedBlobs(options);

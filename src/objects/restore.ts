@@ -9,7 +9,7 @@ import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
 import { type ContentObserver, observed } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
 import type { PublishRequest } from "./uploads.ts";
-import type { Reservation } from "./versions/restored-versions.ts";
+import type { Reservation, VersionPlacer } from "./versions/restored-versions.ts";
 
 /** An object of a backup, as it was. With `encryption`, its bytes, sizes and hashes are those of the ciphertext. */
 export interface RestoredObject
@@ -42,6 +42,8 @@ export interface RestoreOptions {
   readonly signal: AbortSignal;
   readonly requested?: EncryptionRequest;
   readonly copyOf?: string;
+  /** The default is that of a backup, `History.restored`. */
+  readonly placer?: VersionPlacer;
   /** The delete marker that keeps the version noncurrent. A lifecycle rule may have removed it during the upload. */
   readonly cover?: RestoredVersion | undefined;
   /** Computes the checksum of a part again, if the object has one. A backup does not keep those. */
@@ -71,19 +73,19 @@ export async function restoreVersion(
   body: BodyReader,
   options: RestoreOptions,
 ): Promise<void> {
-  const { objects, signal } = options;
-  const { restored } = objects.history;
-  const reserved = await restored.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
+  const { objects, signal, placer = objects.history.restored } = options;
+  const reserved = await placer.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
   if (!reserved) {
     for (const sizeBytes of object.partBytes) for await (const _chunk of body.take(sizeBytes));
     return body.end();
   }
   if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });
   const { whole, upload: bytes } = wholeOf(object, body);
-  const history = { isVersioned: placement.isVersioned ?? false, ...importedFieldsOf(placement) };
+  const isVersioned = reserved.isUnversioned ? undefined : (placement.isVersioned ?? false);
+  const history = { isVersioned, ...importedFieldsOf(placement) };
   const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history };
   const { row } = await objects.uploads.store(upload, { ...bytes, requested: options.requested }, signal);
-  await covered(object, options, () => restored.publish(placement, async () => row));
+  await covered(object, options, () => placer.publish(placement, async () => row));
 }
 
 /** Restores the delete marker first, so the version is never current, and again in case a lifecycle rule removed it. */
@@ -98,10 +100,14 @@ async function covered(
 }
 
 /** Stores a delete marker with its former id and position. Does nothing if the marker exists. */
-export async function restoreMarker(marker: RestoredMarker, { id, ...placement }: RestoredVersion, objects: Objects) {
-  const { restored } = objects.history;
-  const reserved = await restored.reserve({ ...marker, id, ...placement });
-  if (reserved) await restored.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
+export async function restoreMarker(
+  marker: RestoredMarker,
+  { id, ...placement }: RestoredVersion,
+  objects: Objects,
+  placer: VersionPlacer = objects.history.restored,
+) {
+  const reserved = await placer.reserve({ ...marker, id, ...placement });
+  if (reserved) await placer.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
 }
 
 function originOf({ bucket }: Restorable, { buckets }: Objects): Pick<ObjectDetails, "isFromBackup"> {
@@ -152,21 +158,22 @@ async function restoreParts(
     }
     const chosen = parts.map((part, i) => ({ number: i + 1, etag: etagOf(part) }));
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
-    const place = reserved && publisherAt(reserved.placement, object, objects);
+    const place = reserved && publisherAt(reserved.placement, object, options);
     const publish = place && ((publication: PublishRequest) => covered(object, options, () => place(publication)));
     const check = async () => checksums;
     await multipart.complete({ id, parts: chosen, expected, check, restored, publish, isEncrypted });
   } catch (error) {
     // With a reserved id, the upload stays for the next attempt. It expires after a day anyway.
-    if (!reserved) await multipart.abort(id).catch(() => undefined);
+    if (reserved?.nonce === undefined) await multipart.abort(id).catch(() => undefined);
     throw error;
   }
 }
 
 /** A noncurrent version does not inherit the ACL of the current one. */
-function publisherAt(placement: Placement, { acl }: Restorable, { history: { restored } }: Objects) {
+function publisherAt(placement: Placement, { acl }: Restorable, { objects, placer }: RestoreOptions) {
+  const { restored } = objects.history;
   return ({ upload }: PublishRequest) =>
-    restored.publish(placement, async (known) => {
+    (placer ?? restored).publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
       return { id, bucket, name, expiresMs, sizeBytes, details: encodeDetails({ ...details, acl }) };
     });

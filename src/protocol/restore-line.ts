@@ -6,7 +6,7 @@ import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
 import { headers } from "../core/header-schema.ts";
 import { count, fields, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
-import { FOREIGN_ID } from "../metadata/foreign-ids.ts";
+import { IMPORTABLE_ID } from "../metadata/foreign-ids.ts";
 import { RETENTION_MODES } from "../metadata/object-version.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 
@@ -18,6 +18,14 @@ const maybeNumber = optional(number);
 const time = count(0, EXPIRY_MAX_MS);
 const mode = picklist(RETENTION_MODES);
 const id = v.pipe(text, v.regex(/^[0-9a-f]{32}$/));
+
+/** What can change about a version after its upload. */
+export const ATTRIBUTES = {
+  acl: optional(acl),
+  tags: optional(mapOf(text)),
+  retention: optional(v.strictObject({ mode, untilMs: number })),
+  legalHold: optional(flag),
+};
 
 const FILE = fields<RestoredObject>({
   bucket: text,
@@ -34,10 +42,7 @@ const FILE = fields<RestoredObject>({
   modifiedMs: number,
   headers,
   metadata: headers,
-  acl: optional(acl),
-  tags: optional(mapOf(text)),
-  retention: optional(fields({ mode, untilMs: number })),
-  legalHold: optional(flag),
+  ...ATTRIBUTES,
 });
 
 const VERSION = fields<RestoredVersion>({
@@ -47,7 +52,7 @@ const VERSION = fields<RestoredVersion>({
   // Ranks have twelve hexadecimal digits for a time, and eight for a step.
   order: optional(v.strictTuple([time, v.union([v.literal(""), id]), count(0, 2 ** 32 - 1)])),
   isVersioned: optional(flag),
-  foreignId: optional(v.union([v.literal("null"), v.pipe(text, v.regex(FOREIGN_ID))])),
+  foreignId: optional(v.pipe(text, v.regex(IMPORTABLE_ID))),
 });
 
 const SEALED_KEY = fields<SealedKey>({

@@ -77,6 +77,7 @@ const TABLE = {
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate", PUT: "operate" } },
   "backup-state": { at: ["/backup-state/"], methods: { GET: "operate", POST: "operate" } },
+  import: { at: ["/import/"], methods: { POST: "operate" } },
   keys: { at: ["/keys/"], methods: { GET: "operate", POST: "operate" } },
   "remove-key": { at: ["/keys/remove/"], methods: { POST: "operate" } },
   "change-key": { at: ["/keys/change/"], methods: { POST: "operate" } },

@@ -1,11 +1,14 @@
-import type { SourceBucket } from "./buckets.ts";
+import type { BucketSettings } from "../buckets/settings.ts";
 import type { SourceIam } from "./iam.ts";
 
 const ADVICE =
   "If clients come through a proxy, put its address into CASK_TRUSTED_PROXIES. Until then, no Allow with that condition matches them, and every such Deny does";
 
 /** Returns a note for each policy that tests the client's address, which MinIO takes from any X-Forwarded-For. */
-export function addressRuleNotes(buckets: readonly SourceBucket[], iam: SourceIam): string[] {
+export function addressRuleNotes(
+  buckets: readonly { readonly name: string; readonly settings: Partial<BucketSettings> }[],
+  iam: Omit<SourceIam, "notes"> = { policies: new Map(), keys: [] },
+): string[] {
   const policies = [
     ...buckets.map(({ name, settings }) => ({ subject: `the policy of the bucket ${name}`, text: settings.policy })),
     ...[...iam.policies].map(([name, text]) => ({ subject: `the policy ${name}`, text })),

@@ -33,9 +33,15 @@ export interface SourceBucket {
   readonly settings: Settings & { readonly createdMs: number };
 }
 
-interface Setting {
+/** What a bucket's settings may refer to in cask. */
+export interface Provided {
+  readonly hasMasterKey: (nameOrId?: string) => boolean;
+  readonly webhooks: readonly string[];
+}
+
+export interface Setting {
   readonly title: string;
-  readonly read: (text: string, bucket: string, config: Config) => Settings;
+  readonly read: (text: string, bucket: string, provided: Provided) => Settings;
   /** The protection that stays if the setting is left out. */
   readonly least?: Settings;
 }
@@ -48,7 +54,7 @@ const quotaIn = jsonParser(v.object({ quota: v.optional(count()), size: v.option
 const LOCKED: Settings = { versioning: "Enabled", objectLock: {} };
 
 /** The bucket settings that are taken over, by their field names in `.metadata.bin`. */
-const SETTINGS: Readonly<Record<string, Setting>> = {
+export const SETTINGS = {
   VersioningConfigXML: {
     title: "versioning",
     read: (text) => ({ versioning: versioningIn(parseXml(text, "VersioningConfiguration")) }),
@@ -75,7 +81,7 @@ const SETTINGS: Readonly<Record<string, Setting>> = {
       return size || quota ? { quotaBytes: size || (quota as number) } : {};
     },
   },
-};
+} as const satisfies Record<string, Setting>;
 
 /** A bucket whose settings are unreadable is left out with its objects: they may have been locked or versioned. */
 export async function readBuckets(volume: Volume, config: Config, problems: Problems): Promise<SourceBucket[]> {
@@ -106,23 +112,34 @@ async function settingsOf(volume: Volume, bucket: string, config: Config, proble
     // Replication targets do nothing without the rules.
     const [, kind] = /^(?!BucketTargets)(\w+)Config(XML|JSON)$/.exec(field) ?? [];
     if (!kind || !Buffer.isBuffer(value) || value.length === 0) continue;
-    const { title = kind.toLowerCase(), read, least } = SETTINGS[field] ?? {};
+    const { title = kind.toLowerCase(), read, least } = (SETTINGS as Record<string, Setting>)[field] ?? {};
     const subject = `the ${title} of the bucket ${bucket}`;
     if (read)
-      Object.assign(settings, least, await problems.attempt(subject, () => read(value.toString(), bucket, config)));
+      Object.assign(
+        settings,
+        least,
+        await problems.attempt(subject, () => read(value.toString(), bucket, providedBy(config))),
+      );
     else problems.add(subject, "cask can't import this setting");
   }
   if (bucket === COCKATIEL_BUCKET) throw new Error("cask reserves this name");
   return settings;
 }
 
-function encryptionIn(text: string, _bucket: string, config: Config): Settings {
+function providedBy(config: Config): Provided {
+  const keyring = new Keyring(config.CASK_ENCRYPTION_KEYS);
+  return {
+    hasMasterKey: (nameOrId) => (nameOrId === undefined ? !keyring.isEmpty : keyring.idOf(nameOrId) !== undefined),
+    webhooks: config.CASK_WEBHOOKS.map(({ name }) => name),
+  };
+}
+
+function encryptionIn(text: string, _bucket: string, { hasMasterKey }: Provided): Settings {
   const [rule] = listOf(parseXml(text, "ServerSideEncryptionConfiguration")["Rule"]);
   const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
   const kmsKeyId = byDefault?.["SSEAlgorithm"] === KMS ? (textIn(byDefault["KMSMasterKeyID"]) ?? "") : undefined;
-  const keyring = new Keyring(config.CASK_ENCRYPTION_KEYS);
-  if (keyring.isEmpty) throw missingKey(kmsKeyId || "of MinIO");
-  if (kmsKeyId && !keyring.idOf(kmsKeyId.replace(/^arn:aws:kms:/, "")))
+  if (!hasMasterKey()) throw missingKey(kmsKeyId || "of MinIO");
+  if (kmsKeyId && !hasMasterKey(kmsKeyId.replace(/^arn:aws:kms:/, "")))
     throw new Error(`no master key has the name ${kmsKeyId}`);
   return { kmsKeyId };
 }
@@ -135,10 +152,10 @@ function lifecycleIn(text: string): Settings {
   return rules.length > 0 ? { lifecycle: { rules: rules.map(lifecycleRuleIn) } } : {};
 }
 
-function notificationsIn(text: string, _bucket: string, config: Config): Settings {
+function notificationsIn(text: string, _bucket: string, { webhooks }: Provided): Settings {
   const eventRules = eventRulesIn(parseXml(text, "NotificationConfiguration"));
   for (const { arn, target, events } of eventRules) {
-    if (!config.CASK_WEBHOOKS.some(({ name }) => name === target))
+    if (!webhooks.includes(target))
       throw new Error(`the target ${arn} is no webhook of MINIO_NOTIFY_WEBHOOK_ENDPOINT_… or CASK_WEBHOOKS`);
     checkKinds(events);
   }

@@ -22,13 +22,18 @@ const identityIn = jsonParser(
     }),
   }),
 );
-const groupIn = jsonParser(v.object({ status: text, members: v.nullish(v.array(text), []) }));
-const mappingIn = jsonParser(v.object({ policy: maybeText }));
+export const GROUP = v.object({ status: text, members: v.nullish(v.array(text), []) });
+export const MAPPING = v.object({ policy: maybeText });
+const groupIn = jsonParser(GROUP);
+const mappingIn = jsonParser(MAPPING);
 const claimsIn = jsonParser(
   v.object({ "sa-policy": v.picklist(["inherited-policy", "embedded-policy"]), sessionPolicy: maybeText }),
 );
 
-type Credentials = ReturnType<typeof identityIn>["credentials"];
+/** A service account's claims are in its session token, unless they are given apart. */
+export type Credentials = ReturnType<typeof identityIn>["credentials"] & { readonly claims?: Buffer };
+
+type ConfiguredKey = Omit<AccessKey, "secret">;
 
 /** cask's policies can't allow administration, so only the S3 part of `consoleAdmin` is left. */
 const MINIO_POLICIES = new Map([...BUILT_IN, ["consoleAdmin", BUILT_IN.get("readwrite") as string]]);
@@ -41,7 +46,19 @@ export interface SourceIam {
   readonly notes: readonly string[];
 }
 
-type Files = Awaited<ReturnType<typeof readFiles>>;
+/** Files by name. An unreadable one is undefined. */
+type FilesOf<Content> = ReadonlyMap<string, Content | undefined>;
+
+export interface IamFiles {
+  readonly policies: FilesOf<Record<string, unknown>>;
+  readonly groups: FilesOf<v.InferOutput<typeof GROUP>>;
+  readonly ofUsers: FilesOf<v.InferOutput<typeof MAPPING>>;
+  readonly ofGroups: FilesOf<v.InferOutput<typeof MAPPING>>;
+  /** Whether any of the files above may be missing. */
+  readonly hasGaps: boolean;
+  readonly users: FilesOf<{ readonly credentials: Credentials }>;
+  readonly accounts: FilesOf<{ readonly credentials: Credentials }>;
+}
 
 /** `configured`: CASK_ACCESS_KEYS, with the root user. */
 export async function readIam(
@@ -49,7 +66,14 @@ export async function readIam(
   configured: readonly AccessKey[],
   problems: Problems,
 ): Promise<SourceIam> {
-  const files = await readFiles(volume, problems);
+  return translateIam(await readFiles(volume, problems), configured, problems);
+}
+
+export async function translateIam(
+  files: IamFiles,
+  configured: readonly ConfiguredKey[],
+  problems: Problems,
+): Promise<SourceIam> {
   const iam = new Translation(files, configured);
   for (const [name, file] of files.users) {
     if (file) await problems.attempt(`the user ${name}`, () => iam.addUser(name, file.credentials));
@@ -69,8 +93,7 @@ export async function readIam(
   return iam;
 }
 
-/** Returns the files of each kind by name. An unreadable one is undefined. */
-async function readFiles(volume: Volume, problems: Problems) {
+async function readFiles(volume: Volume, problems: Problems): Promise<IamFiles> {
   let hasGaps = false;
   const read = async <T>(kind: (typeof IAM_KINDS)[number], parse: (bytes: Buffer) => T) => {
     const top = `${IAM_FOLDER}/${kind}`;
@@ -104,10 +127,10 @@ class Translation implements SourceIam {
   readonly policies = new Map<string, string>();
   readonly keys: AccessKey[] = [];
   readonly notes: string[] = [];
-  private readonly files: Files;
-  private readonly configured: readonly AccessKey[];
+  private readonly files: IamFiles;
+  private readonly configured: readonly ConfiguredKey[];
 
-  constructor(files: Files, configured: readonly AccessKey[]) {
+  constructor(files: IamFiles, configured: readonly ConfiguredKey[]) {
     this.files = files;
     this.configured = configured;
   }
@@ -154,7 +177,7 @@ class Translation implements SourceIam {
     ];
     if (!parents.some((key) => key.name === parent))
       throw new Error(`its parent ${parent} is neither the root user nor a user that is kept`);
-    const claims = claimsIn(Buffer.from(sessionToken.split(".")[1] ?? "", "base64url"));
+    const claims = claimsIn(credentials.claims ?? Buffer.from(sessionToken.split(".")[1] ?? "", "base64url"));
     const policy =
       claims["sa-policy"] === "embedded-policy"
         ? accountPolicyIn(documentIn(Buffer.from(claims.sessionPolicy, "base64")))

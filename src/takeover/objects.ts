@@ -4,23 +4,15 @@ import { importedId } from "../metadata/foreign-ids.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { Restorable, RestoredVersion } from "../objects/restore.ts";
 import { fileIn } from "../protocol/restore-line.ts";
-import { ENCRYPTION, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
-import { STORAGE_CLASS } from "../s3/attributes/storage-class.ts";
 import { CHECKSUM_PREFIX, type Checksums } from "../s3/content/checksums.ts";
-import { KEPT_HEADERS } from "../s3/objects.ts";
-import { METADATA_PREFIX } from "../s3/read-object.ts";
-import { LOCK_HEADERS } from "../s3/versions/object-lock.ts";
-import { KMS } from "../serving/rules/encryption.ts";
 import type { SourceBucket } from "./buckets.ts";
 import { type Part, partsOf } from "./content.ts";
 import { Cursor } from "./format/cursor.ts";
 import { hmac, type ObjectKey, openPackage } from "./format/encryption.ts";
 import { readXlMeta, type XlVersion } from "./format/xl-meta.ts";
+import { descriptionIn, lockIn, tagsIn } from "./headers.ts";
 import type { Problems } from "./problems.ts";
 import type { Volume } from "./volume.ts";
-
-/** An object's headers must fit into a footer, and into a response that clients accept. */
-const HEADERS_MAX_BYTES = 32_768;
 
 const CHECKSUM_FLAGS = [
   [2, "sha256", 32],
@@ -148,30 +140,15 @@ function readVersion(
 }
 
 function attributesOf({ headers: stored, internal, modifiedMs }: XlVersion, key: ObjectKey | undefined) {
-  if ([...stored].reduce((sum, [name, value]) => sum + name.length + value.length, 0) > HEADERS_MAX_BYTES)
-    throw new Error(`its metadata has more than ${HEADERS_MAX_BYTES} bytes`);
-  const all = [...stored].map(([name, value]) => [name, value.toString("latin1")] as const);
-  if (all.some(([, value]) => /[^\t -~\x80-\xff]/.test(value))) throw new Error("its metadata has control characters");
-  const header = (name: string) => stored.get(name)?.toString("latin1") || undefined;
-  const isKept = (name: string) =>
-    KEPT_HEADERS.includes(name) || name === STORAGE_CLASS || name.startsWith("x-minio-meta-");
-  const own = all.filter(([name]) => name.startsWith(METADATA_PREFIX));
-  const [mode, until, hold] = LOCK_HEADERS.map((name) => header(name)?.toUpperCase());
-  const tags = [...new URLSearchParams(stored.get("x-amz-tagging")?.toString())];
+  const headers = new Map([...stored].map(([name, value]) => [name, value.toString("latin1")]));
   const checksum = internal.get("crc");
   return {
     modifiedMs,
-    etag: etagOf(header("etag"), key),
+    etag: etagOf(headers.get("etag") || undefined, key),
     checksums: checksumsIn(key && checksum ? openPackage(hmac(key.key, "object-checksum"), checksum) : checksum),
-    type: header("content-type") ?? null,
-    headers: {
-      ...Object.fromEntries(all.filter(([name, value]) => isKept(name) && value !== "")),
-      ...(key?.kmsKeyId !== undefined && { [ENCRYPTION]: KMS, [KMS_KEY_ID]: `arn:aws:kms:${key.kmsKeyId}` }),
-    },
-    metadata: Object.fromEntries(own.map(([name, value]) => [name.slice(METADATA_PREFIX.length), value])),
-    tags: tags.length > 0 ? Object.fromEntries(tags) : undefined,
-    retention: mode && { mode, untilMs: Date.parse(until ?? "") },
-    legalHold: hold && hold === "ON",
+    ...descriptionIn(headers, key?.kmsKeyId === undefined ? undefined : `arn:aws:kms:${key.kmsKeyId}`),
+    tags: tagsIn(stored.get("x-amz-tagging")?.toString()),
+    ...lockIn(headers),
   };
 }
 

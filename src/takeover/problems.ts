@@ -9,10 +9,9 @@ import { S3Error } from "../s3/errors.ts";
 const SHOWN_MAX_COUNT = 200;
 const LINE_MAX_CHARS = 2_000;
 
-const RECIPE = `Give cask an empty folder, run MinIO beside it, and copy each bucket with rclone or mc mirror (see docs/moving.md):
-  rclone sync --metadata minio:BUCKET cask:BUCKET
-That stores encrypted objects as plaintext, unless you first set CASK_ENCRYPTION_KEYS and CASK_ENCRYPT_ALL.
-It also loses noncurrent versions, dates, checksums, tags, locks, bucket settings, users and policies.`;
+const RECIPE = `Give cask an empty folder, run MinIO beside it, and import its objects, settings and users (see docs/moving.md):
+  cask import http://MINIO-HOST:9000
+A copy with rclone or mc mirror would store encrypted objects as plaintext, and lose versions, dates and users.`;
 
 const LEAVE_OUT =
   "Correct or remove these in MinIO, or set CASK_TAKEOVER_PARTIAL=true to leave them out (see docs/minio-reference.md).";

@@ -18,7 +18,7 @@ import { Blocker, jsonParser, type Problems, printable, refusal, unsupportedForm
 import type { Volume } from "./volume.ts";
 
 /** The row, its indexes and the footer of one version. */
-const VERSION_OVERHEAD_BYTES = 2_048;
+export const VERSION_OVERHEAD_BYTES = 2_048;
 
 const formatIn = jsonParser(v.object({ format: text }));
 const serverConfigIn = jsonParser(

@@ -205,6 +205,7 @@ const backupPaths = {
     }),
     put: operation("Restore a blob by its hash, for `cask restore`", jsonResponse, upload),
   },
+  [openApiPath("import")]: { post: operation("Carry out one step of `cask import`", jsonResponse, upload) },
   [openApiPath("files-lost")]: { get: operation("List objects and blobs whose bytes no node has", linesResponse) },
   [openApiPath("blobs-missing")]: {
     post: operation("Report saved blobs that no node lists, for `cask backup`", jsonResponse, upload),

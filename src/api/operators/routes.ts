@@ -21,6 +21,7 @@ import { statusOfAll } from "../../serving/status/status-of-all.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
 import { blobRoutes } from "./blobs.ts";
 import { answerEncryption } from "./encryption.ts";
+import { importRoutes } from "./import/routes.ts";
 import { keyRoutes } from "./keys.ts";
 import { answerLost } from "./lost-objects.ts";
 import { openApi } from "./openapi.ts";
@@ -61,7 +62,7 @@ export function adminRoutes(context: OperatorContext): Router {
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(blobRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
+  router.use(importRoutes(context), blobRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
   return router;
 }
 

@@ -18,6 +18,7 @@ import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
+import * as imported from "./versions/imported.ts";
 import * as placing from "./versions/placing.ts";
 import * as past from "./versions/point-in-time.ts";
 import { isUntrackedContent } from "./versions/rewrites.ts";
@@ -41,6 +42,7 @@ const QUERIES = {
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion", "countVersions"),
   ...pick(past, "listAt", "listChanges"),
+  ...pick(imported, "importedVersions", "hasForgottenDeletions", "wasDeletedInCask"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
   ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),

@@ -16,6 +16,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import { retire } from "./version-vectors.ts";
 import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
+import { amendImported, placeImported, removeImported } from "./versions/imported.ts";
 import { place, replaceParts } from "./versions/placing.ts";
 import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
@@ -77,6 +78,9 @@ export const WRITES = {
   restore: write(changes.restore, ADDS_DATA),
   discardFound: write(changes.discardFound),
   place: write(place, ADDS_DATA),
+  placeImported: write(placeImported, ADDS_DATA),
+  amendImported: write(amendImported),
+  removeImported: write(removeImported),
   replaceParts: write(replaceParts, ADDS_DATA),
   rewrite: write(rewrite, ADDS_DATA),
   adoptContent: write(adoptContent, ADDS_DATA),

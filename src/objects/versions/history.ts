@@ -55,7 +55,7 @@ export class History {
       const found =
         id === "null"
           ? metastore.table.nullVersion(bucket, name)
-          : metastore.table.version(rowIdOf({ bucket, name }, id));
+          : metastore.table.version(rowIdOf({ bucket, name }, id, metastore.table.version));
       if (found?.state !== "live" || found.bucket !== bucket || found.name !== name) return null;
       if (id !== "null") return found.details.isVersioned ? keyring.reveal(found) : null;
       const hasExpired = !buckets.hasVersioning(bucket) && found.kind === "object" && this.expiry.isOver(found);
@@ -66,7 +66,9 @@ export class History {
   /** Returns a version by its id, even a deleted one. Rejects with NOT_FOUND if it was garbage-collected. */
   async findKept({ bucket, name, id }: VersionAddress): Promise<ObjectVersion> {
     const { metastore } = this.options;
-    const found = await this.read({ bucket, name }, () => metastore.table.version(rowIdOf({ bucket, name }, id)));
+    const found = await this.read({ bucket, name }, () =>
+      metastore.table.version(rowIdOf({ bucket, name }, id, metastore.table.version)),
+    );
     const isObject =
       found?.bucket === bucket && found.name === name && found.state !== "open" && found.kind === "object";
     const horizonMs = metastore.table.horizonMs(bucket, metastore.clock.wallMs());

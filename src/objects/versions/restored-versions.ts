@@ -16,9 +16,16 @@ export interface Reservation {
   readonly id: string;
   /**
    * Tells the restored version from a deleted one with the same id. A second attempt reuses the nonce of the first, so
-   * it leaves no second blob.
+   * it leaves no second blob. It is undefined for a new id, which no second attempt uses.
    */
-  readonly nonce: string;
+  readonly nonce: string | undefined;
+  /** Set if the bucket has no versioning, which only an import allows. */
+  readonly isUnversioned?: boolean;
+}
+
+/** Decides whether a version may take its position. See the methods of `RestoredVersions`. */
+export interface VersionPlacer extends Pick<RestoredVersions, "reserve"> {
+  publish(placement: Placement, rowOf: (known: Known) => Promise<NewVersion>): Promise<unknown>;
 }
 
 /** Gives the versions of a backup their former ids and positions. */

@@ -31,14 +31,19 @@ export const getCors: Answer = async (exchange) => {
 export const putCors: Answer = async (exchange) => {
   await mustExist(exchange);
   const { context, request } = exchange;
-  const cors = listOf((await bodyXml(exchange, "CORSConfiguration"))["CORSRule"]).map(ruleIn);
+  const cors = corsIn(await bodyXml(exchange, "CORSConfiguration"));
+  await context.objects.bucketRequests.set(request.bucket, { cors });
+  sendEmpty(exchange, 200);
+};
+
+export function corsIn(body: Readonly<Record<string, unknown>>): CorsRule[] {
+  const cors = listOf(body["CORSRule"]).map(ruleIn);
   if (cors.length === 0) throw malformed();
   checkCount(cors, RULES_MAX_COUNT, "rules");
   const problem = problemOfRules(cors);
   if (problem !== null) throw invalid(problem);
-  await context.objects.bucketRequests.set(request.bucket, { cors });
-  sendEmpty(exchange, 200);
-};
+  return cors;
+}
 
 export const deleteCors: Answer = async (exchange) => {
   await mustExist(exchange);

@@ -15,14 +15,18 @@ async function set(exchange: S3Exchange, changes: Partial<BucketSettings>, statu
 
 export const putPublicAccessBlock: Answer = async (exchange) => {
   const body = await bodyXml(exchange, "PublicAccessBlockConfiguration");
+  await set(exchange, { publicAccessBlock: publicAccessBlockIn(body) }, 200);
+};
+
+export function publicAccessBlockIn(body: Readonly<Record<string, unknown>>): PublicAccessBlock {
   checkElements(body, BLOCKS);
   const flags = BLOCKS.map((name) => {
     const value = String(body[name] ?? "false").toLowerCase();
     if (value !== "true" && value !== "false") throw malformed();
     return [name, value === "true"];
   });
-  await set(exchange, { publicAccessBlock: Object.fromEntries(flags) as PublicAccessBlock }, 200);
-};
+  return Object.fromEntries(flags) as PublicAccessBlock;
+}
 
 export const getPublicAccessBlock: Answer = async (exchange) => {
   const { publicAccessBlock } = await currentSettings(exchange);
@@ -32,12 +36,16 @@ export const getPublicAccessBlock: Answer = async (exchange) => {
 
 export const deletePublicAccessBlock: Answer = (exchange) => set(exchange, { publicAccessBlock: undefined }, 204);
 
-export const putOwnership: Answer = async (exchange) => {
-  const body = await bodyXml(exchange, "OwnershipControls");
+export function ownershipIn(body: Readonly<Record<string, unknown>>): (typeof OWNERSHIPS)[number] {
   checkElements(body, ["Rule"]);
   const [rule, ...more] = listOf(body["Rule"]);
   const ownership = OWNERSHIPS.find((each) => each === rule?.["ObjectOwnership"]);
   if (!ownership || more.length > 0) throw malformed();
+  return ownership;
+}
+
+export const putOwnership: Answer = async (exchange) => {
+  const ownership = ownershipIn(await bodyXml(exchange, "OwnershipControls"));
   checkOwnership(ownership, (await currentSettings(exchange)).acl);
   await set(exchange, { ownership }, 200);
 };

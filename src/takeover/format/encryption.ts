@@ -85,7 +85,7 @@ export class MasterKeys {
 export function missingKey(keyId: string): Blocker {
   return new Blocker(
     `it needs the master key ${keyId}, which is missing or wrong`,
-    "Set MINIO_KMS_SECRET_KEY as it was for MinIO. If you set CASK_ENCRYPTION_KEYS, add the key there. With an external KMS, copy the buckets with rclone.",
+    "Set MINIO_KMS_SECRET_KEY as it was for MinIO. If you set CASK_ENCRYPTION_KEYS, add the key there. With an external KMS, use `cask import`.",
   );
 }
 

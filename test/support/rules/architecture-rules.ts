@@ -8,7 +8,7 @@ import type { SourceFile } from "./source-files.ts";
 const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   src: [
     ["main.ts", "cli"],
-    ["launch"],
+    ["launch", "import"],
     ["takeover"],
     ["node", "backup"],
     ["api"],

@@ -7,6 +7,7 @@ import { decodeVersion, isMarkerRow } from "../codec.ts";
 import { after, find, type ListOptions, type ListStep } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
+import { rowOf } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { GONE, LIVE, NONCURRENT, type VersionRow } from "../stored-row.ts";
 import {
@@ -82,7 +83,7 @@ function rankOf(db: SqliteFile, location: ObjectLocation, given: string, rank: s
   const id =
     given === "null"
       ? (nullRow(db, [CURRENT, OLD_NULL], location) ?? nullRow(db, [ENDED], location))?.id
-      : rowIdOf(location, given);
+      : rowIdOf(location, given, (imported) => rowOf(db, imported));
   const sql = `SELECT ${rank} AS rank FROM versions WHERE id = ? AND bucket = ? AND name = ?`;
   return db.get<{ rank: string }>(sql, id ?? "", location.bucket, location.name)?.rank ?? TOP;
 }

@@ -1,0 +1,45 @@
+import type { Destination } from "../../../protocol/import.ts";
+import type { OperatorContext } from "../../../serving/context.ts";
+import { takeSurvey } from "../../../serving/status/survey.ts";
+import { KEY_ENTRIES, POLICY_ENTRIES } from "./iam.ts";
+
+export async function describeDestination(context: OperatorContext, source: string): Promise<Destination> {
+  const { objects, storedKeys, targets } = context;
+  const { importLedger, keyring } = objects;
+  const keys = await storedKeys.list();
+  const importedKeys = new Set(await importLedger.namesFrom(source, KEY_ENTRIES));
+  const importedPolicies = await importLedger.namesFrom(source, POLICY_ENTRIES);
+  // Service accounts must be removed before their parents.
+  const accountsFirst = keys.toSorted((a, b) => Number(Boolean(b.account)) - Number(Boolean(a.account)));
+  return {
+    configuredKeys: keys.filter(({ createdMs }) => createdMs === null),
+    masterKeys: keyring.ids.flatMap((id) => [id, keyring.nameOf(id)]),
+    webhooks: targets.names,
+    bucketCount: (await objects.bucketRequests.list()).length,
+    isFromMinio: objects.buckets.minioOrigin.isSet,
+    roomBytes: await roomBytesOf(context),
+    imported: {
+      buckets: await objects.importedBuckets.namesFrom(source),
+      keys: accountsFirst.map(({ name }) => name).filter((name) => importedKeys.has(name)),
+      policies: importedPolicies.filter((name) => storedKeys.policyTexts.has(name)),
+    },
+  };
+}
+
+async function roomBytesOf(context: OperatorContext): Promise<number | null> {
+  const { nodes, reports, replication } = await takeSurvey(context);
+  const rooms: number[] = [];
+  for (const { uuid } of nodes.filter(({ isUp, isDraining }) => isUp && !isDraining)) {
+    const roomBytes = reports.get(uuid)?.space?.roomBytes ?? null;
+    if (roomBytes === null) return null;
+    rooms.push(Math.max(0, roomBytes));
+  }
+  rooms.sort((a, b) => b - a);
+  // However large a drive is, it takes only one replica of each blob. The smaller drives must hold the others.
+  const replicaCount = Math.min(replication, rooms.length);
+  const limits = Array.from({ length: replicaCount }, (_, largerCount) => {
+    const restBytes = rooms.slice(largerCount).reduce((sum, bytes) => sum + bytes, 0);
+    return Math.floor(restBytes / (replicaCount - largerCount));
+  });
+  return limits.length === 0 ? 0 : Math.min(...limits);
+}

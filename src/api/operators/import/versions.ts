@@ -1,0 +1,70 @@
+/** Lists and stores the versions of an import. */
+
+import { etagOf, type Version } from "../../../metadata/object-version.ts";
+import { provenBy } from "../../../objects/imports/proof.ts";
+import { type BodyReader, restoreMarker, restoreVersion } from "../../../objects/restore.ts";
+import type { AnswerTo, RequestOf, StoredVersion } from "../../../protocol/import.ts";
+import { fileIn, versionIn } from "../../../protocol/restore-line.ts";
+import { partObserver } from "../../../s3/copy-object.ts";
+import type { OperatorContext } from "../../../serving/context.ts";
+
+const PAGE_COUNT = 1_000;
+
+export async function lookUpImported(
+  { objects }: OperatorContext,
+  { bucket, names }: RequestOf<"lookUp">,
+): Promise<AnswerTo<"lookUp">> {
+  const found = await objects.importedVersions.lookUp(bucket, names);
+  const hasLifecycle = objects.buckets.history(bucket).lifecycle !== undefined;
+  const withEnding = (version: Version): StoredVersion => {
+    if (version.state === "live") return describe(version);
+    const hasExpired = hasLifecycle && version.ending?.deletedBy === undefined;
+    return { ...describe(version), endedBy: hasExpired ? "lifecycle" : "client" };
+  };
+  return { ...found, objects: found.objects.map((versions) => versions?.map(withEnding) ?? null) };
+}
+
+export async function listImported(
+  { objects }: OperatorContext,
+  { bucket, from, below }: RequestOf<"list">,
+  signal: AbortSignal,
+): Promise<AnswerTo<"list">> {
+  const { files, next } = await objects.history.list(bucket, { from, below, limit: PAGE_COUNT, signal });
+  const last = files.at(-1);
+  return {
+    versions: files.filter(({ details }) => details.foreignId !== undefined).map(describe),
+    next: next === null ? null : { from: next, below: last ? { name: last.name, id: last.id } : below },
+  };
+}
+
+function describe(version: Version): StoredVersion {
+  const { id, name, publication } = version;
+  const position = { id, name, versionId: version.details.foreignId ?? "null", order: publication.order };
+  if (version.kind === "deleteMarker")
+    return { ...position, modifiedMs: publication.atMs, etag: null, sizeBytes: 0, attributes: {} };
+  const { modifiedMs, acl, tags, retention, legalHold } = version.details;
+  const attributes = { acl, tags, retention, legalHold };
+  return { ...position, modifiedMs, etag: etagOf(version), sizeBytes: version.sizeBytes, attributes };
+}
+
+export function putMarker({ objects }: OperatorContext, { bucket, name, version }: RequestOf<"putMarker">) {
+  return restoreMarker({ bucket, name }, versionIn(version), objects, objects.importedVersions);
+}
+
+export function putObject(
+  { objects, multipart }: OperatorContext,
+  { file, version, isMultipart, isEncrypted, proof }: RequestOf<"putObject">,
+  body: BodyReader,
+  signal: AbortSignal,
+): Promise<void> {
+  const object = { ...fileIn(file), sha1: isMultipart ? "" : undefined };
+  return restoreVersion(object, versionIn(version), provenBy(proof, body), {
+    objects,
+    multipart,
+    signal,
+    placer: objects.importedVersions,
+    requested: isEncrypted ? "master" : undefined,
+    expected: undefined,
+    observerOf: partObserver,
+  });
+}

@@ -1,0 +1,78 @@
+/** Imports or deletes one bucket. Each function rejects if it leaves the rest of the bucket out. */
+
+import { SETTING_TITLES, type SettingTitle } from "../objects/imports/imported-buckets.ts";
+import { addressRuleNotes } from "../takeover/address-rules.ts";
+import type { Provided } from "../takeover/buckets.ts";
+import { bringDeletions, compareBucket, confirmDeletions } from "./comparison.ts";
+import { Inventory } from "./inventory.ts";
+import { ObjectImport } from "./objects.ts";
+import { bringDeletion, type Run, unlessRefused } from "./run.ts";
+import { readBucket, type SourceBucket } from "./source/settings.ts";
+
+export async function importBucket(run: Run, name: string): Promise<void> {
+  const { source, cask, isDryRun, problems } = run;
+  const bucket = await readBucket(source, name, providedBy(run), problems);
+  const { settings, unknown } = bucket;
+  const { isClaimed, hasPolicy } = await cask.ask({
+    action: "openBucket",
+    bucket: name,
+    source: source.id,
+    settings,
+    isDryRun,
+  });
+  if (hasPolicy && unknown.has("policy"))
+    throw new Error("its policy in cask may allow more than the source's does now");
+  for (const note of addressRuleNotes([bucket])) run.print(`Note: ${note}`);
+  run.totals.buckets++;
+
+  // These two follow the objects, which must keep their encryption, and must not expire while their history is partial.
+  const isLate = (title: SettingTitle) =>
+    (title === "default encryption" && settings.isEncrypted) || (title === "lifecycle rules" && settings.lifecycle);
+  const titles = isClaimed ? SETTING_TITLES.filter((title) => !unknown.has(title)) : [];
+  for (const title of titles.filter((each) => !isLate(each))) await importSetting(run, bucket, title);
+
+  const inventory = new Inventory();
+  try {
+    const problemCount = problems.count;
+    await new ObjectImport(run, bucket, inventory, isClaimed).importAll();
+    if (!isClaimed) return;
+    await compareBucket(run, name, inventory);
+    if (problems.count === problemCount && source.beganMs !== null && !isDryRun)
+      await cask.ask({ action: "noteComplete", bucket: name, completeMs: source.beganMs });
+    for (const title of titles.filter(isLate)) await importSetting(run, bucket, title);
+    await confirmDeletions(run, bucket, inventory);
+    await bringDeletions(run, name, inventory);
+  } finally {
+    inventory.close();
+  }
+}
+
+/** The source must have confirmed that the bucket does not exist. */
+export async function bringBucketDeletion(run: Run, bucket: string): Promise<void> {
+  await bringDeletion(run, `the bucket ${bucket}`, async () => {
+    await run.cask.ask({ action: "removeBucket", bucket, isDryRun: true });
+    const inventory = new Inventory();
+    try {
+      await compareBucket(run, bucket, inventory);
+      await bringDeletions(run, bucket, inventory);
+    } finally {
+      inventory.close();
+    }
+    await run.cask.ask({ action: "removeBucket", bucket, isDryRun: false });
+  });
+}
+
+async function importSetting(run: Run, { name, settings }: SourceBucket, title: SettingTitle): Promise<void> {
+  const { cask, isDryRun, totals } = run;
+  await unlessRefused(run, `the ${title} of the bucket ${name}`, async () => {
+    const { isChanged } = await cask.ask({ action: "setBucket", bucket: name, title, settings, isDryRun });
+    if (isChanged) totals.settings++;
+  });
+}
+
+function providedBy({ destination: { masterKeys, webhooks } }: Run): Provided {
+  return {
+    hasMasterKey: (nameOrId) => (nameOrId === undefined ? masterKeys.length > 0 : masterKeys.includes(nameOrId)),
+    webhooks,
+  };
+}

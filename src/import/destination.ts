@@ -1,0 +1,71 @@
+import { plainFetch } from "../backup/streams/plain-fetch.ts";
+import type { NodeRequest, NodeRequests } from "../client/node-requests.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
+import type { AnswerTo, ImportRequest, ListPosition, RequestOf, StoredVersion } from "../protocol/import.ts";
+import { pathTo } from "../protocol/routes.ts";
+
+const REFUSALS = ["PRECONDITION_FAILED", "BAD_REQUEST", "KEY_MISMATCH", "KEY_COLLISION", "TOO_LARGE"] as const;
+
+/** Whether cask has refused one thing. After its other errors, the next request would fail too. */
+export function isRefusal(error: unknown): boolean {
+  return REFUSALS.some((code) => hasCode(error, code));
+}
+
+/** Sends the steps of an import to cask. */
+export class DestinationClient {
+  private readonly requests: NodeRequests;
+
+  constructor(requests: NodeRequests) {
+    this.requests = requests;
+  }
+
+  ask<Request extends ImportRequest>(request: Request): Promise<AnswerTo<Request["action"]>> {
+    async function* body() {
+      yield lineOf(request);
+    }
+    return this.send({ body });
+  }
+
+  /** `read` is called for each attempt. If it fails, this rejects with its error, and cask stores nothing. */
+  async putObject(request: RequestOf<"putObject">, read: () => AsyncIterable<Uint8Array>): Promise<void> {
+    let failure: CaskError | null = null;
+    async function* body() {
+      yield lineOf(request);
+      try {
+        yield* read();
+      } catch (error) {
+        failure = new CaskError("BAD_REQUEST", "the source could not be read", error);
+        throw error;
+      }
+    }
+    await this.send({ body, readError: () => failure }).catch((error: unknown) => {
+      throw failure?.cause ?? error;
+    });
+  }
+
+  /** Yields the imported versions of a bucket. Those of one object come with the latest first. */
+  async *versionsIn(bucket: string): AsyncGenerator<readonly StoredVersion[]> {
+    let position: ListPosition | null = { from: "" };
+    while (position) {
+      const page: AnswerTo<"list"> = await this.ask({ action: "list", bucket, ...position });
+      yield page.versions;
+      position = page.next;
+    }
+  }
+
+  private async send<Answer>(request: NodeRequest): Promise<Answer> {
+    const headers = { "content-type": "application/octet-stream" };
+    const response = await this.requests.send(pathTo("import"), {
+      method: "POST",
+      headers,
+      fetch: plainFetch,
+      ...request,
+    });
+    if (!response) throw new CaskError("NOT_BUILT", "a node has no /import/: upgrade all nodes");
+    return JSON.parse(await response.text());
+  }
+}
+
+function lineOf(request: ImportRequest): Buffer {
+  return Buffer.from(`${JSON.stringify(request)}\n`);
+}

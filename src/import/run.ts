@@ -1,0 +1,71 @@
+import type { Rate } from "../backup/streams/paced.ts";
+import type { Destination } from "../protocol/import.ts";
+import type { Problems } from "../takeover/problems.ts";
+import { type DestinationClient, isRefusal } from "./destination.ts";
+import type { Source } from "./source/server.ts";
+
+/** What a run has done, or a dry run would do. Versions include delete markers. */
+export class Totals {
+  buckets = 0;
+  /** The versions that the source has listed. */
+  listed = 0;
+  copied = 0;
+  copiedBytes = 0;
+  /** Versions that got other tags or locks. */
+  updated = 0;
+  /** Bucket settings, access keys and policies that were set. */
+  settings = 0;
+  /** Versions, buckets, access keys and policies. */
+  deleted = 0;
+  /** What `--delete` would delete. */
+  surplus = 0;
+  /** The listed versions that the final comparison has found in cask. */
+  matching = 0;
+}
+
+/** What all steps of one import share. */
+export interface Run {
+  readonly source: Source;
+  readonly cask: DestinationClient;
+  readonly destination: Destination;
+  readonly isDryRun: boolean;
+  readonly deletes: boolean;
+  readonly rate: Rate;
+  readonly totals: Totals;
+  /** What is left out. */
+  readonly problems: Problems;
+  readonly print: (line: string) => void;
+}
+
+/** Deletes or reports something that the source no longer has. Resolves with false if cask has refused. */
+export async function bringDeletion(run: Run, subject: string, remove: () => Promise<unknown>): Promise<boolean> {
+  if (!run.deletes) {
+    run.totals.surplus++;
+    run.print(`Deleted in the source: ${subject}`);
+    return true;
+  }
+  if (run.isDryRun) run.print(`Would delete: ${subject}`);
+  const isDeleted = run.isDryRun || (await unlessRefused(run, `the deletion of ${subject}`, remove));
+  if (isDeleted) run.totals.deleted++;
+  return isDeleted;
+}
+
+/** Resolves with false, and notes the problem, if cask refuses the step. */
+export async function unlessRefused(run: Run, subject: string, step: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await step();
+    return true;
+  } catch (error) {
+    if (!isRefusal(error)) throw error;
+    run.problems.add(subject, error);
+    return false;
+  }
+}
+
+/** Names a version in messages. */
+export function subjectOf(
+  bucket: string,
+  { name, versionId }: { readonly name: string; readonly versionId: string },
+): string {
+  return versionId === "null" ? `${bucket}/${name}` : `${bucket}/${name} (version ${versionId})`;
+}

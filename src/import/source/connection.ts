@@ -1,0 +1,169 @@
+import http, { type IncomingMessage } from "node:http";
+import https from "node:https";
+import { S3Client } from "@aws-sdk/client-s3";
+import { extendedEncodeURIComponent as encoded } from "@smithy/core/protocols";
+import type { Clock } from "../../core/async/clock.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
+import { MIB } from "../../core/limits.ts";
+
+const ATTEMPTS_COUNT = 4;
+const PAUSE_MS = 200;
+const IDLE_MS = 120_000;
+const HEADERS_MAX_BYTES = 65_536;
+const DOCUMENT_MAX_BYTES = 32 * MIB;
+
+/** There is no method with which a request could change the source. */
+export interface SourceRequest {
+  readonly method?: "GET" | "HEAD";
+  /** Without the first slash, and not encoded. */
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly isAnonymous?: boolean;
+}
+
+export class SourceError extends Error {
+  /** Null if there was no complete response. */
+  readonly status: number | null;
+  /** The error code of S3. Empty in a response to HEAD, and in one from a proxy. */
+  readonly code: string;
+
+  constructor(message: string, status: number | null = null, code = "") {
+    super(message);
+    this.status = status;
+    this.code = code;
+  }
+
+  get isTemporary(): boolean {
+    return this.status === null || this.status === 429 || (this.status >= 500 && this.status !== 501);
+  }
+}
+
+export function hasStatus(error: unknown, ...statuses: number[]): error is SourceError {
+  return error instanceof SourceError && error.status !== null && statuses.includes(error.status);
+}
+
+/** Whether the source itself says that the bucket, object or version does not exist. */
+export function isAbsent(error: unknown): boolean {
+  return hasStatus(error, 404) && /^NoSuch(Bucket|Key|Version)$/.test(error.code);
+}
+
+export function brokenResponse(error: unknown): SourceError {
+  return new SourceError(`the source did not respond completely: ${messageOf(error)}`);
+}
+
+/**
+ * Reads from an S3 server. Amazon's SDK finds the credentials and signs. It does not send the requests, because its
+ * parsers drop MinIO's extensions and the order between versions and delete markers.
+ */
+export class SourceConnection {
+  readonly url: URL;
+  private readonly clock: Clock;
+  private readonly agent: http.Agent;
+  private readonly signer: ReturnType<S3Client["config"]["signer"]>;
+  private region: string;
+
+  constructor(address: string, region: string | undefined, clock: Clock) {
+    const url = URL.parse(address);
+    // The address is not repeated, because it may contain a secret.
+    if (!url || !/^https?:$/.test(url.protocol) || url.href !== `${url.origin}/`)
+      throw new CaskError(
+        "BAD_REQUEST",
+        "expected only the address of an S3 server, such as https://minio.example.com:9000",
+      );
+    this.url = url;
+    this.clock = clock;
+    this.region = region ?? "us-east-1";
+    this.agent = new (url.protocol === "https:" ? https : http).Agent({ keepAlive: true });
+    this.signer = new S3Client({ region: this.region }).config.signer();
+  }
+
+  /** Resolves with a successful response, whose body the caller must read or destroy. Rejects with a SourceError. */
+  open(request: SourceRequest): Promise<IncomingMessage> {
+    return this.repeating(() => this.attempt(request));
+  }
+
+  read(request: SourceRequest): Promise<Pick<IncomingMessage, "headers"> & { readonly body: Buffer }> {
+    return this.repeating(async () => {
+      const response = await this.attempt(request);
+      return { headers: response.headers, body: await bodyOf(response) };
+    });
+  }
+
+  /** Returns a subresource such as `?tagging`, or undefined if it is not set or the server lacks the feature. */
+  async subresource({ path, query }: SourceRequest, name: string): Promise<string | undefined> {
+    try {
+      const text = (await this.read({ path, query: { ...query, [name]: "" } })).body.toString();
+      // Some servers ignore an unknown subresource.
+      return text === "" || /^(<\?xml[^>]*>)?\s*<ListBucketResult/.test(text) ? undefined : text;
+    } catch (error) {
+      const isUnset = hasStatus(error, 404) && error.code !== "" && !isAbsent(error);
+      const isUnknownFeature = hasStatus(error, 400, 405, 501) && /NotImplemented|MethodNotAllowed/.test(error.code);
+      if (isUnset || isUnknownFeature) return undefined;
+      throw error;
+    }
+  }
+
+  close(): void {
+    this.agent.destroy();
+  }
+
+  private async repeating<T>(attempt: () => Promise<T>): Promise<T> {
+    for (let count = 1; ; count++) {
+      const { region } = this;
+      try {
+        return await attempt();
+      } catch (error) {
+        const maySucceed = error instanceof SourceError && (error.isTemporary || region !== this.region);
+        if (!maySucceed || count === ATTEMPTS_COUNT) throw error;
+      }
+      await this.clock.sleep(PAUSE_MS * 2 ** (count - 1));
+    }
+  }
+
+  private async attempt(request: SourceRequest): Promise<IncomingMessage> {
+    const response = await this.send(request);
+    const status = response.statusCode ?? 0;
+    if (status < 300) return response;
+    const text = (await bodyOf(response)).toString();
+    // MinIO's admin API answers in JSON.
+    const field = (name: string) => new RegExp(`(?:<${name}>|"${name}":")([^<"]*)`).exec(text)?.[1] ?? "";
+    const code = field("Code");
+    if (code === "AuthorizationHeaderMalformed") this.region = field("Region") || this.region;
+    const reason = code === "" ? "" : ` ${code} (${field("Message")})`;
+    throw new SourceError(`the source answered ${status}${reason}`, status, code);
+  }
+
+  private async send(request: SourceRequest): Promise<IncomingMessage> {
+    const { method = "GET", query = {} } = request;
+    const { protocol, hostname, host } = this.url;
+    const path = `/${request.path.split("/").map(encoded).join("/")}`;
+    const unsigned = { method, protocol, hostname, path, query, headers: { host, ...request.headers } };
+    const signer = await this.signer;
+    const { headers } = request.isAnonymous ? unsigned : await signer.sign(unsigned, { signingRegion: this.region });
+    const parameters = Object.entries(query).map(([name, value]) => `${name}=${encoded(value)}`);
+    const target = parameters.length === 0 ? path : `${path}?${parameters.join("&")}`;
+    const limits = { timeout: IDLE_MS, maxHeaderSize: HEADERS_MAX_BYTES };
+    return new Promise((resolve, reject) => {
+      const sent = http.request(this.url, { method, path: target, headers, agent: this.agent, ...limits }, resolve);
+      sent.on("error", (error) => reject(new SourceError(`the source did not respond: ${messageOf(error)}`)));
+      sent.on("timeout", () => sent.destroy(new Error(`no bytes for ${IDLE_MS / 1_000} s`)));
+      sent.end();
+    });
+  }
+}
+
+async function bodyOf(response: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  try {
+    for await (const chunk of response) {
+      sizeBytes += chunk.length;
+      if (sizeBytes > DOCUMENT_MAX_BYTES) throw new Error(`the document has more than ${DOCUMENT_MAX_BYTES} bytes`);
+      chunks.push(chunk);
+    }
+  } catch (error) {
+    throw brokenResponse(error);
+  }
+  return Buffer.concat(chunks);
+}

@@ -1,0 +1,77 @@
+/** Reads MinIO's IAM export into the form that the takeover translates. */
+
+import * as v from "valibot";
+import { text } from "../../core/json.ts";
+import { statementsIn } from "../../iam/policy/statement-json.ts";
+import { BUILT_IN } from "../../iam/stored-policies.ts";
+import { type Credentials, GROUP, type IamFiles, MAPPING } from "../../takeover/iam.ts";
+import { jsonParser, parser } from "../../takeover/problems.ts";
+import type { SourceConnection } from "./connection.ts";
+import { withSortedLists } from "./policies.ts";
+import { ADMIN_API } from "./server.ts";
+import { fileInZip } from "./zip.ts";
+
+const maybeText = v.nullish(text, "");
+const DOCUMENT = v.looseObject({});
+const USER = v.object({ secretKey: text, status: text });
+const ACCOUNT = v.object({
+  ...USER.entries,
+  ...v.entriesFromList(["expiration", "name", "description"], maybeText),
+  parent: text,
+  claims: DOCUMENT,
+});
+const entriesIn = jsonParser(v.custom<object>((given) => typeof given === "object" && given !== null));
+
+const NO_ACCOUNT = { sessionToken: "", expiration: "", parentUser: "", name: "", description: "" };
+
+export interface IamExport {
+  readonly files: IamFiles;
+  /** Includes the built-in policies, which `files` lacks unless they were changed. */
+  readonly policyNames: ReadonlySet<string>;
+}
+
+/** Rejects unless the export is complete. MinIO ends the archive early after an error, so every file must be there. */
+export async function readIamExport(connection: SourceConnection): Promise<IamExport> {
+  const { body: archive } = await connection.read({ path: `${ADMIN_API}/export-iam` });
+  const read = <Schema extends v.GenericSchema>(file: string, schema: Schema) => {
+    const bytes = fileInZip(archive, `iam-assets/${file}.json`);
+    if (!bytes) throw new Error(`MinIO's export lacks ${file}.json`);
+    const parse = parser(schema);
+    return new Map(Object.entries(entriesIn(bytes)).map(([name, value]) => [name, parse(value)]));
+  };
+
+  const documents = read("policies", DOCUMENT);
+  const policies = new Map<string, Record<string, unknown>>();
+  for (const [name, document] of documents) {
+    const policy = withSortedLists(JSON.stringify(document));
+    if (!isBuiltIn(name, policy)) policies.set(name, JSON.parse(policy));
+  }
+  const users = new Map<string, { credentials: Credentials }>();
+  for (const [name, user] of read("users", USER)) users.set(name, { credentials: { ...NO_ACCOUNT, ...user } });
+  const accounts = new Map<string, { credentials: Credentials }>();
+  for (const [name, { parent, claims, ...account }] of read("svcaccts", ACCOUNT)) {
+    const credentials = { ...NO_ACCOUNT, ...account, parentUser: parent, claims: Buffer.from(JSON.stringify(claims)) };
+    accounts.set(name, { credentials });
+  }
+  const groups = read("groups", GROUP);
+  const ofUsers = read("user_mappings", MAPPING);
+  const ofGroups = read("group_mappings", MAPPING);
+  return {
+    files: { policies, users, accounts, groups, ofUsers, ofGroups, hasGaps: false },
+    policyNames: new Set(documents.keys()),
+  };
+}
+
+/** Whether the policy has a name that MinIO defines, and says about S3 what it does by default. */
+function isBuiltIn(name: string, policy: string): boolean {
+  const aboutS3 = (document: string) =>
+    JSON.stringify(statementsIn(document).filter(({ Action }) => ![Action].flat().every(isAdministrative)));
+  if (name === "diagnostics") return aboutS3(policy) === "[]";
+  const byDefault = BUILT_IN.get(name === "consoleAdmin" ? "readwrite" : name);
+  const denies = policy.includes('"Deny"');
+  return byDefault !== undefined && !denies && aboutS3(policy) === aboutS3(byDefault);
+}
+
+function isAdministrative(action: unknown): boolean {
+  return /^(admin|kms|s3tables):/.test(String(action));
+}

@@ -1,0 +1,70 @@
+/** Finds out what kind of server the source is, and which buckets it has. */
+
+import * as v from "valibot";
+import { listOf, parseXml, textIn } from "../../s3/xml.ts";
+import { jsonParser } from "../../takeover/problems.ts";
+import { hasStatus, isAbsent, type SourceConnection, SourceError } from "./connection.ts";
+
+export const ADMIN_API = "minio/admin/v3";
+
+const infoIn = jsonParser(v.object({ deploymentID: v.optional(v.string()) }));
+
+export interface Source {
+  readonly connection: SourceConnection;
+  /** MinIO's deployment id, or else the address. An import changes and deletes only what came from the same source. */
+  readonly id: string;
+  readonly isMinio: boolean;
+  /** The creation time of each listed bucket. */
+  readonly buckets: ReadonlyMap<string, number | null>;
+  /** When the run began by the source's clock, rounded up. Null: unknown. */
+  readonly beganMs: number | null;
+}
+
+/** `needsList`: false if the operator has named the buckets, so the access key need not be able to list them. */
+export async function inspectSource(connection: SourceConnection, needsList: boolean): Promise<Source> {
+  const { origin } = connection.url;
+  const response = await connection.read({ path: "" }).catch((error: unknown) => {
+    if (needsList || !hasStatus(error, 403) || error.code !== "AccessDenied") throw error;
+  });
+  if (!response) return { connection, id: origin, isMinio: false, buckets: new Map(), beganMs: null };
+
+  const text = response.body.toString();
+  if (!text.includes("<ListAllMyBucketsResult")) throw new Error("this is not the port of an S3 API");
+  const document = parseXml(text, "ListAllMyBucketsResult");
+  if (needsList && document["ContinuationToken"]) throw new Error("it lists only some buckets: name those to import");
+  const buckets = new Map<string, number | null>();
+  for (const bucket of listOf(childOf(document, "Buckets")["Bucket"])) {
+    const createdMs = Date.parse(textIn(bucket["CreationDate"]) ?? "");
+    buckets.set(textIn(bucket["Name"]) ?? "", createdMs > 0 ? createdMs : null);
+  }
+  // A proxy may replace the header. All MinIO servers name the same owner.
+  const ownerId = textIn(childOf(document, "Owner")["ID"]) ?? "";
+  const isMinio = /^MinIO/.test(String(response.headers["server"])) || ownerId.startsWith("02d6176db174dc93");
+  const id = (isMinio && (await deploymentIdOf(connection))) || origin;
+  return { connection, id, isMinio, buckets, beganMs: Date.parse(response.headers.date ?? "") + 1_000 || null };
+}
+
+/** Returns the content of an element that may be missing or empty. */
+export function childOf(parent: Readonly<Record<string, unknown>>, name: string): Readonly<Record<string, unknown>> {
+  return typeof parent[name] === "string" ? {} : (listOf(parent[name])[0] ?? {});
+}
+
+async function deploymentIdOf(connection: SourceConnection): Promise<string | undefined> {
+  try {
+    return infoIn((await connection.read({ path: `${ADMIN_API}/info` })).body).deploymentID;
+  } catch (error) {
+    if (error instanceof SourceError) return undefined;
+    throw error;
+  }
+}
+
+/** A bucket may be missing from the list because the access key can't see it. Rejects if the answer is unknown. */
+export async function isBucketAbsent({ connection }: Source, bucket: string): Promise<boolean> {
+  try {
+    await connection.read({ path: bucket, query: { "max-keys": "1" } });
+    return false;
+  } catch (error) {
+    if (isAbsent(error)) return true;
+    throw error;
+  }
+}

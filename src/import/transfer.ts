@@ -1,0 +1,124 @@
+/** Streams one version from the source to cask, which verifies it before it becomes visible. */
+
+import { createHash } from "node:crypto";
+import { paced } from "../backup/streams/paced.ts";
+import { hasCode } from "../core/errors.ts";
+import { ALGORITHMS } from "../core/hashing/hashers.ts";
+import type { Proof } from "../objects/imports/proof.ts";
+import type { RestoredVersion } from "../objects/restore.ts";
+import type { Attributes } from "../protocol/import.ts";
+import { fileIn } from "../protocol/restore-line.ts";
+import { ENCRYPTION, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
+import { CHECKSUM_PREFIX, type Checksums } from "../s3/content/checksums.ts";
+import { KMS } from "../serving/rules/encryption.ts";
+import { descriptionIn, type ObjectHeaders } from "../takeover/headers.ts";
+import { type Run, subjectOf } from "./run.ts";
+import { brokenResponse } from "./source/connection.ts";
+import { NO_MASTER_KEY } from "./source/settings.ts";
+import type { OpenedVersion, SourceVersion } from "./source/version.ts";
+
+export async function transfer(
+  run: Run,
+  source: SourceVersion,
+  version: RestoredVersion,
+  attributes: Attributes,
+): Promise<void> {
+  const { name, modifiedMs, sizeBytes } = source.listed;
+  const bucket = source.bucket.name;
+  const etag = source.listed.etag ?? "";
+  const partCount = Number(/-(\d{1,4}|10000)$/.exec(etag)?.[1] ?? 0);
+  const isMultipart = partCount > 0;
+  const knownParts = await source.partBytes(partCount || 1);
+
+  let unread: OpenedVersion | undefined = await source.open(run.isDryRun ? "HEAD" : "GET");
+  const { headers } = unread;
+  const responses = [unread.content];
+  async function* read(): AsyncGenerator<Uint8Array> {
+    const { content } = unread ?? (await source.open("GET"));
+    unread = undefined;
+    responses.push(content);
+    try {
+      yield* paced(content, run.rate);
+    } catch (error) {
+      throw brokenResponse(error);
+    }
+  }
+
+  try {
+    const isEncrypted = headers.has(ENCRYPTION);
+    if (isEncrypted && run.destination.masterKeys.length === 0) throw new Error(`it is encrypted, ${NO_MASTER_KEY}`);
+    // MinIO lists no tags if the access key may not read them.
+    const lacksTags = !attributes.tags && Number(headers.get("x-amz-tagging-count")) > 0;
+    const file = fileIn({
+      bucket,
+      name,
+      modifiedMs,
+      etag,
+      sha1: "",
+      expiresMs: null,
+      partBytes: knownParts ?? [sizeBytes],
+      checksums: checksumsIn(headers),
+      ...descriptionIn(headers, hasKms(headers) ? (headers.get(KMS_KEY_ID) ?? "") : undefined),
+      ...attributes,
+      ...(lacksTags && { tags: await source.tags() }),
+    });
+    if (!knownParts)
+      run.print(`Note: ${subjectOf(bucket, source.listed)} gets one part, because the source does not tell its parts`);
+    if (run.isDryRun) return;
+
+    const send = (proof: Proof) =>
+      run.cask.putObject({ action: "putObject", file, version, isMultipart, isEncrypted, proof }, read);
+    const proofs = [proofByEtag(etag, headers), proofByChecksum(headers)];
+    const proof = sizeBytes === 0 ? NO_CONTENT : proofs.find((each) => each && (knownParts || !each.isOfParts));
+    try {
+      await send(proof ?? (await proofByReading(read())));
+    } catch (error) {
+      // Where MinIO has computed no MD5, it makes up an ETag that ends with "-1".
+      if (partCount !== 1 || !hasCode(error, "KEY_MISMATCH")) throw error;
+      await send(proofByChecksum(headers) ?? (await proofByReading(read())));
+    }
+  } finally {
+    for (const response of responses)
+      if (!response.complete) response.destroy();
+      else response.resume();
+  }
+}
+
+const NO_CONTENT: Proof = { algorithm: "md5", digest: createHash("md5").digest("hex"), isOfParts: false };
+
+function hasKms(headers: ObjectHeaders): boolean {
+  return headers.get(ENCRYPTION)?.startsWith(KMS) ?? false;
+}
+
+/** An ETag is no MD5 with SSE-KMS, nor on MinIO for an encrypted multipart object. */
+function proofByEtag(etag: string, headers: ObjectHeaders): Proof | undefined {
+  const [, digest, partCount] = /^([0-9a-f]{32})(-[1-9]\d*)?$/.exec(etag.toLowerCase()) ?? [];
+  const isOfParts = partCount !== undefined;
+  if (!digest || hasKms(headers) || (isOfParts && headers.has(ENCRYPTION))) return undefined;
+  return { algorithm: "md5", digest, isOfParts };
+}
+
+function proofByChecksum(headers: ObjectHeaders): Proof | undefined {
+  const algorithm = Object.keys(ALGORITHMS).find((name) => headers.get(CHECKSUM_PREFIX + name));
+  if (!algorithm) return undefined;
+  const [value = "", partCount] = (headers.get(CHECKSUM_PREFIX + algorithm) as string).split("-");
+  const isOfParts = partCount !== undefined || headers.get(`${CHECKSUM_PREFIX}type`) === "COMPOSITE";
+  return { algorithm, digest: Buffer.from(value, "base64").toString("hex"), isOfParts };
+}
+
+/** If the source has no digest, two downloads must agree. */
+async function proofByReading(content: AsyncIterable<Uint8Array>): Promise<Proof> {
+  const hash = createHash("sha256");
+  for await (const chunk of content) hash.update(chunk);
+  return { algorithm: "sha256", digest: hash.digest("hex"), isOfParts: false };
+}
+
+function checksumsIn(headers: ObjectHeaders): Checksums | undefined {
+  const proof = proofByChecksum(headers);
+  if (!proof) return undefined;
+  const name = CHECKSUM_PREFIX + proof.algorithm;
+  return {
+    [name]: headers.get(name) as string,
+    [`${CHECKSUM_PREFIX}type`]: proof.isOfParts ? "COMPOSITE" : "FULL_OBJECT",
+  };
+}

@@ -1,0 +1,112 @@
+import { importedId } from "../../metadata/foreign-ids.ts";
+import { checkObjectKey } from "../../metadata/object-key.ts";
+import type { Lock, ObjectAttributes, Version } from "../../metadata/object-version.ts";
+import type { Known } from "../../metadata/replication/replicator.ts";
+import type { NewVersion } from "../../metadata/store/stored-row.ts";
+import { CHANGED_IN_CASK, type ImportedRow, type Refusal } from "../../metadata/store/versions/imported.ts";
+import type { Placement } from "../../metadata/store/versions/placing.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import type { Uses } from "../services.ts";
+import type { Reservation } from "../versions/restored-versions.ts";
+import type { Sidecars } from "../versions/sidecars.ts";
+import type { ImportedBuckets } from "./imported-buckets.ts";
+import { refused } from "./ledger.ts";
+
+interface Options extends Uses<"metastore" | "buckets" | "replicator" | "keyring"> {
+  readonly claims: Pick<ImportedBuckets, "claimOf">;
+  readonly sidecars?: Pick<Sidecars, "add" | "remove">;
+}
+
+export interface ImportedObjects {
+  /** The imported versions of each object, or null if a client has written it. */
+  readonly objects: readonly (readonly Version[] | null)[];
+  /** A missing version that is no newer than this may have been deleted in cask. */
+  readonly forgottenUntilMs: number;
+}
+
+/** Takes the place of `RestoredVersions` in an import. A refusal is PRECONDITION_FAILED. */
+export class ImportedVersions {
+  private readonly options: Options;
+
+  constructor(options: Options) {
+    this.options = options;
+  }
+
+  lookUp(bucket: string, names: readonly string[]): Promise<ImportedObjects> {
+    const { metastore, buckets, replicator, claims, keyring } = this.options;
+    return replicator.read(async () => {
+      const { since, completeMs } = claims.claimOf(bucket);
+      const objects: (Version[] | null)[] = [];
+      for await (const name of metastore.pacer().each(names)) {
+        const versions = metastore.table.importedVersions({ bucket, name }, since);
+        objects.push(versions?.map((version) => keyring.reveal(version)) ?? null);
+      }
+      // This comes last, because garbage collection goes on during the lookups.
+      if (!metastore.table.hasForgottenDeletions(bucket, since)) return { objects, forgottenUntilMs: -1 };
+      // Lifecycle rules delete between two runs, which must not prevent the second one.
+      if (buckets.history(bucket).lifecycle && completeMs !== undefined)
+        return { objects, forgottenUntilMs: completeMs };
+      throw refused("clients have changed the bucket in cask, and an import could undo their deletions");
+    });
+  }
+
+  /** Returns null if the version exists. A null version gets a new id, because the source may replace it. */
+  async reserve(version: ObjectLocation & Placement): Promise<Reservation | null> {
+    const { metastore, buckets, replicator, claims } = this.options;
+    const { bucket, name, isVersioned, foreignId = "null" } = version;
+    checkObjectKey(name);
+    if (metastore.room.isFull) await metastore.room.refresh();
+    metastore.room.assertTakesObjects();
+    return replicator.read(() => {
+      const { since } = claims.claimOf(bucket);
+      const isUnversioned = isVersioned === undefined;
+      if (isUnversioned === buckets.hasVersioning(bucket)) throw refused("its bucket has another versioning in cask");
+      if (!isVersioned) return { id: metastore.newId(), nonce: undefined, isUnversioned };
+      const id = importedId(version, foreignId);
+      const row = metastore.table.version(id);
+      if (row?.state === "live") return null;
+      if (metastore.table.wasDeletedInCask(id, since)) throw refused(CHANGED_IN_CASK);
+      return { id, nonce: row?.state === "open" ? row.details.nonce : metastore.newId() };
+    });
+  }
+
+  async publish(placement: Placement, rowOf: (known: Known) => Promise<NewVersion>): Promise<void> {
+    const { metastore, claims, sidecars } = this.options;
+    let id = "";
+    await this.write(async (known) => {
+      const row = await rowOf(known);
+      id = row.id;
+      return metastore.write("placeImported", row, placement, claims.claimOf(row.bucket).since);
+    });
+    const version = placement.isVersioned === undefined ? null : metastore.table.version(id);
+    if (version?.kind === "deleteMarker") await sidecars?.add(version);
+  }
+
+  amend(bucket: string, id: string, attributes: ObjectAttributes & Lock): Promise<void> {
+    return this.write(() => this.options.metastore.write("amendImported", this.rowAt(bucket, id), attributes));
+  }
+
+  async remove(bucket: string, id: string): Promise<void> {
+    await this.write(() => this.options.metastore.write("removeImported", this.rowAt(bucket, id)));
+    await this.options.sidecars?.remove(id);
+  }
+
+  /** Whether a version with this id was imported, according to the local metadata. It may be deleted by now. */
+  hasIdUnguarded(location: ObjectLocation, versionId: string): boolean {
+    return this.options.metastore.table.version(importedId(location, versionId)) !== null;
+  }
+
+  private rowAt(bucket: string, id: string): ImportedRow {
+    const { metastore, claims } = this.options;
+    return { bucket, id, since: claims.claimOf(bucket).since, certainMs: metastore.clock.certainMs() ?? 0 };
+  }
+
+  /** Runs a change once this node has all acknowledged writes of clients. */
+  private async write(change: (known: Known) => Promise<Refusal>): Promise<void> {
+    const store = async (known: Known) => {
+      const refusal = await change(known);
+      if (refusal !== null) throw refused(refusal);
+    };
+    await this.options.replicator.write({ needs: "current", store });
+  }
+}

@@ -1,0 +1,115 @@
+/** The messages of `POST /import/`. A request is one line of JSON, which an object's content may follow. */
+
+import * as v from "valibot";
+import type { AccessKey } from "../core/access-key.ts";
+import { ALGORITHMS } from "../core/hashing/hashers.ts";
+import { count, listOf, type Parsed, parserOf, text } from "../core/json.ts";
+import type { Lock, ObjectAttributes, Order } from "../metadata/object-version.ts";
+import { SETTING_TITLES } from "../objects/imports/imported-buckets.ts";
+import { ATTRIBUTES } from "./restore-line.ts";
+
+/** So many object keys of the greatest length fit into one line, even if all their characters are escaped. */
+export const LOOKUP_MAX_COUNT = 500;
+
+const bucket = text;
+/** Identifies the server that is imported. */
+const source = v.pipe(text, v.maxLength(300));
+const isDryRun = v.boolean();
+/** A value that a parser of `restore-line.ts` checks. */
+const asInRestore = v.unknown();
+
+const KEY = v.strictObject({
+  secret: text,
+  endsMs: v.optional(count()),
+  isDisabled: v.optional(v.literal(true)),
+  policies: v.optional(v.array(text)),
+  account: v.optional(
+    v.object({ parent: text, policy: v.optional(text), label: v.optional(text), description: v.optional(text) }),
+  ),
+});
+
+const PROOF = v.strictObject({ algorithm: v.picklist(Object.keys(ALGORITHMS)), digest: text, isOfParts: v.boolean() });
+
+function request<const Action extends string, Fields extends v.ObjectEntries>(action: Action, fields: Fields) {
+  return v.strictObject({ action: v.literal(action), ...fields });
+}
+
+const REQUEST = v.variant("action", [
+  request("describe", { source }),
+  request("setMinioOrigin", {}),
+  request("openBucket", { bucket, source, settings: asInRestore, isDryRun }),
+  request("setBucket", { bucket, title: v.picklist(SETTING_TITLES), settings: asInRestore, isDryRun }),
+  request("noteComplete", { bucket, completeMs: count() }),
+  request("removeBucket", { bucket, isDryRun }),
+  request("lookUp", { bucket, names: listOf(text, LOOKUP_MAX_COUNT) }),
+  request("list", { bucket, from: text, below: v.optional(v.strictObject({ name: text, id: text })) }),
+  request("putMarker", { bucket, name: text, version: asInRestore }),
+  request("putObject", {
+    file: asInRestore,
+    version: asInRestore,
+    isMultipart: v.boolean(),
+    isEncrypted: v.boolean(),
+    proof: PROOF,
+  }),
+  request("amendVersion", { bucket, id: text, attributes: v.strictObject(ATTRIBUTES) }),
+  request("removeVersion", { bucket, id: text }),
+  request("setPolicy", { source, name: text, document: v.nullable(text), isDryRun }),
+  request("setKey", { source, name: text, key: v.union([KEY, v.picklist(["disabled", "removed"])]), isDryRun }),
+]);
+
+export type ImportRequest = Parsed<typeof REQUEST>;
+export type RequestOf<Action> = Extract<ImportRequest, { readonly action: Action }>;
+export type ImportedKey = Parsed<typeof KEY>;
+
+export const importRequestIn = parserOf(REQUEST, (field) => `the field ${field} is missing, unknown or invalid`);
+
+/** What an import must know about the cluster. */
+export interface Destination {
+  /** The access keys of CASK_ACCESS_KEYS. */
+  readonly configuredKeys: readonly Omit<AccessKey, "secret">[];
+  /** The ids and names of the master keys. */
+  readonly masterKeys: readonly string[];
+  readonly webhooks: readonly string[];
+  readonly bucketCount: number;
+  readonly isFromMinio: boolean;
+  /** An estimate of how much object data fits, with all its replicas. Null: unknown. */
+  readonly roomBytes: number | null;
+  /** What earlier runs have brought from this source, and still exists. */
+  readonly imported: Readonly<Record<"buckets" | "keys" | "policies", readonly string[]>>;
+}
+
+/** What tells the versions of an object apart, and one null version from the next. */
+export interface VersionIdentity {
+  readonly name: string;
+  readonly versionId: string;
+  readonly modifiedMs: number;
+  /** Null for a delete marker. */
+  readonly etag: string | null;
+  readonly sizeBytes: number;
+}
+
+export type Attributes = ObjectAttributes & Lock;
+
+/** A version that an import has stored. */
+export interface StoredVersion extends VersionIdentity {
+  readonly id: string;
+  readonly order: Order;
+  readonly attributes: Attributes;
+  /** Set if it was deleted in cask. */
+  readonly endedBy?: "client" | "lifecycle";
+}
+
+export type ListPosition = Pick<RequestOf<"list">, "from" | "below">;
+
+interface Answers {
+  readonly describe: Destination;
+  readonly openBucket: { readonly isClaimed: boolean; readonly hasPolicy: boolean };
+  /** See `ImportedObjects`. */
+  readonly lookUp: {
+    readonly objects: readonly (readonly StoredVersion[] | null)[];
+    readonly forgottenUntilMs: number;
+  };
+  readonly list: { readonly versions: readonly StoredVersion[]; readonly next: ListPosition | null };
+}
+
+export type AnswerTo<Action> = Action extends keyof Answers ? Answers[Action] : { readonly isChanged: boolean };
