@@ -22,7 +22,7 @@ async function volumeWith(files: Record<string, string>): Promise<string> {
 }
 
 test.each([
-  ["one of several drives", { [FORMAT]: '{"format":"xl"}' }, /several drives.*rclone.*plaintext/s],
+  ["one of several drives", { [FORMAT]: '{"format":"xl"}' }, /several drives.*cask import.*rclone.*plaintext/s],
   ["the format fs", { [FORMAT]: '{"format":"fs"}' }, /"fs".*rclone/s],
   ["an unknown format", { [FORMAT]: "" }, /format.json.*mc mirror/s],
   ["xl.json", { "docs/a/xl.json": "{}" }, /rclone/],

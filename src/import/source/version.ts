@@ -71,20 +71,22 @@ export class SourceVersion {
 
   /** Returns the sizes of a multipart object's parts, or undefined if the server does not tell them. */
   async partBytes(partCount: number): Promise<number[] | undefined> {
-    if (partCount === 1) return [this.listed.sizeBytes];
+    // MinIO refuses part numbers that the upload has skipped. Not asking for the last part saves some such objects.
+    const numbers = Array.from({ length: partCount - 1 }, (_, i) => i + 1);
     const sizeOf = async (number: number) => {
       const query = { ...this.request.query, partNumber: String(number) };
       const { headers } = await this.source.connection.read({ ...this.request, method: "HEAD", query });
       return Number(headers["content-length"]);
     };
-    const numbers = Array.from({ length: partCount }, (_, i) => i + 1);
+    const sizes: number[] = [];
     try {
-      const sizes: number[] = [];
       for await (const bytes of inOrder(numbers, PART_REQUESTS_COUNT, sizeOf)) sizes.push(bytes);
-      return sizes.reduce((sum, bytes) => sum + bytes) === this.listed.sizeBytes ? sizes : undefined;
     } catch (error) {
-      return hasStatus(error, 400, 416, 501) ? undefined : explain(error);
+      return hasStatus(error, 400, 404, 416, 501) ? undefined : explain(error);
     }
+    const lastBytes = sizes.reduce((rest, bytes) => rest - bytes, this.listed.sizeBytes);
+    // A server that ignores the part number answers with the size of the whole object.
+    return partCount === 1 || lastBytes > 0 ? [...sizes, lastBytes] : undefined;
   }
 
   /** A server may show a grant that it does not apply, so an object stays public only if anybody can really read it. */

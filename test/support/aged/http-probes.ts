@@ -96,6 +96,7 @@ const OPERATOR_PROBES = [
   http("POST /drain/", { body: { cancel: true } }),
   http("POST /backup-state/", { body: { id: "probe", state: "ended" } }),
   http("POST /backup/", { body: `${JSON.stringify({ bucket: "restored", settings: DEFAULTS })}\n` }),
+  http("POST /import/", { body: `${JSON.stringify({ action: "list", bucket: BUCKETS.versioned, from: "" })}\n` }),
   http(`GET /backup/${BLOB_HASH}/?size=1&blob=${BLOB.length}`),
 ];
 

@@ -198,7 +198,7 @@ const COMPARED =
   /^(etag|last-modified|content-type|cache-control|x-amz-(meta-|checksum-(crc|sha)|object-lock|server-side|storage-class))/;
 
 /** Lists in pages of three, so that version ids serve as markers. */
-export async function versionsOf({ s3 }: Server, Bucket: string) {
+export async function versionsOf({ s3 }: Pick<Server, "s3">, Bucket: string) {
   const all = [];
   for (let marker: object | undefined = {}; marker; ) {
     const page: ListObjectVersionsOutput = await s3.listObjectVersions({ Bucket, MaxKeys: 3, ...(marker as object) });
@@ -215,7 +215,7 @@ export async function versionsOf({ s3 }: Server, Bucket: string) {
   }));
 }
 
-export async function record(server: Server): Promise<Record<string, unknown>> {
+export async function record(server: Pick<Server, "s3" | "send">): Promise<Record<string, unknown>> {
   const { s3 } = server;
   const seen = {} as Record<string, unknown>;
   const none = () => undefined;

@@ -1,0 +1,365 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { forEachOf } from "../../../src/core/async/concurrently.ts";
+import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
+import { tagging, versioning } from "../../support/import/application.ts";
+import { importFully, importPartly } from "../../support/import/command.ts";
+import { Relay, type Relayed } from "../../support/import/relay.ts";
+import { eventually, until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { keyOf, noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
+import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/server.ts";
+
+const isPossible = hasMinio();
+if (!isPossible) console.log("imports from MinIO are skipped: minio is not installed");
+const check = isPossible ? test : test.skip;
+jest.setTimeout(240_000);
+
+const ENCRYPTED = { "x-amz-server-side-encryption": "AES256" };
+const folders = new TemporaryFolders();
+const newFolder = async () => join(await folders.make(), "data");
+let minio: Server;
+let cask: Server;
+let relay: Relay;
+let inMinio: Writer;
+let inCask: Writer;
+
+async function start(ofCask = {}, ofMinio = {}): Promise<void> {
+  [minio, cask] = await Promise.all([
+    Server.start(MINIO, await newFolder(), ofMinio),
+    Server.start(CASK, await newFolder(), ofCask),
+  ]);
+  relay = await Relay.start(minio.url);
+  inMinio = new Writer(minio);
+  inCask = new Writer(cask);
+}
+
+afterEach(async () => {
+  relay.close();
+  await Server.stopAll();
+});
+afterAll(() => folders.removeAll());
+
+/** The bucket `history` has versioning. Each object contains its key. */
+async function fill(bucket: string, ...keys: string[]): Promise<void> {
+  await inMinio.send(`PUT /${bucket}`);
+  if (bucket === "history") await inMinio.send("PUT /history?versioning", versioning("Enabled"));
+  for (const Key of keys)
+    await minio.s3.putObject({ Bucket: bucket, Key, Body: Buffer.from(Key.endsWith("/") ? "" : Key) });
+}
+
+async function addUser(writer: Writer, name: string, policies: string): Promise<void> {
+  await writer.admin(`add-user?accessKey=${name}`, { secretKey: keyOf(name).secret, status: "enabled" });
+  await writer.attach(name, policies);
+}
+
+const statusOf = async (path: string, name: string | null = ROOT.name) =>
+  (await cask.send(`GET ${path}`, "", {}, name ? keyOf(name) : null)).status;
+const keysIn = async (bucket: string) => (await versionsOf(cask, bucket)).map(({ Key }) => Key);
+const replacing =
+  (pattern: RegExp, by: string) =>
+  ({ body }: Relayed) => ({ body: Buffer.from(body.toString().replace(pattern, by)) });
+const expectSame = async () => expect(await record(cask)).toEqual(await record(minio));
+
+check("keeps all that a takeover keeps, only reads, and downloads nothing in a dry or repeated run", async () => {
+  await start({}, { MINIO_COMPRESSION_ENABLE: "on", MINIO_COMPRESSION_ALLOW_ENCRYPTION: "on" });
+  await inMinio.objects();
+  await inMinio.versions();
+  await inMinio.settings();
+  await inMinio.people();
+  await fill(
+    "odd",
+    "a b+c%20&d=e?f#g",
+    "日本語/😀",
+    "\uffee",
+    'quote"<>',
+    "back\\slash",
+    " x ",
+    "line\nfeed\r",
+    "d/",
+    "007",
+  );
+  await inMinio.put("odd/metadata", "", { "x-amz-meta-a+b": "<1>", "x-amz-meta-latin": "ü" });
+  const downloads = () => relay.requests.splice(0).filter((line) => /^GET \/(?!minio)\w+\//.test(line));
+
+  const dryRun = await importFully(relay, cask, "--dry-run");
+  expect(dryRun.output).toContain("The space suffices");
+  expect(downloads()).toEqual([]);
+  expect((await cask.s3.listBuckets()).Buckets ?? []).toEqual([]);
+  expect((await cask.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
+
+  const { totals } = await importFully(relay, cask);
+  expect(totals).toMatchObject({ copied: dryRun.totals.copied, matching: totals.listed });
+  expect(relay.requests.splice(0).filter((line) => !/^(GET|HEAD) /.test(line))).toEqual([]);
+  await expectSame();
+  expect((await cask.s3.headObject({ Bucket: "docs", Key: "parts.txt", PartNumber: 2 })).ContentLength).toBe(5_000);
+  expect((await cask.send("PUT /empty/over-quota", noise(1_001))).status).toBeGreaterThanOrEqual(400);
+
+  expect((await importFully(relay, cask, "--delete")).totals).toMatchObject({
+    copied: 0,
+    updated: 0,
+    settings: 0,
+    deleted: 0,
+  });
+  expect(downloads()).toEqual([]);
+  await inCask.put("odd/ignored-acl", "a", { "x-amz-acl": "public-read" });
+  expect(await statusOf("/odd/ignored-acl", null)).toBe(403);
+});
+
+check("reports deleted objects, buckets, users and policies, and deletes them only with --delete", async () => {
+  await start();
+  await fill("docs", "SHA1", "deleted", "renamed");
+  await fill("history", "a", "a");
+  await inMinio.people();
+  await importFully(minio, cask);
+  await inMinio.send("DELETE /docs/deleted");
+  await inMinio.send("DELETE /history", "", { "x-minio-force-delete": "true" });
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
+  await inMinio.send("DELETE /minio/admin/v3/remove-canned-policy?name=web");
+  const before = await record(cask);
+
+  const { output } = await importPartly(minio, cask);
+  for (const subject of ["docs/deleted", "the bucket history", "the access key shop", "the policy web"])
+    expect(output).toContain(`Deleted in the source: ${subject}`);
+  await importFully(minio, cask, "--delete", "--dry-run");
+  await importFully(await Server.start(MINIO, await newFolder()), cask, "--delete");
+  expect(await record(cask)).toEqual(before);
+
+  await importFully(minio, cask, "--delete");
+  expect(await statusOf("/history")).toBe(404);
+  expect((await cask.send("GET /minio/admin/v3/list-canned-policies")).body).not.toContain('"web"');
+
+  await fill("history", "a");
+  await fill("site");
+  await inMinio.put("docs/deleted", "again");
+  await minio.s3.copyObject({
+    Bucket: "docs",
+    Key: "renamed",
+    CopySource: "docs/renamed",
+    MetadataDirective: "REPLACE",
+    Metadata: { a: "b" },
+  });
+  await addUser(inMinio, "shop", "readonly");
+  await importFully(minio, cask);
+  await expectSame();
+});
+
+check("undoes nothing that clients did in cask, even after their deletions are purged", async () => {
+  await start();
+  await fill("docs", "SHA1", "changed", "deleted", "tagged", "tagged-and-gone");
+  await fill("history", "destroyed", "hidden");
+  await fill("site", "public/a", "private/a");
+  await fill("removed");
+  await inMinio.send("PUT /site?policy", forEverybody(allow("GetObject", "site/*")));
+  await inMinio.send("PUT /vault", "", { "x-amz-bucket-object-lock-enabled": "true" });
+  await inMinio.put("vault/held", "1");
+  await inMinio.people();
+  await importFully(minio, cask);
+
+  await inCask.put("docs/changed", "by a client");
+  await inCask.put("docs/added", "by a client");
+  for (const key of ["tagged", "tagged-and-gone"]) await inCask.send(`PUT /docs/${key}?tagging`, tagging("client"));
+  await inCask.send("PUT /docs?tagging", tagging("client"));
+  await inCask.send("PUT /vault/held?legal-hold", "<LegalHold><Status>ON</Status></LegalHold>");
+  const { VersionId } = await cask.s3.headObject({ Bucket: "history", Key: "destroyed" });
+  for (const path of [
+    "docs/deleted",
+    "history/hidden",
+    `history/destroyed?versionId=${VersionId}`,
+    "site?policy",
+    "removed",
+  ])
+    await inCask.send(`DELETE /${path}`);
+  await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=operator");
+  await inCask.admin("add-user?accessKey=member", { secretKey: "another-secret", status: "enabled" });
+  await inCask.admin("set-user-status?accessKey=former&status=enabled");
+  await inCask.admin("add-canned-policy?name=web", policy(allow("GetObject", "docs/*")));
+  const switched = await record(cask);
+
+  for (const path of ["docs/changed", "docs/deleted", "docs/tagged", "history/hidden"]) await inMinio.put(path, "late");
+  await inMinio.send("DELETE /docs/tagged-and-gone");
+  await inMinio.send("DELETE /docs/SHA1");
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=former");
+  expect((await importPartly(minio, cask, "--delete")).output).toContain("docs/deleted: it was changed in cask");
+  expect(await record(cask)).toEqual(switched);
+
+  await eventually(async () => {
+    await cask.cask("purge");
+    expect((await importPartly(minio, cask, "--delete")).output).toContain("the bucket docs: clients have changed");
+  }, 120_000);
+  expect(await record(cask)).toEqual(switched);
+});
+
+check("keeps what a client writes while the same object is on its way", async () => {
+  await start();
+  await fill("docs", "a");
+  relay.on(/^GET \/docs\/a/, () => inCask.put("docs/a", "by a client").then(() => ({})));
+  await importPartly(relay, cask);
+  expect((await cask.send("GET /docs/a")).body).toBe("by a client");
+});
+
+check("deletes nothing after a failed or incomplete listing", async () => {
+  await start();
+  await fill("docs", "a", "deleted");
+  await fill("history", "a", "deleted");
+  await inMinio.send("DELETE /history/deleted");
+  await addUser(inMinio, "shop", "readonly");
+  await importFully(minio, cask);
+  const before = await record(cask);
+  relay.on(/^GET \/$/, replacing(/<Bucket>.*<\/Bucket>/, ""));
+  await importFully(relay, cask, "--delete");
+  relay.on(/versions=/, replacing(/<DeleteMarker>.*<\/DeleteMarker>/, ""));
+  await importPartly(relay, cask, "--delete");
+
+  await inMinio.send("DELETE /docs/deleted");
+  for (const fault of [
+    () => ({ status: 403 }),
+    ({ body }: Relayed) => ({ body: body.subarray(0, -30) }),
+    replacing(/<IsTruncated>false/, "<IsTruncated>true"),
+    replacing(/<(Contents|Version)>.*?<\/\1>/, ""),
+  ]) {
+    relay.on(/encoding-type|export-iam/, fault);
+    await importPartly(relay, cask, "--delete");
+  }
+  expect(await record(cask)).toEqual(before);
+  expect(await statusOf("/docs/a", "shop")).toBe(200);
+});
+
+check("stores no damaged or truncated bytes, and lets no older version become current", async () => {
+  await start();
+  await fill("history", "a");
+  await inMinio.put("history/a", noise(300_000));
+  await inMinio.put("history/kms", noise(1_000), { "x-amz-server-side-encryption": "aws:kms" });
+  await inMinio.putParts("history", "parts", [noise(5 * 2 ** 20), noise(3)]);
+  let seed = 0;
+  for (const fault of [({ body }: Relayed) => ({ body: noise(body.length, `${seed++}`) }), () => ({ isCut: true })]) {
+    relay.on(/^GET \/history\/\w+\?versionId=[\w-]+$/, (response) => (response.body.length > 1 ? fault(response) : {}));
+    expect((await importPartly(relay, cask)).output).toContain("history/parts");
+    expect(await keysIn("history")).toEqual([]);
+  }
+  await importFully(minio, cask);
+  await expectSame();
+});
+
+check("makes nothing more readable", async () => {
+  await start({ MINIO_KMS_SECRET_KEY: undefined });
+  await fill("docs", "a");
+  await inMinio.put("docs/secret", "secret", ENCRYPTED);
+  await inCask.admin("add-canned-policy?name=taken", policy(allow("*", "*")));
+  await addUser(inCask, "operator", "readwrite");
+  await inMinio.admin("add-canned-policy?name=taken", policy(allow("PutObject", "docs/*")));
+  await inMinio.admin("add-canned-policy?name=web", policy(allow("GetObject", "docs/*")));
+  await addUser(inMinio, "member", "taken");
+  await addUser(inMinio, "shop", "web");
+  await addUser(inMinio, "operator", "writeonly");
+  await inMinio.admin("add-service-account", {
+    targetUser: "operator",
+    accessKey: "CHILD",
+    secretKey: keyOf("CHILD").secret,
+  });
+  for (const flags of [["--dry-run"], []]) {
+    const { output } = await importPartly(minio, cask, ...flags);
+    for (const subject of ["docs/secret: it is encrypted", "the user member", "the service account CHILD"])
+      expect(output).toContain(subject);
+  }
+  expect(await keysIn("docs")).toEqual(["a"]);
+  expect(await statusOf("/docs/a", "member")).toBe(403);
+  expect(await statusOf("/docs/a", "CHILD")).toBe(403);
+  expect(await statusOf("/docs/a", "shop")).toBe(200);
+
+  const untranslatable = deny("GetObject", "docs/*", { StringEquals: { "ldap:user": "ann" } });
+  await inMinio.admin("add-canned-policy?name=web", policy(allow("GetObject", "docs/*"), untranslatable));
+  expect((await importPartly(minio, cask)).output).toContain("the user shop");
+  expect(await statusOf("/docs/a", "shop")).toBe(403);
+});
+
+check("changes no bucket that was there before, and fills an empty one with the same settings", async () => {
+  await start();
+  for (const bucket of ["used", "public", "empty"]) {
+    await fill(bucket, "a");
+    await inCask.send(`PUT /${bucket}`);
+  }
+  await inCask.put("used/own", "own");
+  await inCask.send("PUT /public?policy", forEverybody(allow("GetObject", "public/*")));
+  await importPartly(minio, cask, "--delete");
+  expect(await keysIn("used")).toEqual(["own"]);
+  expect(await keysIn("public")).toEqual([]);
+  expect(await keysIn("empty")).toEqual(["a"]);
+  await inCask.put("used/shared", "a", { "x-amz-acl": "public-read" });
+  expect(await statusOf("/used/shared", null)).toBe(200);
+
+  await inCask.put("public/a", "own");
+  await inCask.send("DELETE /public/a");
+  await inCask.send("DELETE /public");
+  await importFully(minio, cask, "public");
+  expect(await keysIn("public")).toEqual(["a"]);
+});
+
+check("causes no notifications, also in a later run", async () => {
+  const notified: string[] = [];
+  const webhook = createServer(async (req, res) => {
+    const { Key } = JSON.parse((await text(req)) || "{}");
+    if (req.url === "/cask" && Key) notified.push(Key);
+    res.end();
+  }).unref();
+  await once(webhook.listen(0, "127.0.0.1"), "listening");
+  const sendingTo = (path: string) => ({
+    MINIO_NOTIFY_WEBHOOK_ENABLE_APP: "on",
+    MINIO_NOTIFY_WEBHOOK_ENDPOINT_APP: `http://127.0.0.1:${(webhook.address() as AddressInfo).port}${path}`,
+  });
+  await start(sendingTo("/cask"), sendingTo("/minio"));
+  await fill("docs", "a", "b");
+  await minio.s3.putBucketNotificationConfiguration({
+    Bucket: "docs",
+    NotificationConfiguration: {
+      QueueConfigurations: [
+        { QueueArn: "arn:minio:sqs::APP:webhook", Events: ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"] },
+      ],
+    },
+  });
+  await importFully(minio, cask);
+  await inMinio.put("docs/a", "changed");
+  await inMinio.send("DELETE /docs/b");
+  await importFully(minio, cask, "--delete");
+  await inCask.put("docs/new", "new");
+  await until("the upload is notified", async () => notified.includes("docs/new"));
+  expect(notified).toEqual(["docs/new"]);
+  webhook.close();
+});
+
+check("continues listings, also within the versions of an object", async () => {
+  await start();
+  await fill("docs");
+  await fill("history");
+  await forEachOf([...Array(1_010).keys()], 8, async (i) => {
+    await inMinio.put(`docs/a+ ${i}`, "");
+    await inMinio.put(`history/a+ ${i % 30}`, "");
+  });
+  expect((await importFully(minio, cask)).totals).toMatchObject({ listed: 2_020, copied: 2_020, matching: 2_020 });
+});
+
+check("obeys --rate, shows progress, and exits with 1 for what it can't do", async () => {
+  await start();
+  await fill("docs");
+  await fill("other", "a");
+  await inMinio.put("docs/a", noise(600_000));
+  const beginMs = performance.now();
+  expect((await importFully(minio, cask, "docs", "--rate", "0.1")).output).toContain("So far");
+  expect(performance.now() - beginMs).toBeGreaterThan(5_500);
+  expect(await statusOf("/other")).toBe(404);
+
+  relay.on(/other/, (response) => ({
+    ...replacing(/<Size>1</, `<Size>${2 ** 52}<`)(response),
+    headers: { ...response.headers, "content-length": `${2 ** 52}` },
+  }));
+  expect((await importPartly(relay, cask, "--dry-run")).output).toContain("not enough space");
+  expect((await importPartly(minio, cask, "absent")).output).toContain("the source has no such bucket");
+  const asShop = { url: minio.url, key: keyOf("shop") };
+  expect((await importPartly(asShop, cask)).output).toContain("AWS_ACCESS_KEY_ID");
+  await addUser(inMinio, "shop", "readwrite");
+  expect((await importPartly(asShop, cask)).output).toContain("Use MinIO's root credentials");
+  expect(await keysIn("other")).toEqual(["a"]);
+});

@@ -1,0 +1,88 @@
+import { spawnSync } from "node:child_process";
+import { hash } from "node:crypto";
+import { join } from "node:path";
+import type { S3 } from "@aws-sdk/client-s3";
+import { Upload } from "@aws-sdk/lib-storage";
+import { forEachOf } from "../../../src/core/async/concurrently.ts";
+import { importFully } from "../../support/import/command.ts";
+import { type OtherServer, startGarage, startSeaweedFs } from "../../support/import/other-servers.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { noise, versionsOf } from "../../support/takeover/sample.ts";
+import { CASK, Server } from "../../support/takeover/server.ts";
+
+const isPossible = ["garage", "weed"].every((program) => !spawnSync(program, ["help"]).error);
+if (!isPossible) console.log("imports from other servers are skipped: garage or weed is not installed");
+const check = isPossible ? test : test.skip;
+jest.setTimeout(400_000);
+
+const Bucket = "docs";
+const KEYS = ["a b+c%20&d", "grüße/😀", "sort-a", "sort/a", "sort0", "deleted"];
+
+const folders = new TemporaryFolders();
+let source: OtherServer;
+let cask: Server;
+
+beforeEach(async () => {
+  cask = await Server.start(CASK, join(await folders.make(), "data"));
+});
+afterEach(() => Promise.all([source?.stop(), Server.stopAll()]));
+afterAll(() => folders.removeAll());
+
+async function seenIn(s3: S3, Key: string, VersionId?: string) {
+  const { Body, ETag, LastModified, ContentType, Metadata, TagCount } = await s3.getObject({ Bucket, Key, VersionId });
+  const sha1 = hash("sha1", (await Body?.transformToByteArray()) ?? "");
+  return { Key, sha1, ETag, LastModified, ContentType, Metadata, TagCount };
+}
+
+async function expectObjectsToMove(): Promise<void> {
+  const { s3 } = source;
+  await s3.createBucket({ Bucket });
+  const CORSRules = [{ AllowedOrigins: ["https://example.com"], AllowedMethods: ["GET"] }];
+  await s3.putBucketCors({ Bucket, CORSConfiguration: { CORSRules } });
+  for (const Key of KEYS)
+    await s3.putObject({ Bucket, Key, Body: Key, ContentType: "text/plain", Metadata: { a: "b" } });
+  await s3.putObject({ Bucket, Key: "folder/", Body: Buffer.alloc(0) });
+  await s3.putObject({ Bucket, Key: "large", Body: noise(20_000_000), ChecksumAlgorithm: "CRC32" });
+  await new Upload({
+    client: s3,
+    params: { Bucket, Key: "parts", Body: noise(11_000_000), ContentType: "a/b" },
+  }).done();
+  await s3.createBucket({ Bucket: "many" });
+  await forEachOf([...Array(1_010).keys()], 8, async (i) => {
+    await s3.putObject({ Bucket: "many", Key: `${i % 7}/a+ ${i}`, Body: "a" });
+  });
+  expect((await importFully(source, cask, "many")).totals.matching).toBe(1_010);
+  expect((await importFully(source, cask, Bucket)).output).toContain("S3 does not show users");
+
+  await s3.deleteObject({ Bucket, Key: "deleted" });
+  await s3.putObject({ Bucket, Key: "sort0", Body: "other" });
+  expect((await importFully(source, cask, "--delete")).totals).toMatchObject({ copied: 1, deleted: 1, settings: 0 });
+  for (const key of [...KEYS.slice(0, -1), "large", "parts"])
+    expect(await seenIn(cask.s3, key)).toEqual(await seenIn(s3, key));
+  expect((await cask.s3.getBucketCors({ Bucket })).CORSRules).toMatchObject(CORSRules);
+  expect((await cask.s3.headObject({ Bucket, Key: "parts", PartNumber: 1 })).PartsCount).toBe(3);
+}
+
+check("imports from Garage", async () => {
+  source = await startGarage(await folders.make());
+  await expectObjectsToMove();
+});
+
+check("imports from SeaweedFS, with its version ids", async () => {
+  source = await startSeaweedFs(await folders.make());
+  await expectObjectsToMove();
+  const { s3 } = source;
+  const Key = "sort0";
+  await s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
+  const ids = ["null"];
+  for (const Body of "12345") ids.unshift((await s3.putObject({ Bucket, Key, Body, Tagging: "a=b" })).VersionId ?? "");
+  await s3.deleteObject({ Bucket, Key });
+  await importFully(source, cask, Bucket, "--delete");
+  const versions = (await versionsOf(cask, Bucket)).filter((each) => each.Key === Key && !each.isMarker);
+  expect(versions.map(({ VersionId }) => VersionId)).toEqual(ids);
+  for (const id of ids) expect(await seenIn(cask.s3, Key, id)).toEqual(await seenIn(s3, Key, id));
+  expect((await cask.send(`GET /${Bucket}/${Key}`)).status).toBe(404);
+
+  await s3.deleteObject({ Bucket, Key, VersionId: ids[1] });
+  expect((await importFully(source, cask, Bucket, "--delete")).totals).toMatchObject({ copied: 0, deleted: 1 });
+});
