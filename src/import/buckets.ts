@@ -9,6 +9,8 @@ import { ObjectImport } from "./objects.ts";
 import { bringDeletion, type Run, unlessRefused } from "./run.ts";
 import { readBucket, type SourceBucket } from "./source/settings.ts";
 
+const OTHER_POLICY = "its policy in cask may allow more than that in the source";
+
 export async function importBucket(run: Run, name: string): Promise<void> {
   const { source, cask, isDryRun, problems } = run;
   const bucket = await readBucket(source, name, providedBy(run), problems);
@@ -20,8 +22,7 @@ export async function importBucket(run: Run, name: string): Promise<void> {
     settings,
     isDryRun,
   });
-  if (hasPolicy && unknown.has("policy"))
-    throw new Error("its policy in cask may allow more than the source's does now");
+  if (hasPolicy && unknown.has("policy")) throw new Error(OTHER_POLICY);
   for (const note of addressRuleNotes([bucket])) run.print(`Note: ${note}`);
   run.totals.buckets++;
 
@@ -29,7 +30,10 @@ export async function importBucket(run: Run, name: string): Promise<void> {
   const isLate = (title: SettingTitle) =>
     (title === "default encryption" && settings.isEncrypted) || (title === "lifecycle rules" && settings.lifecycle);
   const titles = isClaimed ? SETTING_TITLES.filter((title) => !unknown.has(title)) : [];
-  for (const title of titles.filter((each) => !isLate(each))) await importSetting(run, bucket, title);
+  for (const title of titles.filter((each) => !isLate(each))) {
+    const isSet = await importSetting(run, bucket, title);
+    if (!isSet && title === "policy") throw new Error(OTHER_POLICY);
+  }
 
   const inventory = new Inventory();
   try {
@@ -62,9 +66,10 @@ export async function bringBucketDeletion(run: Run, bucket: string): Promise<voi
   });
 }
 
-async function importSetting(run: Run, { name, settings }: SourceBucket, title: SettingTitle): Promise<void> {
+/** Resolves with false if cask keeps another value. */
+function importSetting(run: Run, { name, settings }: SourceBucket, title: SettingTitle): Promise<boolean> {
   const { cask, isDryRun, totals } = run;
-  await unlessRefused(run, `the ${title} of the bucket ${name}`, async () => {
+  return unlessRefused(run, `the ${title} of the bucket ${name}`, async () => {
     const { isChanged } = await cask.ask({ action: "setBucket", bucket: name, title, settings, isDryRun });
     if (isChanged) totals.settings++;
   });

@@ -64,8 +64,19 @@ export class ObjectImport {
   }
 
   private async *comparedObjects(): AsyncGenerator<ComparedObject> {
+    const batches = this.comparedBatches();
+    for (let batch = await batches.next(); !batch.done; ) {
+      // The next batch is fetched meanwhile, so that transfers don't wait for the listing.
+      const next = batches.next();
+      next.catch(() => undefined); // it is thrown in its turn
+      yield* batch.value;
+      batch = await next;
+    }
+  }
+
+  private async *comparedBatches(): AsyncGenerator<ComparedObject[]> {
     for await (const page of listObjects(this.run.source, this.bucket)) {
-      while (page.length > 0) yield* await this.compare(page.splice(0, LOOKUP_MAX_COUNT));
+      while (page.length > 0) yield this.compare(page.splice(0, LOOKUP_MAX_COUNT));
     }
   }
 
@@ -134,7 +145,9 @@ export class ObjectImport {
       run.problems.add(`the ACL of ${subject}`, `cask can't keep ${grants}`),
     );
     if (step.kind === "keep") {
-      await this.update(step.stored, attributes);
+      // MinIO also lists no tags if the access key may not read them.
+      const losesTags = step.stored.attributes.tags && !attributes.tags;
+      await this.update(step.stored, losesTags ? { ...attributes, tags: await version.tags() } : attributes);
       return true;
     }
     const copy = () => this.copy(version, step.order, attributes);

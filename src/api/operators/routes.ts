@@ -62,7 +62,13 @@ export function adminRoutes(context: OperatorContext): Router {
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
-  router.use(importRoutes(context), blobRoutes(context), webhookRoutes(context), keyRoutes(context), policyRoutes(context));
+  router.use(
+    importRoutes(context),
+    blobRoutes(context),
+    webhookRoutes(context),
+    keyRoutes(context),
+    policyRoutes(context),
+  );
   return router;
 }
 

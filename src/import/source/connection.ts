@@ -12,6 +12,9 @@ const IDLE_MS = 120_000;
 const HEADERS_MAX_BYTES = 65_536;
 const DOCUMENT_MAX_BYTES = 32 * MIB;
 
+/** If these are not set, Garage answers without an error code. For others, such a 404 may come from a proxy. */
+const WITH_BARE_404 = ["lifecycle", "cors", "website"];
+
 /** There is no method with which a request could change the source. */
 export interface SourceRequest {
   readonly method?: "GET" | "HEAD";
@@ -61,6 +64,8 @@ export class SourceConnection {
   private readonly clock: Clock;
   private readonly agent: http.Agent;
   private readonly signer: ReturnType<S3Client["config"]["signer"]>;
+  /** The subresources of objects that the server does not implement. */
+  private readonly unimplemented = new Set<string>();
   private region: string;
 
   constructor(address: string, region: string | undefined, clock: Clock) {
@@ -92,13 +97,16 @@ export class SourceConnection {
 
   /** Returns a subresource such as `?tagging`, or undefined if it is not set or the server lacks the feature. */
   async subresource({ path, query }: SourceRequest, name: string): Promise<string | undefined> {
+    const isOfObject = path.includes("/");
+    if (isOfObject && this.unimplemented.has(name)) return undefined;
     try {
       const text = (await this.read({ path, query: { ...query, [name]: "" } })).body.toString();
       // Some servers ignore an unknown subresource.
       return text === "" || /^(<\?xml[^>]*>)?\s*<ListBucketResult/.test(text) ? undefined : text;
     } catch (error) {
-      const isUnset = hasStatus(error, 404) && error.code !== "" && !isAbsent(error);
+      const isUnset = hasStatus(error, 404) && (error.code !== "" || WITH_BARE_404.includes(name)) && !isAbsent(error);
       const isUnknownFeature = hasStatus(error, 400, 405, 501) && /NotImplemented|MethodNotAllowed/.test(error.code);
+      if (isUnknownFeature && isOfObject && error.status === 501) this.unimplemented.add(name);
       if (isUnset || isUnknownFeature) return undefined;
       throw error;
     }

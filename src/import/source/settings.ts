@@ -63,6 +63,7 @@ const OF_OTHERS: Readonly<Record<string, Subresource>> = {
   ownershipControls: {
     title: "ownership controls",
     read: (text) => ({ ownership: ownershipIn(parseXml(text, "OwnershipControls")) }),
+    ifSet: /<ObjectOwnership>\w/,
   },
 };
 

@@ -145,6 +145,8 @@ export function removeImported(db: SqliteFile, target: ImportedRow): Refusal {
   const row = liveRowOf(db, target.id);
   if (!row) return null;
   if (!isUntouched(db, row, target)) return CHANGED_IN_CASK;
+  // After the switch, the source may be emptied to free its space.
+  if (hasClientWrites(db, target)) return "clients write to its bucket in cask, so delete it there yourself";
   const { retention } = lockOf(versionOf(row));
   const refusal = refusalByLock({ retention }, { kind: "destroy", mayBypass: true }, target.certainMs);
   if (refusal !== null) return refusal;
@@ -152,6 +154,13 @@ export function removeImported(db: SqliteFile, target: ImportedRow): Refusal {
   end(db, row.id, "destroyed", { ending });
   if (isOfHistory(row.details) || versioningOf(db, row.bucket).versioning) arrange(db, row.bucket, row.name);
   return null;
+}
+
+/** The delete markers of lifecycle rules don't count. Their ids have no time. */
+function hasClientWrites(db: SqliteFile, { bucket, since }: ImportedRow): boolean {
+  const sql = `SELECT stamp FROM (SELECT id, ${stampIn("born")} AS stamp FROM versions INDEXED BY born
+    WHERE ${hasEvent("born")} AND bucket = ? LIMIT ${SCANNED_EVENTS_MAX_COUNT}) WHERE id >= ?`;
+  return db.all<{ stamp: string }>(sql, bucket, idAt(1)).some(({ stamp }) => isAfter(db, stamp, since));
 }
 
 function isUntouched(db: SqliteFile, row: VersionRow, { bucket, since }: ImportedRow): boolean {
