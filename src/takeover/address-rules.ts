@@ -7,7 +7,7 @@ const ADVICE =
 /** Returns a note for each policy that tests the client's address, which MinIO takes from any X-Forwarded-For. */
 export function addressRuleNotes(
   buckets: readonly { readonly name: string; readonly settings: Partial<BucketSettings> }[],
-  iam: Omit<SourceIam, "notes"> = { policies: new Map(), keys: [] },
+  iam: SourceIam = { policies: new Map(), keys: [], notes: [] },
 ): string[] {
   const policies = [
     ...buckets.map(({ name, settings }) => ({ subject: `the policy of the bucket ${name}`, text: settings.policy })),

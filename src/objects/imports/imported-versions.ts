@@ -91,9 +91,11 @@ export class ImportedVersions {
     await this.options.sidecars?.remove(id);
   }
 
-  /** Whether a version with this id was imported, according to the local metadata. It may be deleted by now. */
-  hasIdUnguarded(location: ObjectLocation, versionId: string): boolean {
-    return this.options.metastore.table.version(importedId(location, versionId)) !== null;
+  /** Whether a version with this id was imported. It may be deleted by now. */
+  hasId({ bucket, name }: ObjectLocation, versionId: string): Promise<boolean> {
+    const { metastore, replicator } = this.options;
+    const query = () => metastore.table.version(importedId({ bucket, name }, versionId)) !== null;
+    return replicator.read(query, { scope: { bucket, name, hasHistory: () => true }, what: "the versions" });
   }
 
   private rowAt(bucket: string, id: string): ImportedRow {

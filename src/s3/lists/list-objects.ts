@@ -70,9 +70,8 @@ export const listVersions: Answer = async (exchange) => {
   const { query, bucket } = request;
   const marker = query.get("key-marker") ?? "";
   const id = query.get("version-id-marker") ?? "";
-  const isValid = () =>
-    isVersionId(id) || context.objects.importedVersions.hasIdUnguarded({ bucket, name: marker }, id);
-  if (id !== "" && (!isValid() || marker === "")) {
+  const isValid = async () => isVersionId(id) || context.objects.importedVersions.hasId({ bucket, name: marker }, id);
+  if (id !== "" && (marker === "" || !(await isValid()))) {
     throw invalidArgument("version-id-marker must be the id of a version, and needs key-marker");
   }
   // A marker inside a common prefix skips all of that prefix.

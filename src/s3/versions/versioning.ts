@@ -57,7 +57,7 @@ export async function lookUp(exchange: S3Exchange, place: ObjectLocation, id: st
   const found = await objects.history.find({ ...place, id });
   if (found) return found;
   await mustExist(exchange, place.bucket);
-  if (!isVersionId(id) && !objects.importedVersions.hasIdUnguarded(place, id))
+  if (!isVersionId(id) && !(await objects.importedVersions.hasId(place, id)))
     throw invalidArgument("Invalid version id specified");
   if (objects.buckets.hasVersioning(place.bucket) || id === "null") return null;
   throw noSuchVersion(id);
