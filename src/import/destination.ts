@@ -23,7 +23,7 @@ export class DestinationClient {
     async function* body() {
       yield lineOf(request);
     }
-    return this.send({ body });
+    return this.send({ body }, () => new CaskError("NOT_BUILT", "a node has no /import/: upgrade all nodes"));
   }
 
   /** `read` is called for each attempt. If it fails, this rejects with its error, and cask stores nothing. */
@@ -38,7 +38,8 @@ export class DestinationClient {
         throw error;
       }
     }
-    await this.send({ body, readError: () => failure }).catch((error: unknown) => {
+    const aborted = () => new CaskError("PRECONDITION_FAILED", "its upload was aborted in cask: repeat the import");
+    await this.send({ body, readError: () => failure }, aborted).catch((error: unknown) => {
       throw failure?.cause ?? error;
     });
   }
@@ -53,7 +54,7 @@ export class DestinationClient {
     }
   }
 
-  private async send<Answer>(request: NodeRequest): Promise<Answer> {
+  private async send<Answer>(request: NodeRequest, ifNotFound: () => CaskError): Promise<Answer> {
     const headers = { "content-type": "application/octet-stream" };
     const response = await this.requests.send(pathTo("import"), {
       method: "POST",
@@ -61,7 +62,7 @@ export class DestinationClient {
       fetch: plainFetch,
       ...request,
     });
-    if (!response) throw new CaskError("NOT_BUILT", "a node has no /import/: upgrade all nodes");
+    if (!response) throw ifNotFound();
     return JSON.parse(await response.text());
   }
 }

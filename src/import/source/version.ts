@@ -76,7 +76,12 @@ export class SourceVersion {
     const sizeOf = async (number: number) => {
       const query = { ...this.request.query, partNumber: String(number) };
       const { headers } = await this.source.connection.read({ ...this.request, method: "HEAD", query });
-      return Number(headers["content-length"]);
+      const sizeBytes = Number(headers["content-length"]);
+      if (sizeBytes < this.listed.sizeBytes) return sizeBytes;
+      // SeaweedFS tells the size of a part only in a download.
+      const download = await this.source.connection.open({ ...this.request, query });
+      download.destroy();
+      return Number(download.headers["content-length"]);
     };
     const sizes: number[] = [];
     try {

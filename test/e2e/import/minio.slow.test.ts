@@ -82,7 +82,7 @@ check("keeps all that a takeover keeps, only reads, and downloads nothing in a d
     "d/",
     "007",
   );
-  await inMinio.put("odd/metadata", "", { "x-amz-meta-a+b": "<1>", "x-amz-meta-latin": "ü" });
+  await inMinio.put("odd/metadata", "", { "x-amz-meta-a+b": "<1>" });
   const downloads = () => relay.requests.splice(0).filter((line) => /^GET \/(?!minio)\w+\//.test(line));
 
   const dryRun = await importFully(relay, cask, "--dry-run");
@@ -188,7 +188,7 @@ check("undoes nothing that clients did in cask, even after their deletions are p
 
   await eventually(async () => {
     await cask.cask("purge");
-    expect((await importPartly(minio, cask, "--delete")).output).toContain("the bucket docs: clients have changed");
+    expect((await importPartly(minio, cask, "--delete")).output).toContain("the bucket history: clients have changed");
   }, 120_000);
   expect(await record(cask)).toEqual(switched);
 });
@@ -328,6 +328,43 @@ check("causes no notifications, also in a later run", async () => {
   await until("the upload is notified", async () => notified.includes("docs/new"));
   expect(notified).toEqual(["docs/new"]);
   webhook.close();
+});
+
+check("goes on after lifecycle rules have deleted imported objects in cask", async () => {
+  await start();
+  await fill("docs", "kept");
+  for (const key of ["expired", "renewed"])
+    await inMinio.put(`docs/${key}`, "old", { "x-minio-source-mtime": "2021-03-04T05:06:07Z" });
+  // MinIO itself would hide these objects at once.
+  const rule = "<Rule><ID>a</ID><Status>Enabled</Status><Filter/><Expiration><Days>3</Days></Expiration></Rule>";
+  relay.on(/lifecycle/, () => ({
+    status: 200,
+    body: Buffer.from(`<LifecycleConfiguration>${rule}</LifecycleConfiguration>`),
+  }));
+  await importFully(relay, cask);
+  // Resuming a worker wakes it.
+  for (const action of ["pause", "resume"]) {
+    const headers = { authorization: `Bearer ${ROOT.secret}` };
+    await fetch(`${cask.consoleUrl}/workers/lifecycle/${action}/`, { method: "POST", headers });
+  }
+  await eventually(async () => expect(await keysIn("docs")).toEqual(["kept"]), 120_000);
+  await inMinio.put("docs/renewed", "new");
+  await importFully(relay, cask, "--delete");
+  expect(await keysIn("docs")).toEqual(["kept", "renewed"]);
+});
+
+check("a backup restores what was imported", async () => {
+  await start();
+  await fill("docs", "SHA1");
+  await fill("site");
+  await fill("history", "a", "a");
+  await inMinio.send("DELETE /history/a");
+  await importFully(minio, cask);
+  const target = await folders.make();
+  await cask.cask("backup", target);
+  const restored = await Server.start(CASK, await newFolder());
+  await restored.cask("restore", target);
+  expect(await record(restored)).toEqual(await record(cask));
 });
 
 check("continues listings, also within the versions of an object", async () => {

@@ -73,7 +73,10 @@ check("imports from SeaweedFS, with its version ids", async () => {
   await expectObjectsToMove();
   const { s3 } = source;
   const Key = "sort0";
+  // With versioning, SeaweedFS lists these two otherwise than it serves them, which the import reports.
+  for (const inconsistent of ["large", "folder/"]) await s3.deleteObject({ Bucket, Key: inconsistent });
   await s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
+  await s3.putObject({ Bucket, Key: "large version", Body: noise(20_000_000) });
   const ids = ["null"];
   for (const Body of "12345") ids.unshift((await s3.putObject({ Bucket, Key, Body, Tagging: "a=b" })).VersionId ?? "");
   await s3.deleteObject({ Bucket, Key });

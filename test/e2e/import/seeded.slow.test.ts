@@ -79,7 +79,8 @@ check("an import into three machines shows the same through each of them", async
       return { url, s3, send: Server.prototype.send };
     });
     for (const client of clients) {
-      const isReady = async () => (await client.send("GET /minio/health/cluster").catch(() => null))?.status === 200;
+      const isReady = async () =>
+        (await client.send("GET /minio/health/cluster", "", {}, null).catch(() => null))?.status === 200;
       await until("the machine is ready", isReady, 180_000);
     }
     let runCount = 0;
