@@ -13,8 +13,8 @@ const RENEW_MS = 60_000;
 /** A lock that was not renewed for this time belongs to a process that has ended. */
 export const STALE_MS = 15 * RENEW_MS;
 
-/** A `backup` adds contents, and a `removal` deletes those that no snapshot refers to. */
-export type Purpose = "backup" | "removal";
+/** A `backup` adds contents, a `removal` deletes those that no snapshot refers to, and a `setup` creates an encryption key. */
+export type Purpose = "backup" | "removal" | "setup";
 
 interface Holder {
   readonly purpose: Purpose;
@@ -101,7 +101,7 @@ export class Lock {
         await this.target.delete(path);
         continue;
       }
-      const what = holder.purpose === "backup" ? "a backup" : "a removal of old snapshots";
+      const what = holder.purpose === "removal" ? "a removal of old snapshots" : "a backup";
       const since = new Date(holder.renewedMs).toISOString();
       throw new CaskError(
         "PRECONDITION_FAILED",
@@ -115,18 +115,22 @@ export class Lock {
     const chunks = await this.target.get(path);
     if (!chunks) return null;
     const bytes: Uint8Array[] = [];
-    for await (const chunk of chunks) bytes.push(chunk);
     try {
+      for await (const chunk of chunks) bytes.push(chunk);
       const holder = JSON.parse(Buffer.concat(bytes).toString("utf8")) as Holder;
       return Number.isFinite(holder.renewedMs) ? holder : null;
-    } catch (_damaged) {
+    } catch (error) {
+      const isDamaged = !(error instanceof CaskError) || error.code === "CORRUPT";
+      if (!isDamaged) throw error;
       return null;
     }
   }
 
   private async write(): Promise<void> {
     const renewedMs = this.clock.wallMs();
-    const holder: Holder = { purpose: this.purpose, host: hostname(), renewedMs };
+    // The lock of a setup can't be encrypted yet, so it must not name the host.
+    const host = this.purpose === "setup" ? "some machine" : hostname();
+    const holder: Holder = { purpose: this.purpose, host, renewedMs };
     async function* text() {
       yield Buffer.from(JSON.stringify(holder));
     }

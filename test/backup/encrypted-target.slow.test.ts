@@ -1,4 +1,5 @@
 import { hash, randomBytes } from "node:crypto";
+import { hostname } from "node:os";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -208,4 +209,17 @@ test("the check deletes damaged contents, and the next backup sends them again",
   expect(await check(true)).toMatchObject({ problems: 2 });
   expect(await site.backUp()).toMatchObject({ sent: 2 });
   expect(await restoredWith(PASSWORD)).toEqual(OBJECTS);
+});
+
+test("a damaged lock blocks no backup", async () => {
+  const site = await savedSite();
+  stored.files.set("locks/removal-1.json.sealed", Buffer.alloc(100));
+  expect(await site.backUp("1d")).toMatchObject({ files: 2 });
+});
+
+test("no lock names the host, even in a target that keeps deleted files", async () => {
+  stored.delete = async () => undefined;
+  await savedSite();
+  expect(storedPaths(/^locks/)).toHaveLength(2);
+  expect([...stored.files.values()].join()).not.toContain(JSON.stringify(hostname()));
 });

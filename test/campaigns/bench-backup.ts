@@ -2,6 +2,7 @@
  * `npm run campaign bench-backup [-- --files 20000 --mebibytes 5120 --rounds 3 --rclone PATH --parts]`: backs up one
  * node to a folder and restores it into a new node, in turn with `rclone copy` through S3. Prints seconds and memory.
  * With `--parts`, rclone stores the large file. It then has an MD5, which rclone verifies as cask verifies the SHA-1.
+ * With `--encrypted`, it compares a target with a password and one without, and leaves out rclone.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -10,7 +11,7 @@ import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { request } from "undici";
-import { runCask } from "../support/backup/cask-command.ts";
+import { commandVariables, runCask } from "../support/backup/cask-command.ts";
 import { bytesOf, send, times } from "../support/backup/filled-cluster.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { ProcessCluster, SECRET, until } from "../support/processes/processes.ts";
@@ -20,6 +21,7 @@ const { values } = parseArgs({
     files: { type: "string", default: "20000" },
     mebibytes: { type: "string", default: "5120" },
     rounds: { type: "string", default: "3" },
+    encrypted: { type: "boolean" },
     parts: { type: "boolean" },
     rclone: { type: "string", default: "rclone" },
   },
@@ -60,16 +62,8 @@ async function compare(what: string, store: (node: Node) => Promise<void>): Prom
     await store(source);
     for (let round = 0; round < Number(values.rounds); round++) {
       const folder = await mkdtemp(join(tmpdir(), "cask-target-"));
-      const ours = join(folder, "cask");
-      const theirs = join(folder, "rclone");
       try {
-        const backup = [await cask(source, "backup", ours), await rclone(source, ":s3:docs", theirs)];
-        show(`backup of ${what}`, backup);
-        const restore = [
-          await withNode((node) => cask(node, "restore", ours)),
-          await withNode((node) => rclone(node, theirs, ":s3:docs")),
-        ];
-        show(`restore of ${what}`, restore);
+        await (values.encrypted ? compareWithPlaintext : compareWithRclone)(what, source, folder);
       } finally {
         await rm(folder, { recursive: true });
       }
@@ -77,9 +71,33 @@ async function compare(what: string, store: (node: Node) => Promise<void>): Prom
   });
 }
 
+async function compareWithRclone(what: string, source: Node, folder: string): Promise<void> {
+  const ours = join(folder, "cask");
+  const theirs = join(folder, "rclone");
+  show(`backup of ${what}`, [await cask(source, "backup", ours), await rclone(source, ":s3:docs", theirs)]);
+  show(`restore of ${what}`, [
+    await withNode((node) => cask(node, "restore", ours)),
+    await withNode((node) => rclone(node, theirs, ":s3:docs")),
+  ]);
+}
+
+async function compareWithPlaintext(what: string, source: Node, folder: string): Promise<void> {
+  const backups: string[] = [];
+  const restores: string[] = [];
+  for (const password of ["a password", ""]) {
+    commandVariables["CASK_BACKUP_PASSWORD"] = password;
+    const target = join(folder, password ? "encrypted" : "plaintext");
+    backups.push(await cask(source, "backup", target));
+    restores.push(await withNode((node) => cask(node, "restore", target)));
+  }
+  show(`encrypted backup of ${what}`, backups);
+  show(`encrypted restore of ${what}`, restores);
+}
+
 function show(what: string, [ours, theirs]: string[]): void {
   const ratio = (Number.parseFloat(theirs as string) / Number.parseFloat(ours as string)).toFixed(2);
-  console.log(`${what}: cask ${ours}; rclone ${theirs}; ${ratio} of its rate; load ${loadavg()[0]?.toFixed(1)}`);
+  const other = values.encrypted ? "plaintext" : "rclone";
+  console.log(`${what}: cask ${ours}; ${other} ${theirs}; ${ratio} of its rate; load ${loadavg()[0]?.toFixed(1)}`);
 }
 
 async function cask({ url }: Node, ...args: string[]): Promise<string> {

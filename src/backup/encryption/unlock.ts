@@ -58,8 +58,8 @@ export async function findKey(target: Target, password: string): Promise<Unlocke
 }
 
 /**
- * Like `findKey`, but gives an empty target its key. Not every target can write conditionally, so the exclusive lock of
- * pruning keeps two first backups from creating one each. It also keeps out a first backup without a password.
+ * Like `findKey`, but gives an empty target its key. Not every target can write conditionally, so an exclusive lock
+ * keeps two first backups from creating one each. It also keeps out a first backup without a password.
  */
 export async function findOrCreateKey(target: Target, options: UnlockOptions): Promise<Unlocked> {
   const { password, clock, random, signal } = options;
@@ -76,7 +76,7 @@ export async function findOrCreateKey(target: Target, options: UnlockOptions): P
 async function createKey(target: Target, { password, clock, random }: UnlockOptions): Promise<Unlocked> {
   const secret = Buffer.from(random.hex(KEY_BYTES), "hex");
   const keyFile = await wrapKey(secret, password, random);
-  return Lock.hold(target, "removal", clock, async (lock) => {
+  return Lock.hold(target, "setup", clock, async (lock) => {
     const existing = await findKey(target, password);
     if (existing) return existing;
     await target.put(ENCRYPTION_MARKER, Readable.from([gzipSync(MARKER_TEXT)]));

@@ -9,6 +9,9 @@ const PRINT_MEMORY = `data:text/javascript,${encodeURIComponent(`import { exists
   const status = "/proc/self/status";
   process.on("exit", () => existsSync(status) && console.error(/VmHWM.*/.exec(readFileSync(status, "utf8"))[0]));`)}`;
 
+/** Further variables for the commands that are started from now on. */
+export const commandVariables: Record<string, string> = {};
+
 export interface CommandEnd {
   /** Null if it was killed. */
   readonly code: number | null;
@@ -20,7 +23,7 @@ export interface CommandEnd {
 
 /** Starts the command `cask` as an operator. */
 export function startCask(url: string, ...args: string[]): { kill(): void; readonly ended: Promise<CommandEnd> } {
-  const env = { CASK_URL: url, CASK_CLUSTER_SECRET: SECRET };
+  const env = { CASK_URL: url, CASK_CLUSTER_SECRET: SECRET, ...commandVariables };
   const begunMs = performance.now();
   const child = spawn(process.execPath, ["--import", PRINT_MEMORY, "dist/cli/cask.js", "--json", ...args], { env });
   const ended = Promise.all([once(child, "exit"), text(child.stdout), text(child.stderr)]).then(

@@ -1,7 +1,14 @@
 import type { Target } from "../../../src/backup/target.ts";
 import { streamOf } from "../fakes/stub.ts";
 
-export class MemoryTarget implements Target {
+export interface MeasuredTarget extends Target {
+  /** The files as they are stored, which may be encrypted. */
+  readonly files: ReadonlyMap<string, Buffer>;
+  readonly sizeBytes: number;
+  readonly receivedBytes: number;
+}
+
+export class MemoryTarget implements MeasuredTarget {
   readonly name = "memory";
   readonly files = new Map<string, Buffer>();
   /** The bytes of all files that were ever stored. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { checkBackup } from "../../../../src/backup/check.ts";
 import { keyOfHex } from "../../../../src/core/key.ts";
-import { MemoryTarget } from "../../backup/memory-target.ts";
+import { type MeasuredTarget, MemoryTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { type Clients, GENERATION_BYTES } from "./clients.ts";
 import { blobsIn, restorable, valuesIn } from "./judge.ts";
@@ -26,13 +26,13 @@ export const DISASTER_EVENTS = [
 export class Disasters {
   private readonly site: Site;
   private readonly clients: Clients;
-  private readonly target: MemoryTarget;
+  private readonly target: MeasuredTarget;
   private readonly operator: Operator;
   private runner: BackupProcess;
   /** The hash that each object must have after the recovery. */
   private readonly expected = new Map<string, string>();
 
-  constructor(site: Site, clients: Clients, target: MemoryTarget) {
+  constructor(site: Site, clients: Clients, target: MeasuredTarget) {
     this.site = site;
     this.clients = clients;
     this.target = target;

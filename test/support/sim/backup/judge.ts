@@ -9,7 +9,7 @@ import { listRestorePoints } from "../../../../src/backup/snapshots/list.ts";
 import type { RestorePoint } from "../../../../src/backup/timeline/timeline.ts";
 import { contextInBackup } from "../../../../src/iam/key-validation.ts";
 import { contextOfPolicy } from "../../../../src/iam/stored-policies.ts";
-import { MemoryTarget } from "../../backup/memory-target.ts";
+import { type MeasuredTarget, MemoryTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
 import type { Clients, Write } from "./clients.ts";
 import { SEALS, type Site } from "./site.ts";
@@ -17,7 +17,7 @@ import { SEALS, type Site } from "./site.ts";
 const CHECKED_POINTS_COUNT = 6;
 
 /** Returns what a restore into a new cluster would use, with secrets decrypted. All its contents must be intact. */
-export async function restorable(target: MemoryTarget, query: Partial<SnapshotQuery<Saved[]>> = {}) {
+export async function restorable(target: MeasuredTarget, query: Partial<SnapshotQuery<Saved[]>> = {}) {
   const read = async (lines: AsyncIterable<Saved>) => {
     const all: Saved[] = [];
     for await (const line of lines) all.push(decrypted(line));
@@ -26,7 +26,7 @@ export async function restorable(target: MemoryTarget, query: Partial<SnapshotQu
   const defaults = { wanted: "", volumes: [], read, onDamaged: assert.fail, onNote: () => undefined };
   const found = await findSnapshot(target, { ...defaults, ...query });
   for (const sha1 of found.lines.flatMap(hashesIn)) {
-    assert.equal(hash("sha1", target.files.get(contentPath(sha1)) ?? ""), sha1, `the content ${sha1} is missing`);
+    assert.equal(hash("sha1", await bytesAt(target, contentPath(sha1))), sha1, `the content ${sha1} is missing`);
   }
   return found;
 }
@@ -43,7 +43,7 @@ function decrypted(line: Saved): Saved {
 }
 
 /** Asserts that the newest state in the target has the lines of a snapshot that is made now. Returns them. */
-export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget): Promise<Saved[]> {
+export async function assertEqualsFreshSnapshot(site: Site, target: MeasuredTarget): Promise<Saved[]> {
   const fresh = new MemoryTarget();
   assert.equal((await new BackupProcess(site, site.pick(site.hosts), fresh).backUp()).problems, 0);
   const { lines } = await restorable(target);
@@ -58,7 +58,7 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MemoryTarget
 }
 
 /** Asserts that the options of the last restore points lead to states with the listed totals. */
-export async function assertPointsAsListed(target: MemoryTarget): Promise<void> {
+export async function assertPointsAsListed(target: MeasuredTarget): Promise<void> {
   const points: RestorePoint[] = [];
   for await (const point of listRestorePoints(target, { onDamaged: assert.fail })) points.push(point);
   for (const { snapshot, at, files, bytes } of points.slice(-CHECKED_POINTS_COUNT)) {
@@ -70,12 +70,12 @@ export async function assertPointsAsListed(target: MemoryTarget): Promise<void> 
 
 /** What a restore would give. It reads the target again only if more than its locks has changed. */
 export class RestoreCheck {
-  private readonly target: MemoryTarget;
+  private readonly target: MeasuredTarget;
   private paths = "";
   private blobs = new Set<string>();
   private values = new Map<string, string | undefined>();
 
-  constructor(target: MemoryTarget) {
+  constructor(target: MeasuredTarget) {
     this.target = target;
   }
 
@@ -125,15 +125,23 @@ export function blobsIn(lines: readonly Saved[]): Set<string> {
 }
 
 /** If the newest snapshot lacks objects, a restore advises taking an earlier one. Returns null if none lacks any. */
-async function linesWithoutIncompleteSnapshots(target: MemoryTarget): Promise<Saved[] | null> {
+async function linesWithoutIncompleteSnapshots(target: MeasuredTarget): Promise<Saved[] | null> {
   const catalog = await readCatalog(target);
-  const complete = new MemoryTarget();
   const partial = catalog.flatMap(({ name, unreadable }) => (unreadable ? name : []));
   if (partial.length === 0) return null;
-  for (const [path, bytes] of target.files) {
-    if (!partial.some((name) => path.startsWith(`snapshots/${name}`))) complete.files.set(path, bytes);
+  async function* list(folder: string) {
+    for await (const path of target.list(folder)) {
+      if (!partial.some((name) => path.startsWith(`snapshots/${name}`))) yield path;
+    }
   }
-  return (await restorable(complete)).lines;
+  return (await restorable(Object.create(target, { list: { value: list } }))).lines;
+}
+
+/** A missing file has no bytes. */
+async function bytesAt(target: MeasuredTarget, path: string): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of (await target.get(path)) ?? []) chunks.push(chunk);
+  return Buffer.concat(chunks);
 }
 
 export function valuesIn(lines: readonly Saved[]): Map<string, string | undefined> {

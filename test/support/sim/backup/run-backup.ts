@@ -4,7 +4,8 @@ import { removeOld } from "../../../../src/backup/keep.ts";
 import type { Saved } from "../../../../src/backup/snapshot.ts";
 import { parseKeep } from "../../../../src/config/backup-setting.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { MemoryTarget } from "../../backup/memory-target.ts";
+import { EncryptedMemoryTarget } from "../../backup/encrypted-memory-target.ts";
+import { type MeasuredTarget, MemoryTarget } from "../../backup/memory-target.ts";
 import { SimDisk } from "../sim-disk.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { Clients, GENERATION_BYTES } from "./clients.ts";
@@ -34,15 +35,20 @@ export const EVENTS = [
   ...["overlapping rounds", "manual backup", "incomplete round", "idle round", "snapshot by a runner"],
   ...["snapshots pruned", "changes pruned", "contents pruned", "earlier state restored"],
   ...["blob", "blobs pruned", "blobs behind", "rotation", "slow request", "slow chore", "round beside a chore"],
+  ...["encrypted target", "plaintext target"],
   ...DISASTER_EVENTS,
 ];
 
 /** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. Disasters follow. */
 export async function runBackup(seed: number) {
+  // The password alternates, and so that each size of cluster gets both kinds, it skips a turn after four seeds.
+  const hasPassword = (seed + Math.floor(seed / 4)) % 2 === 0;
+  const target = hasPassword ? await EncryptedMemoryTarget.create(seed) : new MemoryTarget();
   const site = await Site.start(seed, [3, 3, 1, 4][seed % 4] as number);
+  site.note(hasPassword ? "encrypted target" : "plaintext target");
   let problem: string | null = null;
   try {
-    await new Run(site).all();
+    await new Run(site, target).all();
   } catch (error) {
     if (!(error instanceof AssertionError || error instanceof CaskError)) throw error;
     problem = error.message;
@@ -53,8 +59,8 @@ export async function runBackup(seed: number) {
 class Run {
   private readonly site: Site;
   private readonly clients: Clients;
-  private readonly target = new MemoryTarget();
-  private readonly check = new RestoreCheck(this.target);
+  private readonly target: MeasuredTarget;
+  private readonly check: RestoreCheck;
   private readonly runners: (BackupProcess | undefined)[] = [];
   private readonly busy = new Set<BackupProcess>();
   private readonly earlierStates: { readonly atMs: number; readonly lines: Saved[] }[] = [];
@@ -68,7 +74,9 @@ class Run {
   private isCalm = true;
   private violation: unknown;
 
-  constructor(site: Site) {
+  constructor(site: Site, target: MeasuredTarget) {
+    this.target = target;
+    this.check = new RestoreCheck(target);
     this.site = site;
     this.clients = new Clients(site);
   }
