@@ -1,3 +1,4 @@
+import { setFlagsFromString } from "node:v8";
 import type { Rate } from "../backup/streams/paced.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
@@ -52,6 +53,8 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
   };
   let stopProgress = clock.timer(PROGRESS_EVERY_MS, showProgress);
   letYoungGenerationGrowTo(SEMI_SPACE_BYTES);
+  // By default, V8 lets garbage grow to three times the live heap.
+  setFlagsFromString("--heap-growing-percent=70");
   try {
     const client = new DestinationClient(cask.requests);
     await importAll({ connection, cask: client, buckets, isDryRun, deletes, rate, totals, problems, print });

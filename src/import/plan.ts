@@ -25,15 +25,19 @@ export function planObject(
 ): Step[] {
   const storedById = Map.groupBy(stored, ({ versionId }) => versionId);
   const steps: Step[] = [];
-  let order = LOWEST_ORDER;
+  let highest = LOWEST_ORDER;
   for (const listed of versions.toReversed()) {
     // Versions may share a millisecond, so their position decides.
-    order = listed.modifiedMs > order.baseMs ? { ...LOWEST_ORDER, baseMs: listed.modifiedMs } : orderAfter(order);
+    const order = laterOf({ ...LOWEST_ORDER, baseMs: listed.modifiedMs }, orderAfter(highest));
     const decision = decide(listed, storedById.get(listed.versionId) ?? [], order, forgottenUntilMs);
-    if (decision.kind === "keep") order = decision.stored.order;
+    highest = laterOf(highest, decision.kind === "keep" ? decision.stored.order : order);
     steps.push({ ...decision, listed });
   }
   return steps.reverse();
+}
+
+function laterOf(a: Order, b: Order): Order {
+  return (a.baseMs - b.baseMs || a.step - b.step) > 0 ? a : b;
 }
 
 function decide(

@@ -35,3 +35,9 @@ test("once deletions are forgotten, only versions from after the last complete r
 test("a delete marker that replaces the null version counts as a deletion", () => {
   expect(planObject([listed("null", 6, null)], [stored(listed("null", 5))], -1)).toMatchObject([{ isDeletion: true }]);
 });
+
+test("the latest version follows all others, even if a stored one is listed out of order", () => {
+  const kept = listed("null", 1);
+  const [latest] = planObject([listed("b", 5, null), kept, listed("a", 5)], [stored(kept)], -1);
+  expect(latest).toMatchObject({ order: { baseMs: 5, step: 1 } });
+});

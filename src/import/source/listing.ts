@@ -50,7 +50,7 @@ export async function* listObjects(source: Source, bucket: SourceBucket, prefix 
     const objects: ListedObject[] = [];
     for (const [name, ofObject] of pending) {
       if (name === unfinished) continue;
-      objects.push({ name, versions: [...ofObject.values()].sort(latestFirst) });
+      objects.push({ name, versions: latestFirst([...ofObject.values()]) });
       pending.delete(name);
     }
     yield objects;
@@ -65,9 +65,16 @@ export async function listAgain(source: Source, bucket: SourceBucket, name: stri
   return { name, versions: [] };
 }
 
-/** Some servers list delete markers apart. Versions of the same millisecond keep the order of the listing. */
-function latestFirst(a: ListedVersion, b: ListedVersion): number {
-  return Number(b.isLatest) - Number(a.isLatest) || b.modifiedMs - a.modifiedMs;
+/**
+ * Some servers list delete markers apart, and SeaweedFS may call two versions the latest. Versions with the same time
+ * keep the order of the listing.
+ */
+function latestFirst(versions: readonly ListedVersion[]): ListedVersion[] {
+  const sorted = versions.toSorted((a, b) => b.modifiedMs - a.modifiedMs);
+  const latest = sorted.find(({ isLatest }) => isLatest);
+  if (!latest) return sorted;
+  const others = sorted.filter((version) => version !== latest);
+  return [latest, ...others.map((version) => ({ ...version, isLatest: false }))];
 }
 
 async function readPage({ connection, isMinio }: Source, bucket: SourceBucket, position: Query): Promise<Page> {
