@@ -180,6 +180,10 @@ export async function runRestore(
   const { restored, unchanged, newer, expired, deleted, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw notInState(result, place, options.exact);
+  const isLastState = options.snapshot === undefined && options.at === undefined;
+  if (isLastState && restored + newer + problems === 0 && !terminal.isJson) {
+    terminal.note('the backup saves deletions too. To find the state before one, run "cask backup list" with --points');
+  }
   const lines = [
     `${describeState(result)}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
   ];

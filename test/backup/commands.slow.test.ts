@@ -46,6 +46,14 @@ test.each([0, 500_000, 3_000_000])("the cluster secret saves and restores a blob
   expect(await (await service.fetch(key))?.text()).toHaveLength(sizeBytes);
 });
 
+test("a restore that finds nothing to do says how to find the state before a deletion", async () => {
+  await service.bucket("docs").put("a", "a");
+  await run(`backup ${target}`);
+  const note = jest.spyOn(Terminal.prototype, "note").mockReturnValue();
+  await run(`restore ${target}`);
+  expect(note).toHaveBeenCalledWith(expect.stringContaining("--points"));
+});
+
 test("only operators transfer blobs through the backup's route, and no cache keeps them", async () => {
   const url = `${node.url}/backup/${(await service.store("a")).key}/`;
   for (const headers of [{}, { authorization: `Bearer ${TOKEN}` }]) {
