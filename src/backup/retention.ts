@@ -7,7 +7,7 @@ import { type BlobList, folderOf, isIncludedIn } from "./changes/blob-lists.ts";
 import { type ChangeFile, changeMs } from "./changes/change-file.ts";
 import { snapshotMs } from "./snapshot.ts";
 import { type CatalogEntry, hasGeneratedName, snapshotsOf } from "./snapshots/catalog.ts";
-import { lastLoss } from "./snapshots/losses.ts";
+import { lastLoss, mayHaveUnrecordedLoss } from "./snapshots/losses.ts";
 
 /**
  * Snapshots younger than this are always kept. The operator needs time to notice a loss before a later snapshot of the
@@ -74,7 +74,7 @@ export interface PlanOptions {
 
 /**
  * Until a loss is accepted, the plan has nothing that existed when the loss was noticed. Throws PRECONDITION_FAILED if the
- * new snapshot is empty or partial.
+ * new snapshot is empty or partial, or may hide a loss.
  */
 export function planRemoval(
   { catalog, changes, blobLists }: IndexFiles,
@@ -87,6 +87,9 @@ export function planRemoval(
   if (!last || catalog.some(({ error }) => error)) return { old: [], withOldChanges: [], oldBlobLists: [] };
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const own = snapshotsOf(last.cluster, catalog.slice(0, at + 1));
+  if (mayHaveUnrecordedLoss(own)) {
+    throw new CaskError("PRECONDITION_FAILED", "the cluster has shrunk, and the next snapshot will check for a loss");
+  }
   const loss = lastLoss(snapshotsOf(last.cluster, catalog));
   const needed = new Set([last.name, last.accepted ? own.at(-2)?.name : last.previous]);
   for (const { name, number } of own) if (loss && number <= loss.number) needed.add(name);

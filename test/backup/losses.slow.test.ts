@@ -1,7 +1,9 @@
 import { gunzipSync, gzipSync } from "node:zlib";
+import { removeOld } from "../../src/backup/keep.ts";
 import { listSnapshots, type Saved, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { compare, Totals } from "../../src/backup/snapshots/comparison.ts";
-import { CaskError } from "../../src/core/errors.ts";
+import { parseKeep } from "../../src/config/backup-setting.ts";
+import { CaskError, ignoring } from "../../src/core/errors.ts";
 import type { StatusOfAll } from "../../src/protocol/status.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
@@ -215,6 +217,42 @@ test("the first choice has the last versions of the missing objects, even if an 
   for (const name of "ab") await site.put(`docs/${name}`, "");
   await nights(site, 1);
   expect(await firstChoice(site)).toBe(edited);
+});
+
+test("the first choice undoes a loss in a bucket that rotates its keys", async () => {
+  const site = await siteWith();
+  let places: string[] = [];
+  for (const [day, count] of [5, 6, 5, 5, 5, 5, 5].entries()) {
+    for (const place of places) await site.delete(place);
+    places = Array.from({ length: count }, (_, i) => `dumps/${day}-${i}`);
+    for (const place of places) await site.put(place);
+    await nights(site, 1, "30d");
+  }
+  for (const place of places.slice(1)) await site.delete(place);
+  await nights(site, 1, "30d");
+  await site.restore({ snapshot: await firstChoice(site) });
+  expect(await placesIn(site)).toEqual(places);
+});
+
+test.each([
+  { deleted: ["abc", "de"], isKept: true },
+  { deleted: ["a", "b"], isKept: false },
+])("pruning before an upgrade's first snapshot keeps only a loss: $deleted", async ({ deleted, isKept }) => {
+  const site = await siteWith(...[..."abcdefgh"].map((name) => `docs/${name}`));
+  const [full = ""] = await nights(site, 1);
+  for (const names of deleted) {
+    for (const name of names) await site.delete(`docs/${name}`);
+    await nights(site, 1, null);
+  }
+  // Earlier releases did not record a loss in small steps, but looked for it when they pruned.
+  for (const path of (await listSnapshots(target)).map(snapshotPath)) {
+    const withoutLoss = (line: string) =>
+      JSON.stringify({ ...JSON.parse(line), buckets: undefined, shrunk: undefined, previous: undefined });
+    target.files.set(path, gzipSync(String(gunzipSync(target.files.get(path) as Buffer)).replace(/.*/, withoutLoss)));
+  }
+  await removeOld(target, parseKeep("1d")).catch(ignoring("PRECONDITION_FAILED"));
+  await nights(site, 3);
+  expect((await listSnapshots(target)).includes(full)).toBe(isKept);
 });
 
 test("a bucket that shrinks in small steps is a loss, even while another one grows", async () => {

@@ -28,6 +28,23 @@ export function lastLoss(own: readonly CatalogEntry[]): CatalogEntry | undefined
 }
 
 /**
+ * Whether the last snapshot may lack the record of a loss in small steps. Releases that write no `buckets` look for such
+ * a loss only while they prune, and what they have kept must survive until the first snapshot after the upgrade.
+ */
+export function mayHaveUnrecordedLoss(own: readonly CatalogEntry[]): boolean {
+  const last = own.at(-1);
+  if (!last || last.buckets) return false;
+  const units = ["files", "bytes", "blobs"] as const;
+  return sinceLastLoss(own).some((entry) => units.some((unit) => (entry[unit] ?? 0) > 2 * (last[unit] ?? 0)));
+}
+
+/** Leaves out the snapshots from before the last loss that was noticed or accepted. */
+function sinceLastLoss(own: readonly CatalogEntry[]): CatalogEntry[] {
+  const firstNumber = lastLoss(own)?.number ?? lastAcceptedNumber(own);
+  return own.filter(({ number }) => number >= firstNumber);
+}
+
+/**
  * Returns the newest snapshot of which a state lacks more than half, so that a loss in small steps adds up. Snapshots from
  * before the last loss don't count, because they would reveal that same loss again every day. The snapshot
  * named `suspect` is compared even if its totals give no reason to.
@@ -38,9 +55,7 @@ export async function findMuchLarger(
   now: NewSnapshot,
   suspect: string | undefined,
 ): Promise<CatalogEntry | undefined> {
-  const firstNumber = lastLoss(own)?.number ?? lastAcceptedNumber(own);
-  for (const entry of own.toReversed()) {
-    if (entry.number < firstNumber) break;
+  for (const entry of sinceLastLoss(own).toReversed()) {
     if (entry.name !== suspect && !mayHaveShrunk(entry, now.totals)) continue;
     if (await hasShrunkSince(target, entry, now).catch(ignoring("CORRUPT", "NOT_FOUND"))) return entry;
   }

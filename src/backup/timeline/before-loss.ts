@@ -12,6 +12,8 @@ const POINTS_MAX_COUNT = 5;
  * bucket that rotates its keys briefly holds two generations.
  */
 const FLOOR_SHARES = { snapshot: 9 / 10, changes: 1 / 2 };
+/** Weights are integers, so that points with the same items get exactly the same share. */
+const WEIGHTS = { lost: 10, replaced: 1 };
 const UNITS = ["count", "bytes"] as const;
 
 type Amount = Record<(typeof UNITS)[number], number>;
@@ -39,6 +41,7 @@ export async function readLossHistory(target: Target, snapshots: readonly Candid
     missing.raiseFloors(point.at === undefined ? FLOOR_SHARES.snapshot : FLOOR_SHARES.changes);
   }
   missing.forgetTurnover();
+  missing.weighDeletions();
   const beforeLoss: PointBeforeLoss[] = [];
   while (beforeLoss.length < POINTS_MAX_COUNT) {
     const index = missing.fullestPoint(points.length);
@@ -52,6 +55,8 @@ export async function readLossHistory(target: Target, snapshots: readonly Candid
 class MissingItems {
   private readonly items = new ItemTable();
   private readonly groups = new Map<number, { readonly now: Amount; readonly floor: Amount }>();
+  /** The weight of an item, by its `group` and its `lastPoint`. */
+  private readonly weights = new Map<number, Map<number, number>>();
 
   noteChange(key: Key, before: Item | null, after: Item | null): void {
     if (before) this.count(before, -1);
@@ -76,15 +81,50 @@ class MissingItems {
     if (shrunk.size > 0) this.take(({ group }) => !shrunk.has(group));
   }
 
-  /** Returns the index of the newest point with the greatest share of the missing items and of their bytes. */
+  /**
+   * A bucket that has shrunk may have turnover too, and then its old snapshots have more missing objects than the state
+   * before the loss. So only its latest deletions get the full weight, up to the amount by which it has shrunk.
+   */
+  weighDeletions(): void {
+    const deletions = this.deletionsByGroup();
+    for (const [group, { now, floor }] of this.groups) {
+      const unexplained = { count: floor.count - now.count, bytes: floor.bytes - now.bytes };
+      const latestFirst = [...(deletions.get(group) ?? [])].sort(([a], [b]) => b - a);
+      const weights = new Map<number, number>();
+      for (const [lastPoint, deleted] of latestFirst) {
+        const shares = UNITS.map((unit) => unexplained[unit] / Math.max(1, deleted[unit]));
+        const lostShare = Math.min(1, Math.max(...shares));
+        weights.set(lastPoint, Math.max(WEIGHTS.replaced, Math.round(lostShare * WEIGHTS.lost)));
+        for (const unit of UNITS) unexplained[unit] -= deleted[unit];
+      }
+      this.weights.set(group, weights);
+    }
+  }
+
+  /** Sums up the items by their `group` and their `lastPoint`. */
+  private deletionsByGroup(): Map<number, Map<number, Amount>> {
+    const byGroup = new Map<number, Map<number, Amount>>();
+    for (const key of this.items.keys()) {
+      const item = this.items.get(key) as Item;
+      const byPoint = byGroup.get(item.group) ?? new Map<number, Amount>();
+      const deleted = byPoint.get(item.lastPoint) ?? noAmount();
+      addTo(deleted, item, 1);
+      byPoint.set(item.lastPoint, deleted);
+      byGroup.set(item.group, byPoint);
+    }
+    return byGroup;
+  }
+
+  /** Returns the index of the newest point with the greatest weighted share of the missing items and of their bytes. */
   fullestPoint(pointsCount: number): number | undefined {
     const total = noAmount();
     const steps = Array.from({ length: pointsCount + 1 }, noAmount);
     for (const key of this.items.keys()) {
       const item = this.items.get(key) as Item;
-      addTo(total, item, 1);
-      addTo(steps[item.firstPoint] as Amount, item, 1);
-      addTo(steps[item.lastPoint + 1] as Amount, item, -1);
+      const weight = this.weights.get(item.group)?.get(item.lastPoint) ?? WEIGHTS.lost;
+      addTo(total, item, weight);
+      addTo(steps[item.firstPoint] as Amount, item, weight);
+      addTo(steps[item.lastPoint + 1] as Amount, item, -weight);
     }
     const held = noAmount();
     let best: { readonly index: number; readonly share: number } | undefined;
@@ -122,7 +162,7 @@ function noAmount(): Amount {
   return { count: 0, bytes: 0 };
 }
 
-function addTo(amount: Amount, { sizeBytes }: Item, sign: 1 | -1): void {
-  amount.count += sign;
-  amount.bytes += sign * sizeBytes;
+function addTo(amount: Amount, { sizeBytes }: Item, factor: number): void {
+  amount.count += factor;
+  amount.bytes += factor * sizeBytes;
 }
