@@ -223,3 +223,12 @@ test("no lock names the host, even in a target that keeps deleted files", async 
   expect(storedPaths(/^locks/)).toHaveLength(2);
   expect([...stored.files.values()].join()).not.toContain(JSON.stringify(hostname()));
 });
+
+test("the key file of another target with the same password is refused", async () => {
+  await savedSite();
+  const foreign = stored.files.get(KEY_PATH) as Buffer;
+  stored.files.clear();
+  await savedSite();
+  stored.files.set(KEY_PATH, foreign);
+  await expect(savedSite()).rejects.toThrow(/belongs to another backup/);
+});

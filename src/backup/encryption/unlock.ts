@@ -12,7 +12,7 @@ import { Lock } from "../lock.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { KEY_PATH, readKeyFile, unwrapKey, wrapKey, writeKeyFile } from "./key-file.ts";
-import { SUFFIX } from "./target-key.ts";
+import { SUFFIX, TargetKey } from "./target-key.ts";
 
 /**
  * Stops releases before 0.8, which would see an empty target and fill it with plaintext. A later `format` would not do,
@@ -26,6 +26,8 @@ const MARKER_TEXT =
 /** Processes that want the lock at the same moment may all fail to get it, so each tries again after a random pause. */
 const CREATE_ATTEMPTS = 10;
 const PAUSE_MAX_MS = 2_000;
+
+const SAMPLED_NAMES_COUNT = 20;
 
 export interface UnlockOptions {
   readonly password: string;
@@ -48,7 +50,11 @@ export async function findKey(target: Target, password: string): Promise<Unlocke
   // The key file is written before all encrypted files. Reading it last avoids a false loss beside a first backup.
   const kind = await kindOfFiles(target);
   const keyFile = await readKeyFile(target);
-  if (keyFile !== null) return { keyFile, secret: await unwrapKey(keyFile, password, target.name) };
+  if (keyFile !== null) {
+    const secret = await unwrapKey(keyFile, password, target.name);
+    await assertKeyFits(target, new TargetKey(secret));
+    return { keyFile, secret };
+  }
   if (kind === "none") return null;
   if (kind === "encrypted") throw keyFileLost(target);
   throw new CaskError(
@@ -101,6 +107,24 @@ export function keyFileLost(target: Target): CaskError {
   return new CaskError(
     "BAD_CONFIG",
     `the key file ${KEY_PATH} is missing in ${target.name}, and nothing there can be decrypted without it. Put back a copy, or back up to a new folder or prefix`,
+  );
+}
+
+/**
+ * An operator may put back the key file of another target with the same password. All intact files would then look
+ * damaged, and new ones would get a second key.
+ */
+async function assertKeyFits(target: Target, key: TargetKey): Promise<void> {
+  let misfitCount = 0;
+  for await (const path of target.list(CONTENTS)) {
+    if (key.pathOf(path) !== null) return;
+    if (path.endsWith(SUFFIX)) misfitCount++;
+    if (misfitCount === SAMPLED_NAMES_COUNT) break;
+  }
+  if (misfitCount === 0) return;
+  throw new CaskError(
+    "BAD_CONFIG",
+    `the key file ${KEY_PATH} in ${target.name} belongs to another backup. Put back a copy of this backup's own`,
   );
 }
 
