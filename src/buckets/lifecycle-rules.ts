@@ -68,7 +68,12 @@ export function expiryByRules(
   rules: readonly LifecycleRule[],
   object: Pick<ObjectVersion, "name" | "sizeBytes" | "details">,
 ): Due | null {
-  return earliest(rules, object, ({ days, dateMs }) => dateMs ?? daysAfter(object.details.modifiedMs, days));
+  return dueForCurrent(rules, object, object.details.modifiedMs);
+}
+
+/** Like `expiryByRules`, for a version that need not be stored. */
+export function dueForCurrent(rules: readonly LifecycleRule[], subject: Subject, modifiedMs: number): Due | null {
+  return earliest(rules, subject, ({ days, dateMs }) => dateMs ?? daysAfter(modifiedMs, days));
 }
 
 /** When a version that is noncurrent since `sinceMs` is deleted. `newerCount`: the noncurrent versions after it. */
@@ -78,7 +83,17 @@ export function endOfNoncurrent(
   sinceMs: number,
   newerCount: number,
 ) {
-  return earliest(rules, subjectOf(version), ({ oldDays, oldKeptCount = 0 }) => {
+  return dueForNoncurrent(rules, subjectOf(version), sinceMs, newerCount);
+}
+
+/** Like `endOfNoncurrent`, for a version that need not be stored. */
+export function dueForNoncurrent(
+  rules: readonly LifecycleRule[],
+  subject: Subject,
+  sinceMs: number,
+  newerCount: number,
+) {
+  return earliest(rules, subject, ({ oldDays, oldKeptCount = 0 }) => {
     if (newerCount < oldKeptCount) return undefined;
     return oldDays === 0 ? sinceMs : daysAfter(sinceMs, oldDays);
   });

@@ -57,7 +57,7 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
   setFlagsFromString("--heap-growing-percent=70");
   try {
     const client = new DestinationClient(cask.requests);
-    await importAll({ connection, cask: client, buckets, isDryRun, deletes, rate, totals, problems, print });
+    await importAll({ connection, cask: client, buckets, isDryRun, deletes, clock, rate, totals, problems, print });
   } finally {
     stopProgress();
     connection.close();

@@ -37,11 +37,11 @@ export async function importBucket(run: Run, name: string): Promise<void> {
 
   const inventory = new Inventory();
   try {
-    const problemCount = problems.count;
     await new ObjectImport(run, bucket, inventory, isClaimed).importAll();
     if (!isClaimed) return;
     await compareBucket(run, name, inventory);
-    if (problems.count === problemCount && source.beganMs !== null && !isDryRun)
+    // Also if versions were left out: the others are in cask now, and must not return once a client deletes them.
+    if (source.beganMs !== null && !isDryRun)
       await cask.ask({ action: "noteComplete", bucket: name, completeMs: source.beganMs });
     for (const title of titles.filter(isLate)) await importSetting(run, bucket, title);
     await confirmDeletions(run, bucket, inventory);

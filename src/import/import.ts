@@ -10,6 +10,9 @@ import { hasStatus, type SourceConnection } from "./source/connection.ts";
 import { inspectSource, isBucketAbsent } from "./source/server.ts";
 import { importUsers } from "./users.ts";
 
+const DELETIONS_UNKNOWN =
+  "cask has got buckets of this server by a restore or a takeover, so an import could bring back what was deleted since";
+
 export interface ImportOptions extends Omit<Run, "source" | "destination"> {
   readonly connection: SourceConnection;
   /** Empty: all. */
@@ -26,10 +29,15 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
   const destination = await options.cask.ask({ action: "describe", source: source.id });
   const run = { ...options, source, destination };
 
+  const isCopy = isCopyOfSource(run);
+  if (isCopy && buckets.length === 0)
+    throw new CaskError("PRECONDITION_FAILED", `${DELETIONS_UNKNOWN}. Name the buckets that you want to import`);
+
   // Permissions come first, so that none that was withdrawn applies to new objects.
   if (source.isMinio) {
     await adoptMinioBehaviour(run);
-    await importUsers(run);
+    if (isCopy) run.problems.add("all users, service accounts and policies", DELETIONS_UNKNOWN);
+    else await importUsers(run);
     run.print('Note: unfinished uploads, temporary credentials and the settings of "mc admin config" are not imported');
   } else {
     run.print("Note: S3 does not show users, access keys, their policies and quotas: create them in cask");
@@ -48,6 +56,11 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
     }
   }
   if (run.isDryRun) checkSpace(run);
+}
+
+/** A restore and a takeover keep the creation times of buckets, but leave no record of what came from the source. */
+function isCopyOfSource({ source, destination }: Run): boolean {
+  return destination.otherBuckets.some(({ name, createdMs }) => source.buckets.get(name) === createdMs);
 }
 
 /** The origin switches CASK_MINIO_COMPAT on for all buckets, so it is only set in a cask without any. */

@@ -11,6 +11,7 @@ import { CHANGED_IN_CASK, IMPORTED_VERSIONS_MAX_COUNT } from "../metadata/store/
 import { type Attributes, LOOKUP_MAX_COUNT, type StoredVersion } from "../protocol/import.ts";
 import { versionIn } from "../protocol/restore-line.ts";
 import { isRefusal } from "./destination.ts";
+import { expiryMsInSource } from "./expiry.ts";
 import type { Inventory } from "./inventory.ts";
 import { haveSameAttributes, planObject, type Step } from "./plan.ts";
 import { bringDeletion, type Run, subjectOf } from "./run.ts";
@@ -124,6 +125,7 @@ export class ObjectImport {
     for (const step of steps) {
       try {
         if (await this.carryOut(step)) outcome.imported.add(step.listed);
+        if (hasExpiredInCask(step)) await this.assertExpiredInSource(step.listed, object);
       } catch (error) {
         if (error instanceof CaskError && !isRefusal(error)) throw error;
         outcome.failures.push({ subject: subjectOf(this.bucket.name, step.listed), error });
@@ -154,6 +156,16 @@ export class ObjectImport {
     if (step.isDeletion) return (await bringDeletion(run, subject, copy)) && run.deletes;
     await (step.listed.sizeBytes < LARGE_MIN_BYTES ? copy() : this.largeTransfers.run(copy));
     return true;
+  }
+
+  /** After an earlier run, other tags or rules may have saved the version in the source, while cask let it expire. */
+  private async assertExpiredInSource(listed: ListedVersion, { versions }: ListedObject): Promise<void> {
+    const { source, clock } = this.run;
+    const attributes = listed.attributes ?? { tags: await new SourceVersion(source, this.bucket, listed).tags() };
+    const rules = this.bucket.settings.lifecycle?.rules ?? [];
+    const newer = versions.slice(0, versions.indexOf(listed));
+    if (expiryMsInSource(rules, listed, attributes, newer) > clock.wallMs())
+      throw new Error("it has expired in cask, but the source keeps it: copy it with rclone after the last run");
   }
 
   private async update(stored: StoredVersion, attributes: Attributes): Promise<void> {
@@ -189,6 +201,12 @@ function stepsFor({ name, versions, stored, forgottenUntilMs }: ComparedObject):
     throw new Error(`it has more than ${formatNumber(IMPORTED_VERSIONS_MAX_COUNT)} versions`);
   if (versions[0]?.isLatest === false) throw new ChangedMeanwhile();
   return planObject(versions, stored, forgottenUntilMs);
+}
+
+function hasExpiredInCask(step: Step): boolean {
+  const { etag, isLatest } = step.listed;
+  if (etag === null) return false;
+  return step.kind === "expired" || (step.kind === "keep" && isLatest && step.stored.hasExpiryMarker === true);
 }
 
 function maySucceedLater(error: unknown): boolean {

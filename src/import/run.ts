@@ -1,4 +1,5 @@
 import type { Rate } from "../backup/streams/paced.ts";
+import type { Clock } from "../core/async/clock.ts";
 import type { Destination } from "../protocol/import.ts";
 import type { Problems } from "../takeover/problems.ts";
 import { type DestinationClient, isRefusal } from "./destination.ts";
@@ -30,6 +31,7 @@ export interface Run {
   readonly destination: Destination;
   readonly isDryRun: boolean;
   readonly deletes: boolean;
+  readonly clock: Clock;
   readonly rate: Rate;
   readonly totals: Totals;
   /** What is left out. */

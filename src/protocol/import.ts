@@ -71,6 +71,8 @@ export interface Destination {
   readonly masterKeys: readonly string[];
   readonly webhooks: readonly string[];
   readonly bucketCount: number;
+  /** The buckets that no import has created, as far as this cluster knows. */
+  readonly otherBuckets: readonly { readonly name: string; readonly createdMs: number }[];
   readonly isFromMinio: boolean;
   /** An estimate of how much object data fits, with all its replicas. Null: unknown. */
   readonly roomBytes: number | null;
@@ -97,6 +99,8 @@ export interface StoredVersion extends VersionIdentity {
   readonly attributes: Attributes;
   /** Set if it was deleted in cask. */
   readonly endedBy?: "client" | "lifecycle";
+  /** Set if a lifecycle rule in cask has put a delete marker on top of it. */
+  readonly hasExpiryMarker?: true;
 }
 
 export type ListPosition = Pick<RequestOf<"list">, "from" | "below">;

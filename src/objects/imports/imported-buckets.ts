@@ -38,7 +38,7 @@ export interface Claim {
   readonly deletionId?: string | undefined;
   /** The version vector before the first import. */
   readonly since: Vector;
-  /** All versions that the source had at this time, by its own clock, were imported. */
+  /** All versions that the source had at this time, by its own clock, were imported or named as left out. */
   readonly completeMs?: number;
 }
 
@@ -68,6 +68,11 @@ export class ImportedBuckets {
       const { claim } = this.stored(bucket);
       return claim?.source === source && claim.deletionId === this.options.buckets.deleted.lastId(bucket);
     });
+  }
+
+  /** Returns the existing buckets that no import has claimed. */
+  unclaimedNames(): Promise<string[]> {
+    return this.options.bucketRequests.list((bucket) => !this.stored(bucket).claim);
   }
 
   /** Throws unless an import may change the bucket. Call it after a read barrier. */

@@ -3,11 +3,13 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
 import { Relay, type Relayed } from "../../support/import/relay.ts";
+import { IS_LONG_RUN } from "../../support/long-run.ts";
 import { eventually, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
@@ -16,6 +18,8 @@ import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/serv
 const isPossible = hasMinio();
 if (!isPossible) console.log("imports from MinIO are skipped: minio is not installed");
 const check = isPossible ? test : test.skip;
+/** Leaves a costly case to the nightly run. */
+const checkNightly = (name: string, body: () => Promise<void>) => IS_LONG_RUN && check(name, body);
 jest.setTimeout(240_000);
 
 const ENCRYPTED = { "x-amz-server-side-encryption": "AES256" };
@@ -330,44 +334,90 @@ check("causes no notifications, also in a later run", async () => {
   webhook.close();
 });
 
-check("goes on after lifecycle rules have deleted imported objects in cask", async () => {
+check("goes on after objects have expired in cask, and names those that the source keeps after all", async () => {
   await start();
   await fill("docs", "kept");
-  for (const key of ["expired", "renewed"])
-    await inMinio.put(`docs/${key}`, "old", { "x-minio-source-mtime": "2021-03-04T05:06:07Z" });
+  await fill("history");
+  for (const path of ["docs/expired", "docs/renewed", "history/expired", "history/renewed"])
+    await inMinio.put(path, "old", { "x-minio-source-mtime": "2021-03-04T05:06:07Z" });
   // MinIO itself would hide these objects at once.
-  const rule = "<Rule><ID>a</ID><Status>Enabled</Status><Filter/><Expiration><Days>3</Days></Expiration></Rule>";
-  relay.on(/lifecycle/, () => ({
-    status: 200,
-    body: Buffer.from(`<LifecycleConfiguration>${rule}</LifecycleConfiguration>`),
-  }));
+  const expireAfter = (days: number) => {
+    const rule = `<ID>a</ID><Status>Enabled</Status><Filter/><Expiration><Days>${days}</Days></Expiration>`;
+    const body = Buffer.from(`<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
+    relay.on(/lifecycle/, () => ({ status: 200, body }));
+  };
+  expireAfter(3);
   await importFully(relay, cask);
+  await inMinio.put("history/renewed", "new");
   // Resuming a worker wakes it.
   for (const action of ["pause", "resume"]) {
     const headers = { authorization: `Bearer ${ROOT.secret}` };
     await fetch(`${cask.consoleUrl}/workers/lifecycle/${action}/`, { method: "POST", headers });
   }
-  await eventually(async () => expect(await keysIn("docs")).toEqual(["kept"]), 120_000);
+  await eventually(async () => {
+    expect(await keysIn("docs")).toEqual(["kept"]);
+    expect((await cask.s3.listObjectVersions({ Bucket: "history" })).DeleteMarkers).toHaveLength(2);
+  }, 120_000);
   await inMinio.put("docs/renewed", "new");
   await importFully(relay, cask, "--delete");
   expect(await keysIn("docs")).toEqual(["kept", "renewed"]);
+  expect((await cask.send("GET /history/renewed")).body).toBe("new");
+
+  expireAfter(30_000);
+  const { output } = await importPartly(relay, cask, "--delete");
+  expect(output).toContain("docs/expired: it has expired in cask");
+  expect(output).toMatch(/history\/expired .*: it has expired in cask/);
 });
 
-check("a backup restores what was imported", async () => {
+checkNightly(
+  "undoes no purged deletion in a bucket with lifecycle rules, although the last run left something out",
+  async () => {
+    await start({ MINIO_KMS_SECRET_KEY: undefined });
+    await fill("history");
+    await minio.s3.putBucketLifecycleConfiguration({
+      Bucket: "history",
+      LifecycleConfiguration: { Rules: [{ Status: "Enabled", Filter: { Prefix: "tmp/" }, Expiration: { Days: 3 } }] },
+    });
+    await importFully(minio, cask);
+    await sleep(1_000); // the start of a run is rounded up to a second
+    await inMinio.put("history/deleted", "1");
+    await inMinio.put("history/secret", "1", ENCRYPTED);
+    await importPartly(minio, cask);
+    const { VersionId } = await cask.s3.headObject({ Bucket: "history", Key: "deleted" });
+    await inCask.send(`DELETE /history/deleted?versionId=${VersionId}`);
+    await eventually(async () => {
+      await cask.cask("purge");
+      expect((await importPartly(minio, cask)).output).toContain("it was deleted in cask, or has expired");
+    }, 120_000);
+    expect(await keysIn("history")).toEqual([]);
+  },
+);
+
+check("a backup restores what was imported, and a later import brings back nothing that was deleted", async () => {
   await start();
+  await fill("removed");
+  await addUser(inMinio, "shop", "readonly");
   await fill("docs", "SHA1");
   await fill("site");
   await fill("history", "a", "a");
   await inMinio.send("DELETE /history/a");
   await importFully(minio, cask);
+  await inCask.send("DELETE /removed");
+  await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
   const target = await folders.make();
   await cask.cask("backup", target);
   const restored = await Server.start(CASK, await newFolder());
   await restored.cask("restore", target);
   expect(await record(restored)).toEqual(await record(cask));
+
+  expect((await importPartly(minio, restored)).output).toContain("by a restore or a takeover");
+  expect((await restored.send("GET /removed")).status).toBe(404);
+  await importPartly(minio, restored, "removed");
+  expect((await restored.send("GET /removed")).status).toBe(200);
+  expect((await restored.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
 });
 
-check("continues listings, also within the versions of an object", async () => {
+checkNightly("continues listings, also within the versions of an object", async () => {
   await start();
   await fill("docs");
   await fill("history");
@@ -378,7 +428,7 @@ check("continues listings, also within the versions of an object", async () => {
   expect((await importFully(minio, cask)).totals).toMatchObject({ listed: 2_020, copied: 2_020, matching: 2_020 });
 });
 
-check("obeys --rate, shows progress, and exits with 1 for what it can't do", async () => {
+checkNightly("obeys --rate, shows progress, and exits with 1 for what it can't do", async () => {
   await start();
   await fill("docs");
   await fill("other", "a");

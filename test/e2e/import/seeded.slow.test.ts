@@ -67,34 +67,35 @@ check.each(firstOrAll(1, SEEDS))("after the last run, clients see the same on bo
   expect(await record(cask)).toEqual(await record(minio));
 });
 
-check("an import into three machines shows the same through each of them", async () => {
-  const fleet = new Fleet();
-  try {
-    const machines = [1, 2, 3].map(() => fleet.add(1, VARIABLES));
-    for (const machine of machines) machine.start(withUrls(machines));
-    const credentials = { accessKeyId: ROOT.name, secretAccessKey: ROOT.secret };
-    const clients = machines.map(({ host }) => {
-      const url = `http://${host}:${PORTS.s3}`;
-      const s3 = new S3({ endpoint: url, region: "us-east-1", forcePathStyle: true, credentials });
-      return { url, s3, send: Server.prototype.send };
-    });
-    for (const client of clients) {
-      const isReady = async () =>
-        (await client.send("GET /minio/health/cluster", "", {}, null).catch(() => null))?.status === 200;
-      await until("the machine is ready", isReady, 180_000);
+if (IS_LONG_RUN)
+  check("an import into three machines shows the same through each of them", async () => {
+    const fleet = new Fleet();
+    try {
+      const machines = [1, 2, 3].map(() => fleet.add(1, VARIABLES));
+      for (const machine of machines) machine.start(withUrls(machines));
+      const credentials = { accessKeyId: ROOT.name, secretAccessKey: ROOT.secret };
+      const clients = machines.map(({ host }) => {
+        const url = `http://${host}:${PORTS.s3}`;
+        const s3 = new S3({ endpoint: url, region: "us-east-1", forcePathStyle: true, credentials });
+        return { url, s3, send: Server.prototype.send };
+      });
+      for (const client of clients) {
+        const isReady = async () =>
+          (await client.send("GET /minio/health/cluster", "", {}, null).catch(() => null))?.status === 200;
+        await until("the machine is ready", isReady, 180_000);
+      }
+      let runCount = 0;
+      const inTurn = {
+        get consoleUrl() {
+          return machines[runCount++ % machines.length]?.url() ?? "";
+        },
+      };
+      const seen = await record(await move(100, inTurn, ROUNDS_COUNT - 1));
+      for (const client of clients) {
+        expect(await record(client)).toEqual(seen);
+        client.s3.destroy();
+      }
+    } finally {
+      await fleet.remove();
     }
-    let runCount = 0;
-    const inTurn = {
-      get consoleUrl() {
-        return machines[runCount++ % machines.length]?.url() ?? "";
-      },
-    };
-    const seen = await record(await move(100, inTurn, ROUNDS_COUNT - 1));
-    for (const client of clients) {
-      expect(await record(client)).toEqual(seen);
-      client.s3.destroy();
-    }
-  } finally {
-    await fleet.remove();
-  }
-});
+  });

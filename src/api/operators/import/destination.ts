@@ -11,11 +11,13 @@ export async function describeDestination(context: OperatorContext, source: stri
   const importedPolicies = await importLedger.namesFrom(source, POLICY_ENTRIES);
   // Service accounts must be removed before their parents.
   const accountsFirst = keys.toSorted((a, b) => Number(Boolean(b.account)) - Number(Boolean(a.account)));
+  const unclaimed = await objects.importedBuckets.unclaimedNames();
   return {
     configuredKeys: keys.filter(({ createdMs }) => createdMs === null),
     masterKeys: keyring.ids.flatMap((id) => [id, keyring.nameOf(id)]),
     webhooks: targets.names,
     bucketCount: (await objects.bucketRequests.list()).length,
+    otherBuckets: unclaimed.map((name) => ({ name, createdMs: objects.buckets.createdMs(name) })),
     isFromMinio: objects.buckets.minioOrigin.isSet,
     roomBytes: await roomBytesOf(context),
     imported: {

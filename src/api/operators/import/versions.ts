@@ -1,6 +1,8 @@
 /** Lists and stores the versions of an import. */
 
 import { etagOf, type Version } from "../../../metadata/object-version.ts";
+import { compareOrders } from "../../../metadata/store/order.ts";
+import { isExpiryMarker } from "../../../metadata/store/versions/imported.ts";
 import { provenBy } from "../../../objects/imports/proof.ts";
 import { type BodyReader, restoreMarker, restoreVersion } from "../../../objects/restore.ts";
 import type { AnswerTo, RequestOf, StoredVersion } from "../../../protocol/import.ts";
@@ -21,7 +23,16 @@ export async function lookUpImported(
     const hasExpired = hasLifecycle && version.ending?.deletedBy === undefined;
     return { ...describe(version), endedBy: hasExpired ? "lifecycle" : "client" };
   };
-  return { ...found, objects: found.objects.map((versions) => versions?.map(withEnding) ?? null) };
+  const describeAll = (versions: readonly Version[]): StoredVersion[] => {
+    const markers = versions.filter((version) => isExpiryMarker(version) && version.state === "live");
+    return versions
+      .filter((version) => !isExpiryMarker(version))
+      .map((version) => {
+        const hasExpiryMarker = markers.some((marker) => compareOrders(marker, version) > 0);
+        return { ...withEnding(version), ...(hasExpiryMarker && { hasExpiryMarker }) };
+      });
+  };
+  return { ...found, objects: found.objects.map((versions) => versions && describeAll(versions)) };
 }
 
 export async function listImported(

@@ -53,8 +53,9 @@ const NULL_OF_KEY = rowsIn([
 export type Refusal = string | null;
 
 /**
- * Returns an object's imported versions, including those that were deleted in cask. Returns null if a client has
- * written the object. `since`, here and below, is the version vector from before the bucket's first import.
+ * Returns an object's imported versions, including those that were deleted in cask, and the delete markers of lifecycle
+ * rules. Returns null if a client has written the object. `since`, here and below, is the version vector from before the
+ * bucket's first import.
  */
 export function importedVersions(db: SqliteFile, { bucket, name }: ObjectLocation, since: Vector): Version[] | null {
   const limit = 2 * IMPORTED_VERSIONS_MAX_COUNT;
@@ -63,7 +64,7 @@ export function importedVersions(db: SqliteFile, { bucket, name }: ObjectLocatio
   return rows
     .filter(wasPublished)
     .map(versionOf)
-    .filter(({ details }) => details.foreignId !== undefined)
+    .filter((version) => version.details.foreignId !== undefined || isExpiryMarker(version))
     .filter(({ state, ending }) => state === "live" || isAfter(db, ending?.eventStamp, since));
 }
 
@@ -175,12 +176,15 @@ function isOfClient(db: SqliteFile, row: VersionRow, since: Vector): boolean {
   const version = versionOf(row);
   const { eventStamp } = version.publication;
   const isForeign = version.details.foreignId !== undefined;
-  const isExpiryMarker = version.kind === "deleteMarker" && !isForeign && version.id < idAt(1);
-  if (isExpiryMarker) return false;
+  if (isExpiryMarker(version)) return false;
   if (eventStamp !== undefined) return isAfter(db, eventStamp, since);
   if (version.state !== "live") return false;
   const timesMs = version.kind === "object" ? Object.values(version.attributeTimesMs ?? {}) : [];
   return !isForeign || timesMs.some((ms) => ms > COUNTED_CHANGES_MAX);
+}
+
+export function isExpiryMarker({ kind, id, details }: Version): boolean {
+  return kind === "deleteMarker" && details.foreignId === undefined && id < idAt(1);
 }
 
 function isAfter(db: SqliteFile, stamp: string | undefined, since: Vector): boolean {
