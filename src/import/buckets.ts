@@ -1,9 +1,11 @@
 /** Imports or deletes one bucket. Each function rejects if it leaves the rest of the bucket out. */
 
+import { DEFAULTS } from "../buckets/settings.ts";
 import { SETTING_TITLES, type SettingTitle } from "../objects/imports/imported-buckets.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import type { Provided } from "../takeover/buckets.ts";
 import { bringDeletions, compareBucket, confirmDeletions } from "./comparison.ts";
+import { ignoreRefusal } from "./destination.ts";
 import { Inventory } from "./inventory.ts";
 import { ObjectImport } from "./objects.ts";
 import { bringDeletion, type Run, unlessRefused } from "./run.ts";
@@ -30,13 +32,18 @@ export async function importBucket(run: Run, name: string): Promise<void> {
   const isLate = (title: SettingTitle) =>
     (title === "default encryption" && settings.isEncrypted) || (title === "lifecycle rules" && settings.lifecycle);
   const titles = isClaimed ? SETTING_TITLES.filter((title) => !unknown.has(title)) : [];
+  // A new policy must not publish what the source has deleted. MinIO's bucket policies bind only anonymous clients,
+  // so it is safe to have none meanwhile.
+  const defersPolicy = source.isMinio && isClaimed && (await getsNewPolicy(run, bucket));
+  const meanwhile = defersPolicy ? withoutPolicy(bucket) : bucket;
   for (const title of titles.filter((each) => !isLate(each))) {
-    const isSet = await importSetting(run, bucket, title);
+    const isSet = await importSetting(run, meanwhile, title);
     if (!isSet && title === "policy") throw new Error(OTHER_POLICY);
   }
 
   const inventory = new Inventory();
   try {
+    const surplusBefore = run.totals.surplus;
     await new ObjectImport(run, bucket, inventory, isClaimed).importAll();
     if (!isClaimed) return;
     await compareBucket(run, name, inventory);
@@ -45,7 +52,13 @@ export async function importBucket(run: Run, name: string): Promise<void> {
       await cask.ask({ action: "noteComplete", bucket: name, completeMs: source.beganMs });
     for (const title of titles.filter(isLate)) await importSetting(run, bucket, title);
     await confirmDeletions(run, bucket, inventory);
+    const problemsBefore = problems.count;
     await bringDeletions(run, name, inventory);
+    if (!defersPolicy) return;
+    const lacksDeletions = run.totals.surplus > surplusBefore || problems.count > problemsBefore;
+    if (lacksDeletions)
+      problems.add(`the policy of the bucket ${name}`, "it could publish what the source has deleted");
+    else await importSetting(run, bucket, "policy");
   } finally {
     inventory.close();
   }
@@ -73,6 +86,19 @@ function importSetting(run: Run, { name, settings }: SourceBucket, title: Settin
     const { isChanged } = await cask.ask({ action: "setBucket", bucket: name, title, settings, isDryRun });
     if (isChanged) totals.settings++;
   });
+}
+
+/** Resolves with false if cask refuses the policy, which `importSetting` then reports. */
+async function getsNewPolicy({ cask }: Run, { name, settings }: SourceBucket): Promise<boolean> {
+  if (settings.policy === null) return false;
+  const request = { action: "setBucket", bucket: name, title: "policy", settings, isDryRun: true } as const;
+  const answer = await cask.ask(request).catch(ignoreRefusal);
+  return answer?.isChanged === true;
+}
+
+function withoutPolicy(bucket: SourceBucket): SourceBucket {
+  const { policy, publicPrefixes, publicLists } = DEFAULTS;
+  return { ...bucket, settings: { ...bucket.settings, policy, publicPrefixes, publicLists } };
 }
 
 function providedBy({ destination: { masterKeys, webhooks } }: Run): Provided {

@@ -11,6 +11,10 @@ export function isRefusal(error: unknown): boolean {
   return REFUSALS.some((code) => hasCode(error, code));
 }
 
+export function ignoreRefusal(error: unknown): undefined {
+  if (!isRefusal(error)) throw error;
+}
+
 /** Sends the steps of an import to cask. */
 export class DestinationClient {
   private readonly requests: NodeRequests;

@@ -5,7 +5,7 @@ import { messageOf } from "../core/errors.ts";
 import type { RequestOf } from "../protocol/import.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import { translateIam } from "../takeover/iam.ts";
-import { isRefusal } from "./destination.ts";
+import { ignoreRefusal } from "./destination.ts";
 import { bringDeletion, type Run, unlessRefused } from "./run.ts";
 import { hasStatus } from "./source/connection.ts";
 import { type IamExport, readIamExport } from "./source/iam.ts";
@@ -71,10 +71,6 @@ async function isUnchanged({ cask, source }: Run, key: AccessKey): Promise<boole
 async function disable(run: Run, name: string): Promise<void> {
   const isChanged = await setKey(run, name, "disabled").catch(ignoreRefusal);
   if (isChanged) run.print(`Note: the access key ${name} gets disabled, because its permissions can't be updated`);
-}
-
-function ignoreRefusal(error: unknown): undefined {
-  if (!isRefusal(error)) throw error;
 }
 
 function fieldsOf({ secret, endsMs, isDisabled, policies, account }: AccessKey) {

@@ -280,6 +280,18 @@ check("makes nothing more readable", async () => {
   expect(await statusOf("/docs/a", "shop")).toBe(403);
 });
 
+check("publishes nothing that the source deleted before its bucket became public", async () => {
+  await start();
+  await fill("site", "secret", "page");
+  await importFully(minio, cask);
+  await inMinio.send("DELETE /site/secret");
+  await inMinio.send("PUT /site?policy", forEverybody(allow("GetObject", "site/*")));
+  expect((await importPartly(minio, cask)).output).toContain("the policy of the bucket site");
+  expect(await statusOf("/site/secret", null)).toBe(403);
+  await importFully(minio, cask, "--delete");
+  expect(await statusOf("/site/page", null)).toBe(200);
+});
+
 check("changes no bucket that was there before, and fills an empty one with the same settings", async () => {
   await start();
   for (const bucket of ["used", "public", "empty"]) {
