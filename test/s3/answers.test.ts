@@ -174,10 +174,15 @@ test("confirms encryption in each step of an upload, and lets clients check each
 
 test("gives a bucket that an upload made the time of that upload, and says when an object expires", async () => {
   const headers = { authorization: `Bearer ${WRITER.secret}`, "x-cask-expires": "Thu, 01 Jan 2099 00:00:00 GMT" };
+  const begunSeconds = Math.floor(Date.now() / 1_000);
   await fetch(`${node.url}/files/by-upload/a`, { method: "PUT", body: "a", headers });
   const { Buckets = [] } = await client.send(new ListBucketsCommand({ Prefix: "by-upload" }));
   const head = await send("HEAD", "/by-upload/a");
-  expect(Buckets.map(({ CreationDate }) => CreationDate?.toUTCString())).toEqual([head.headers["last-modified"]]);
+  // The bucket is made before the object, so a new second may begin between the two.
+  const createdSeconds = Math.floor(Number(Buckets[0]?.CreationDate) / 1_000);
+  expect(Buckets).toHaveLength(1);
+  expect(createdSeconds).toBeGreaterThanOrEqual(begunSeconds);
+  expect(createdSeconds).toBeLessThanOrEqual(Date.parse(String(head.headers["last-modified"])) / 1_000);
   expect(head.headers["x-amz-expiration"]).toBe(`expiry-date="${headers["x-cask-expires"]}", rule-id="expiration"`);
 });
 
