@@ -80,15 +80,9 @@ async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock:
 }
 
 function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {
-  const { cask, target, onNote, knownSnapshots } = options;
+  const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
-    const catalog = await readCatalog(target, onNote, knownSnapshots);
-    const last = catalog.at(-1);
-    if (last?.error?.code === "STORAGE_FAILED") {
-      // The new snapshot is compared with the last one. Without that comparison, a loss could go unnoticed.
-      throw new CaskError("STORAGE_FAILED", `can't read ${snapshotPath(last.name)}: ${last.error.message}`, last.error);
-    }
-    if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
+    const catalog = await readCatalogToExtend(options);
     const own = clusterWith(volumes, catalog) ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
     const cached = lists.caching(target);
@@ -153,6 +147,17 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       ...(unverified && { unverified }),
     };
   });
+}
+
+async function readCatalogToExtend({ target, onNote, knownSnapshots }: BackupOptions): Promise<CatalogEntry[]> {
+  const catalog = await readCatalog(target, onNote, knownSnapshots);
+  const last = catalog.at(-1);
+  if (last?.error?.code === "STORAGE_FAILED") {
+    // The new snapshot is compared with the last one. Without that comparison, a loss could go unnoticed.
+    throw new CaskError("STORAGE_FAILED", `can't read ${snapshotPath(last.name)}: ${last.error.message}`, last.error);
+  }
+  if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
+  return catalog;
 }
 
 function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote }: BackupOptions): void {

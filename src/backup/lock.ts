@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
 import type { Clock } from "../core/async/clock.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Target } from "./target.ts";
 
@@ -117,10 +117,10 @@ export class Lock {
     const bytes: Uint8Array[] = [];
     try {
       for await (const chunk of chunks) bytes.push(chunk);
-      const holder = JSON.parse(Buffer.concat(bytes).toString("utf8")) as Holder;
-      return Number.isFinite(holder.renewedMs) ? holder : null;
+      const holder = JSON.parse(Buffer.concat(bytes).toString("utf8")) as Holder | null;
+      return Number.isFinite(holder?.renewedMs) ? holder : null;
     } catch (error) {
-      const isDamaged = !(error instanceof CaskError) || error.code === "CORRUPT";
+      const isDamaged = error instanceof SyntaxError || hasCode(error, "CORRUPT");
       if (!isDamaged) throw error;
       return null;
     }

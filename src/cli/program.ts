@@ -48,6 +48,7 @@ export function program(env: Environment = environment()): Command {
   addKeyCommands(cask, admin, terminal);
   addEventCommands(cask, { terminal, client, admin });
   addBackup(cask, { terminal, client, admin }, env);
+  addRestore(cask, { terminal, client, admin }, env);
   addImport(cask, { terminal, client, admin }, env);
   addMaintenance(cask, { terminal, client, admin });
   cask
@@ -240,33 +241,40 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
     );
 }
 
+const ENDPOINT_OPTION = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
+const RATE_OPTION = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
+
+/** They are loaded late, because the SDK of S3 takes a quarter of a second. */
+function backupCommands() {
+  return import("./backup.ts");
+}
+
+function targetAccessIn(env: Environment) {
+  return { region: regionIn(env), password: backupPasswordIn(env) };
+}
+
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
-  const region = regionIn(env);
-  const targetAccess = () => ({ region, password: backupPasswordIn(env) });
-  const endpoint = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
-  const rate = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
-  const commands = () => import("./backup.ts"); // to load the SDK of S3 takes a quarter of a second
   const backup = cask
     .command("backup <target>")
     .description("save all objects to a folder or s3://BUCKET/PREFIX; sends only what is new (CASK_CLUSTER_SECRET)")
-    .option(...endpoint)
-    .option(...rate)
+    .option(...ENDPOINT_OPTION)
+    .option(...RATE_OPTION)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
     .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep goes on")
     .action(async (target, options) =>
-      (await commands()).runBackup(admin(), terminal(), target, { ...options, ...targetAccess() }),
+      (await backupCommands()).runBackup(admin(), terminal(), target, { ...options, ...targetAccessIn(env) }),
     );
   /** `backup` takes the options that it knows, also after the name of a subcommand. */
   const sharedWith = (command: string) => {
     const { keep, every, acceptLoss, ...shared } = backup.opts();
-    if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccess() };
+    if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccessIn(env) };
     throw new CaskError("BAD_REQUEST", `--keep, --every and --accept-loss are not for \`cask backup ${command}\``);
   };
   backup
     .command("list <target> [place]")
     .description("list the snapshots of a backup, or its objects in <bucket>/<prefix>, without reading their contents")
-    .option(...endpoint)
+    .option(...ENDPOINT_OPTION)
     .option("--points", "list the restore points, with what each added and removed")
     .option("--snapshot <time>", "list the objects of the snapshot whose name begins with this")
     .option("--at <time>", "list the objects of the last state that was saved by then")
@@ -276,26 +284,29 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
   backup
     .command("check <target>")
     .description("list the snapshots of a backup, and verify all its contents")
-    .option(...endpoint)
-    .option(...rate)
+    .option(...ENDPOINT_OPTION)
+    .option(...RATE_OPTION)
     .option("--delete-damaged", "delete damaged contents, so that the next backup sends them again")
     .action(async (target, options) =>
-      (await commands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
+      (await backupCommands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
     );
   backup
     .command("password <target>")
     .description("change the password of an encrypted backup, without sending its data again (CASK_BACKUP_PASSWORD)")
-    .option(...endpoint)
+    .option(...ENDPOINT_OPTION)
     .requiredOption("--new-password-file <file>", "a file that has the new password")
     .action(async (target, options) => {
       const { runChangePassword } = await import("./backup-password.ts");
       await runChangePassword(terminal(), target, { ...options, ...sharedWith("password") });
     });
+}
+
+function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   cask
     .command("restore <target> [place]")
     .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (CASK_CLUSTER_SECRET)")
-    .option(...endpoint)
-    .option(...rate)
+    .option(...ENDPOINT_OPTION)
+    .option(...RATE_OPTION)
     .option("--snapshot <time>", "the snapshot whose name begins with this; its later changes only with --at")
     .option("--at <time>", "the last state that was saved by then, such as '2 hours ago', 2026-12-24T09:00 or now")
     .option("--dry-run", "only print what would be restored")
@@ -304,16 +315,12 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--keys", "also restore access keys, even those that were removed on purpose")
     .option("--replace", "replace newer objects and settings in the cluster")
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
-    .action(async (target, place, options) =>
-      options.to !== undefined
-        ? (await commands()).runExport(env, terminal(), { from: target, place }, { ...options, ...targetAccess() })
-        : (await commands()).runRestore(
-            admin(),
-            terminal(),
-            { from: target, place },
-            { ...options, ...targetAccess() },
-          ),
-    );
+    .action(async (from, place, given) => {
+      const { runExport, runRestore } = await backupCommands();
+      const options = { ...given, ...targetAccessIn(env) };
+      if (options.to !== undefined) await runExport(env, terminal(), { from, place }, options);
+      else await runRestore(admin(), terminal(), { from, place }, options);
+    });
 }
 
 function addImport(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {

@@ -1,5 +1,6 @@
 import { createHmac } from "node:crypto";
-import { minioMetricsAt, usableBytesOf } from "../../src/serving/status/minio-metrics.ts";
+import { usableBytesOf } from "../../src/serving/status/capacity.ts";
+import { minioMetricsAt } from "../../src/serving/status/minio-metrics.ts";
 import type { HealthFacts } from "../../src/serving/status/snapshot.ts";
 import { allow, BOSS, type PolicyNode, startPolicyNode, type Who } from "../support/access/policies.ts";
 import { stub } from "../support/fakes/stub.ts";

@@ -61,3 +61,15 @@ function dataBytesOf(sizes: ObjectSizes, blobsCount: number, sampledBytes: numbe
   const unexplainedBytes = Math.max(0, blobsCount * sampledBytes - objectBytes);
   return objectBytes + Math.min(otherBytes, unexplainedBytes);
 }
+
+/** How much data fits with all its replicas. However large a drive is, it holds only one, and the others need room for the rest. */
+export function usableBytesOf(driveBytes: readonly number[], replication: number): number {
+  if (driveBytes.length === 0) return 0;
+  const largestFirst = driveBytes.toSorted((a, b) => b - a);
+  const replicaCount = Math.min(replication, driveBytes.length);
+  let usableBytes = Number.POSITIVE_INFINITY;
+  for (let skipped = 0; skipped < replicaCount; skipped++) {
+    usableBytes = Math.min(usableBytes, sumOf(largestFirst.slice(skipped), Number) / (replicaCount - skipped));
+  }
+  return Math.floor(usableBytes);
+}

@@ -1,6 +1,7 @@
 /** Capacity, usage and online drives under MinIO's names, so that alerts which were written for MinIO still fire. */
 
 import type { BucketTotals } from "../../metadata/store/lists.ts";
+import { usableBytesOf } from "./capacity.ts";
 import type { HealthFacts } from "./snapshot.ts";
 import { sumOf } from "./space.ts";
 
@@ -150,17 +151,6 @@ function capacityOf(facts: HealthFacts, prefix: string): Gauges {
     [`${prefix}_usable_total_bytes`]: usableBytesOf(totals, facts.survey.replication),
     [`${prefix}_usable_free_bytes`]: usableBytesOf(frees, facts.survey.replication),
   };
-}
-
-/** How much data fits with all its replicas. However large a drive is, it holds only one, and the others need room for the rest. */
-export function usableBytesOf(driveBytes: readonly number[], replication: number): number {
-  const largestFirst = driveBytes.toSorted((a, b) => b - a);
-  const replicaCount = Math.min(replication, driveBytes.length);
-  let usableBytes = Number.POSITIVE_INFINITY;
-  for (let skipped = 0; skipped < replicaCount; skipped++) {
-    usableBytes = Math.min(usableBytes, sumOf(largestFirst.slice(skipped), Number) / (replicaCount - skipped));
-  }
-  return Math.floor(usableBytes);
 }
 
 function objectCountOf({ files }: BucketTotals): number {

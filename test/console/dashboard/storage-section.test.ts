@@ -127,6 +127,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       workers: [],
       gossip: none,
       backupStatus: () => null,
+      volumeTouchedByMinio: () => null,
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,

@@ -5,7 +5,9 @@
  */
 
 import { DatabaseSync } from "node:sqlite";
+import { importedId } from "../../../src/metadata/foreign-ids.ts";
 import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
+import { markerOf } from "../../../src/metadata/store/codec.ts";
 import { purgedEvents } from "../../../src/metadata/store/events/purged-events.ts";
 import { allowRewrites } from "../../../src/metadata/store/key-uses.ts";
 import * as order from "../../../src/metadata/store/order.ts";
@@ -85,7 +87,18 @@ function runAssembledStatements(): void {
     runListings(bucket);
   }
   runBackgroundWork();
+  runImport();
   runReplication();
+}
+
+function runImport(): void {
+  const location = { bucket: "imported", name: "a" };
+  const id = importedId(location, "foreign");
+  written.enableVersioning(location.bucket);
+  table.placeImported(markerOf({ ...location, id }), { shownMs: 1, isVersioned: true, foreignId: "foreign" }, {});
+  table.importedVersions(location, {});
+  table.hasForgottenDeletions(location.bucket, {});
+  table.removeImported({ id, bucket: location.bucket, since: {}, certainMs: 0 });
 }
 
 function runListings(bucket: string): void {

@@ -1,5 +1,6 @@
 import type { Destination } from "../../../protocol/import.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
+import { usableBytesOf } from "../../../serving/status/capacity.ts";
 import { takeSurvey } from "../../../serving/status/survey.ts";
 import { KEY_ENTRIES, POLICY_ENTRIES } from "./iam.ts";
 
@@ -36,12 +37,5 @@ async function roomBytesOf(context: OperatorContext): Promise<number | null> {
     if (roomBytes === null) return null;
     rooms.push(Math.max(0, roomBytes));
   }
-  rooms.sort((a, b) => b - a);
-  // However large a drive is, it takes only one replica of each blob. The smaller drives must hold the others.
-  const replicaCount = Math.min(replication, rooms.length);
-  const limits = Array.from({ length: replicaCount }, (_, largerCount) => {
-    const restBytes = rooms.slice(largerCount).reduce((sum, bytes) => sum + bytes, 0);
-    return Math.floor(restBytes / (replicaCount - largerCount));
-  });
-  return limits.length === 0 ? 0 : Math.min(...limits);
+  return usableBytesOf(rooms, replication);
 }
