@@ -84,9 +84,12 @@ async function compareWithRclone(what: string, source: Node, folder: string): Pr
 async function compareWithPlaintext(what: string, source: Node, folder: string): Promise<void> {
   const backups: string[] = [];
   const restores: string[] = [];
+  const target = join(folder, "cask");
+  // Whichever came first would otherwise pay for a cold node and cold caches.
+  await cask(source, "backup", target);
   for (const password of ["a password", ""]) {
     commandVariables["CASK_BACKUP_PASSWORD"] = password;
-    const target = join(folder, password ? "encrypted" : "plaintext");
+    await rm(target, { recursive: true });
     backups.push(await cask(source, "backup", target));
     restores.push(await withNode((node) => cask(node, "restore", target)));
   }
