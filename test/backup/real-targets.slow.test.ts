@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { checkBackup } from "../../src/backup/check.ts";
 import { contentPath } from "../../src/backup/contents.ts";
-import { openTarget } from "../../src/backup/open-target.ts";
+import { openStoredTarget, openTarget } from "../../src/backup/open-target.ts";
 import { paced } from "../../src/backup/streams/paced.ts";
 import { resumed } from "../../src/backup/streams/resumed.ts";
 import { CaskError } from "../../src/core/errors.ts";
@@ -30,7 +30,10 @@ describe("a bucket", () => {
     answer(req, res);
   });
   const open = (more = {}) =>
-    openTarget("s3://backups", { endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, ...more });
+    openStoredTarget("s3://backups", {
+      endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+      ...more,
+    });
   const RESULT = "<Result><UploadId>1</UploadId></Result>";
 
   beforeAll(() => once(server.listen(0, "127.0.0.1"), "listening"));
