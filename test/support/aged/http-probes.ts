@@ -98,6 +98,7 @@ const OPERATOR_PROBES = [
   http("POST /backup/", { body: `${JSON.stringify({ bucket: "restored", settings: DEFAULTS })}\n` }),
   http("POST /import/", { body: `${JSON.stringify({ action: "list", bucket: BUCKETS.versioned, from: "" })}\n` }),
   http(`GET /backup/${BLOB_HASH}/?size=1&blob=${BLOB.length}`),
+  http(`PUT /backup/${BLOB_HASH}/`, { body: BLOB }),
 ];
 
 const PEER_PROBES = [
