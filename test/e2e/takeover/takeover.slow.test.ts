@@ -65,7 +65,7 @@ function flipLastBit(file: string): void {
 
 const refusal = (env = {}, ...flags: string[]) => refusalWith(2, env, ...flags);
 
-/** The exit code is 1 if a late mount may cure the refusal. */
+/** The exit code is 1 if time may cure the refusal. */
 async function refusalWith(exitCode: number, env = {}, ...flags: string[]): Promise<string> {
   const cask = await Server.launch(CASK, volume, env, ...flags);
   await until("cask exits or serves", async () => cask.child.exitCode !== null || cask.output.includes(" serves "));
@@ -239,7 +239,7 @@ check("during a long copy the ports open after 20 seconds, and only liveness pro
     );
   await clock.advance(19_999);
   expect(await statuses("/minio/health/live")).toEqual([0, 0]);
-  expect(await refusal()).toContain("another process uses");
+  expect(await refusalWith(1)).toContain("another process uses");
   await clock.advance(1);
   await until("both ports answer", async () => (await statuses("/minio/health/live")).join() === "200,200");
   for (const path of ["/minio/health/ready", "/readyz", "/site/public/a", "/"])
