@@ -105,6 +105,7 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     const text = recovering.join("; ");
     if (isDone || clock.nowMs() >= endMs) {
       await terminal.result({ recovering, machines }, isDone ? goAheadFor(status) : `stop no node: ${text}`);
+      if (!isDone) terminal.note(`gave up waiting after ${timeout}. Repair goes on: wait again, or raise --timeout`);
       return isDone;
     }
     if (text !== noted) terminal.note(text);
@@ -122,7 +123,8 @@ export function timeoutMsOf(timeout: string): number {
 type Recovery = Partial<StatusOfAll> & { readonly recovering: readonly string[] };
 
 function goAheadFor({ machines = [], notices = [], space }: Recovery): string {
-  const needed = machines.filter(({ may_stop }) => !may_stop);
+  // Nobody expects a single server to keep serving while it is stopped.
+  const needed = machines.length > 1 ? machines.filter(({ may_stop }) => !may_stop) : [];
   const warnings = [...Map.groupBy(needed, ({ effect }) => effect)].map(([effect, some]) => {
     return `This cluster can't spare the machine at ${some.map(({ urls }) => urls[0]).join(" or ")}. Without it, ${effect}.`;
   });

@@ -27,7 +27,7 @@ export interface EnvFile {
   readonly warnings: readonly string[];
   /** The numbers of the lines with variables that a node does not read. */
   readonly foreignLines: readonly number[];
-  /** The numbers of the lines with a setting in quotes. `docker run --env-file` keeps these in the value. */
+  /** The numbers of the lines whose quotes `docker run --env-file` could make part of the value unnoticed. */
   readonly quotedLines: readonly number[];
 }
 
@@ -71,7 +71,9 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
       if (!RUNTIME_VARIABLES.test(name)) foreignLines.push(number);
       continue;
     }
-    if (/^['"]/.test(value)) quotedLines.push(number);
+    // The options of CASK_BACKUP need quotes for a shell, and a node refuses to start if Docker has kept them.
+    const needsQuotes = name === "CASK_BACKUP" && /\s/.test(read);
+    if (/^['"]/.test(value) && !needsQuotes) quotedLines.push(number);
     const how = seen.get(name.toUpperCase());
     if (how !== undefined) verbatim[name] = PORTABLE.test(value) ? read : (value.split("\n")[0] as string);
     if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);

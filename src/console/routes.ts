@@ -115,10 +115,14 @@ function userOf({ access }: PageContext, req: IncomingMessage): string | undefin
   return name === ANONYMOUS ? undefined : name;
 }
 
-/** The address under which a browser has reached this node. Programs get CASK_BASE_URL. */
+/**
+ * The address under which a browser has reached this node. Programs get CASK_BASE_URL, unless that is a loopback
+ * address, as on a single server that was never told its public name.
+ */
 export function addressOf({ cluster }: Pick<PageContext, "cluster">, req: IncomingMessage): string {
   const { host, origin = host && `${new URL(cluster.baseUrl).protocol}//${host}` } = req.headers;
-  const url = wantsPage(req) ? URL.parse(origin ?? "") : null;
+  const hasPublicName = !["localhost", "127.0.0.1"].includes(new URL(cluster.baseUrl).hostname);
+  const url = wantsPage(req) || !hasPublicName ? URL.parse(origin ?? "") : null;
   return url && /^https?:\/\/[\w.:[\]-]+$/.test(url.origin) ? url.origin : cluster.baseUrl;
 }
 

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkConfig } from "../../src/cli/check-config.ts";
 import type { Terminal } from "../../src/cli/terminal.ts";
@@ -40,6 +40,17 @@ test("shows a server's settings with their sources, and writes nothing to its dr
   );
   expect(output).not.toMatch(/warning|everybody|a-long-password/);
   expect(readdirSync(drive)).toEqual([]);
+});
+
+test("has no warning about the settings in docs/single-server.md", async () => {
+  const [, documented = ""] = /env <<END\n(.*?)^END/ms.exec(readFileSync("docs/single-server.md", "utf8")) ?? [];
+  const settings = documented
+    .replace("/mnt/data", drive)
+    .replace(/^MINIO_CERTS_DIR=.*\n/m, "")
+    .replaceAll("$(openssl rand -hex 24)", "0123456789abcdef".repeat(3));
+  const output = await check(settings);
+  expect(output).toContain("CASK_BACKUP ");
+  expect(output).not.toContain("warning");
 });
 
 test("calls a plain node with only a root password open", async () => {

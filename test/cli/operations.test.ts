@@ -159,6 +159,23 @@ test.each([
   expect(printed).toEqual([expected]);
 });
 
+test.each([
+  [["a"], []],
+  [["a", "b"], ["This cluster can't spare the machine at a or b. Without it, uploads fail."]],
+])("the wait warns of indispensable machines only in a cluster of several (%j)", async (urls, warnings) => {
+  const machines = urls.map((url) => ({ urls: [url], may_stop: false, effect: "uploads fail" }));
+  const { cask, terminal, printed } = setUp([{ recovering: [], machines }]);
+  expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
+  expect(printed[0]?.split("\n")).toEqual(["all nodes run, and have their replicas", ...warnings]);
+});
+
+test("a wait that times out says that repair goes on", async () => {
+  const { cask, terminal, printed, notes } = setUp([{ recovering: ["a rebuilds its drive"] }]);
+  expect(await waitForRecovery(cask, terminal, "0s")).toBe(false);
+  expect(printed).toEqual(["stop no node: a rebuilds its drive"]);
+  expect(notes).toEqual(["gave up waiting after 0s. Repair goes on: wait again, or raise --timeout"]);
+});
+
 test("a command fails if its result can't be written", async () => {
   const node = { uuid: "a", free_bytes: null, version: "", base_url: "" };
   const json = async () => ({

@@ -1,3 +1,6 @@
+import { once } from "node:events";
+import { request } from "node:http";
+import { json } from "node:stream/consumers";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import type { AddedKey } from "../../../src/protocol/keys.ts";
 import { sendSigned } from "../../support/s3/signed-request.ts";
@@ -33,6 +36,15 @@ test("a key works in its buckets through HTTP and S3 until it is removed, also i
   expect(await put("one", await add("shop", "*", "read"))).toBe(403);
   expect(await put("one", key)).toBe(401);
   expect((await get()).code).toBe("SignatureDoesNotMatch");
+});
+
+test("a node without a public name writes the host that the CLI used into a key's examples", async () => {
+  const headers = { ...bearer(BOSS), host: "s3.example.com:9001", "content-type": "application/json" };
+  const body = JSON.stringify({ name: "remote", buckets: "one", right: "read" });
+  const [response] = await once(request(`${node.url}/keys/`, { method: "POST", headers }).end(body), "response");
+  const { examples } = (await json(response)) as AddedKey;
+  await post("/keys/remove/", { name: "remote" });
+  expect(examples["curl"]).toContain(" http://s3.example.com:9001/files/one/");
 });
 
 test("a key takes over a secret, has an end, and names its missing buckets", async () => {

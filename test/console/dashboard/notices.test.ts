@@ -36,11 +36,11 @@ function shownNode(name: string, status: Status, isSelf = false): ShownNode {
 }
 
 /** Those of a cluster in which only this node reports its state. */
-function noticesOf(status: Status) {
+function noticesOf(status: Status, survey = surveyOf()) {
   const { notices } = statusOfAll({
     status,
     nodes: [shownNode("self", status, true)],
-    survey: surveyOf(),
+    survey,
     buckets: [],
   });
   return notices.map(({ level, text }) => ({ level, text }));
@@ -308,6 +308,15 @@ describe("notices", () => {
     expect(noticesOf(statusOf(said)).map(({ level }) => level)).toEqual(["bad", "warn", "good"]);
   });
 
+  test("suggests removing a dead member only if that loses no data", () => {
+    const status = statusOf({ members: [member({ uuid: "c", base_url: "http://c", state: "dead" })] });
+    const adviceWith = (zones: string) =>
+      noticesOf(status, surveyOf(zones, 2, true)).find(({ text }) => text.includes("has not responded"))?.text;
+    expect(adviceWith("abC")).toContain("cask remove c");
+    expect(adviceWith("aBC")).toContain("follow docs/recovery.md");
+    expect(adviceWith("aBC")).not.toContain("cask remove");
+  });
+
   test("names each dead member", () => {
     const dead = ["http://10.0.0.1", "http://10.0.0.2"].map((base_url) => member({ base_url, state: "dead" }));
     const texts = noticesOf(statusOf({ members: [member(), ...dead] })).map(({ text }) => text);
@@ -447,7 +456,7 @@ test.each<[string, Said, number]>([
     1,
   ],
 ])("counts the notices for %s", (_what, said, count) => {
-  expect([...clusterNotices(statusOf(said)), ...ownNotices(statusOf(said))]).toHaveLength(count);
+  expect([...clusterNotices(statusOf(said), { mayLoseData: false }), ...ownNotices(statusOf(said))]).toHaveLength(count);
 });
 
 test("notices name all queued blobs, all nodes without a zone, and a dead member by its name", () => {

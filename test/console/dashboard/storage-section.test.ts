@@ -65,7 +65,7 @@ test("shows the age of the last backup, and a notice if it is overdue or lacks f
     problems: 0,
   };
   const notices = (more: object) =>
-    clusterNotices({ ...status, last_backup: { ...last, ...more } }).map(({ text }) => text);
+    clusterNotices({ ...status, last_backup: { ...last, ...more } }, { mayLoseData: false }).map(({ text }) => text);
   const snapshot = { status: { ...status, last_backup: last }, nodes: [], survey: surveyOf(), buckets: [] };
   expect(words(healthSection(snapshot))).toContain("Last backup 3 d ago 2026-01-02 03:04 UTC");
   expect(notices({})).toEqual([]);

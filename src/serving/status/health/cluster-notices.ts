@@ -1,14 +1,17 @@
 import { formatSeconds } from "../../../core/format.ts";
+import type { Impact } from "../impact.ts";
 import { hasName, type MemberStatus, type Status } from "../status.ts";
 import { aboutBackup } from "./backup-notices.ts";
 import { aboutEvents } from "./event-notices.ts";
 import { type Notice, notice } from "./notice.ts";
 
-/** Returns the notices about the cluster, which every node can derive. */
-export function clusterNotices(status: Status): Notice[] {
+type Risk = Pick<Impact, "mayLoseData">;
+
+/** Returns the notices about the cluster, which every node can derive. `risk` is that of the nodes that are down. */
+export function clusterNotices(status: Status, risk: Risk): Notice[] {
   return [
     ...aboutWriters(status),
-    ...aboutMembers(status),
+    ...aboutMembers(status, risk),
     ...aboutZones(status),
     ...aboutBackup(status),
     ...aboutOthersPurge(status),
@@ -52,10 +55,10 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
   return [notice(fails ? "bad" : "warn", "few_writers", `Only ${nodes} uploads, and ${effect}.`)];
 }
 
-function aboutMembers({ node, members, disagreements, access_keys, refused }: Status): Notice[] {
+function aboutMembers({ node, members, disagreements, access_keys, refused }: Status, risk: Risk): Notice[] {
   const urls = new Set([node.base_url, ...members.filter(({ state }) => state === "alive").map((m) => m.base_url)]);
   const dead = members.filter(({ state }) => state === "dead");
-  const gone = dead.map((member) => (urls.has(member.base_url) ? replacedMember(member) : deadMember(member)));
+  const gone = dead.map((member) => (urls.has(member.base_url) ? replacedMember(member) : deadMember(member, risk)));
   const differing = disagreements.map((text) =>
     notice("warn", "settings_differ", `${text}.`, "Until this is fixed, no surplus replica is deleted."),
   );
@@ -77,10 +80,17 @@ function replacedMember({ uuid, base_url }: MemberStatus): Notice {
   return notice("warn", "node_replaced", summary, remedy);
 }
 
-function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus): Notice {
+function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus, { mayLoseData }: Risk): Notice {
   const summary = `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}.`;
+  if (mayLoseData) {
+    const warning =
+      "Start it again: some data may exist only on the nodes that are down. " +
+      "If they will never return, follow docs/recovery.md.";
+    return notice("bad", "node_down", summary, warning);
+  }
   const remedy =
-    "Start it again; after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. " +
+    "Start it again, with an empty drive if its own has failed; " +
+    "after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. " +
     `If it will never return, remove it: "cask remove ${uuid}". ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
   return notice("bad", "node_down", summary, remedy);

@@ -46,7 +46,7 @@ export interface Health {
 export function assessHealth(facts: HealthFacts): Health {
   const { status, survey } = facts;
   const recovering = recoveryOfAll(facts);
-  const ofCluster = [...aboutOutage(facts), ...clusterNotices(status), ...aboutCapacity(facts)];
+  const ofCluster = [...aboutOutage(facts), ...clusterNotices(status, impactOf(survey)), ...aboutCapacity(facts)];
   const findings = [...ofCluster.map(aboutCluster), ...noticesOfNodes(facts)];
   if (findings.length === 0) findings.push(aboutCluster(allIsWell(facts, recovering)));
   // A slow node endangers nothing, so it does not replace the verdict about the replicas.
