@@ -45,16 +45,16 @@ export function addEventCommands(cask: Command, { terminal, client, admin }: Com
     .action(() => showWebhooks(admin(), terminal()));
   events
     .command("test <webhook>")
-    .description("send a test event (CASK_CLUSTER_SECRET)")
+    .description("send a test event (admin)")
     .action((target) => ask({ action: "test", target }));
   events
     .command("skip <bucket> [webhook]")
-    .description("give up the event that a webhook refuses (CASK_CLUSTER_SECRET)")
+    .description("give up the event that a webhook refuses (admin)")
     .option("--all", "give up the whole backlog")
     .action((bucket, target, { all }) => ask({ action: "skip", bucket, target, all }));
   events
     .command("replay <bucket> [webhook]")
-    .description("send the events since a time again (CASK_CLUSTER_SECRET)")
+    .description("send the events since a time again (admin)")
     .requiredOption(...SINCE)
     .action((bucket, target, { since }) => ask({ action: "replay", bucket, target, since: timeOf(client(), since) }));
 }

@@ -14,7 +14,12 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Other commands:": ["mc", "completion", "help"],
 };
 
+export const ADMIN_NOTE =
+  "Commands marked (admin) need the root password or an admin key in CASK_TOKEN, or else CASK_CLUSTER_SECRET.";
+
 const EXAMPLES = `
+${ADMIN_NOTE}
+
 Examples:
   cask server /mnt/data                     run a server for production
   cask start --nodes 3                      try a cluster on this machine

@@ -18,7 +18,7 @@ import { type Terminal, table } from "./terminal.ts";
 
 /** `cask key …` */
 export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () => Terminal): void {
-  const key = cask.command("key").description("manage access keys and their policies (CASK_CLUSTER_SECRET)");
+  const key = cask.command("key").description("manage access keys and their policies (admin)");
   key
     .command("add <name> [places...]")
     .description("make a key for '*', buckets or folders, and print its secret: photos/uploads/ photos/public/:read")

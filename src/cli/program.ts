@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError } from "commander";
 import { Cask } from "../client/cask-on-node.ts";
 import { type Environment, environment } from "../config/config.ts";
+import { SERVER_FLAGS } from "../config/minio/command-line.ts";
 import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
@@ -32,7 +33,7 @@ export function program(env: Environment = environment()): Command {
     .description("An S3-compatible, content-addressed object store.")
     .version(BUILD)
     .option("-n, --node <url>", "a node, or several separated by commas (CASK_URL)", env["CASK_URL"] ?? USUAL_NODE)
-    .option("--token <secret>", "the secret of an access key (CASK_TOKEN)")
+    .option("--token <secret>", "the root password, or the secret of an access key (CASK_TOKEN)")
     .option("--json", "print results as JSON, one object for each line");
   const terminal = () => new Terminal(cask.opts<GlobalOptions>());
   const client = (headers = {}) => {
@@ -57,15 +58,7 @@ export function program(env: Environment = environment()): Command {
     .option("--nodes <number>", "how many, without folders", wholeNumber)
     .option("--sample", "store a sample and fetch it from another node")
     .action((folders, options) => start(terminal(), folders, options, withSecrets(env)));
-  // Only for the help and the completion: cask.ts starts these two without loading the other commands.
-  cask
-    .command("server <folder>")
-    .description("run a server for production, with MinIO's command line and variables")
-    .action(() => cask.error("cask: write `server` before all options"));
-  cask
-    .command("mc [command...]")
-    .description("run a command of MinIO's client, as set-up scripts do; `cask mc --help` lists them")
-    .action(() => cask.error("cask: write `mc` before all options"));
+  addSeparatePrograms(cask);
   cask
     .command("secret <folder>")
     .description("print the cluster secret that `cask server` stores on a drive (CASK_ENCRYPTION_KEYS)")
@@ -88,6 +81,19 @@ export function program(env: Environment = environment()): Command {
     .action((shell) => terminal().result({ shell }, completion(cask, shell)));
   groupCommands(cask);
   return cask;
+}
+
+/** Adds `server` and `mc` only for the help and the completion: cask.ts starts them without loading this file. */
+function addSeparatePrograms(cask: Command): void {
+  const server = cask
+    .command("server <drives...>")
+    .description("run a server for production, with MinIO's command line and variables")
+    .action(() => cask.error("cask: write `server` before all options"));
+  for (const [flag, meaning] of Object.entries(SERVER_FLAGS)) server.option(flag, meaning);
+  cask
+    .command("mc [command...]")
+    .description("run a command of MinIO's client, as set-up scripts do; `cask mc --help` lists them")
+    .action(() => cask.error("cask: write `mc` before all options"));
 }
 
 /** Throws BAD_CONFIG if the file of a secret can't be read. */
@@ -115,7 +121,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
   addReading(cask, { terminal, client, admin });
   cask
     .command("rm <objects...>")
-    .description("delete objects; a blob hash is deleted for ever, and needs CASK_CLUSTER_SECRET or an admin key")
+    .description("delete objects; an admin can also delete a blob by its hash, which can't be undone")
     .option("-r, --recursive", "delete all objects under these prefixes or buckets, after a confirmation")
     .option("-y, --yes", "do not ask")
     .action(async (files, { recursive, yes = false }) => {
@@ -158,7 +164,7 @@ function addReading(cask: Command, { terminal, client, admin }: CommandContext):
     .command("ls [place]")
     .description("list buckets, or the objects of <bucket>/<prefix>")
     .option("--at <time>", `as they were then, ${when}`)
-    .option("--by-hash", "list the blobs stored by hash, with their sizes in bytes (CASK_CLUSTER_SECRET)")
+    .option("--by-hash", "list the blobs stored by hash, with their sizes in bytes (admin)")
     .option("--after <hash>", "with --by-hash, continue after this blob")
     .action(async (place, { at, byHash, after }) => {
       if (byHash && (place ?? at)) throw new CaskError("BAD_REQUEST", "--by-hash takes neither a bucket nor --at");
@@ -196,7 +202,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("drain")
-    .description("move all replicas off the node, so that it can be shut down (CASK_CLUSTER_SECRET)")
+    .description("move all replicas off the node, so that it can be shut down (admin)")
     .option("--wait", "wait until it is done")
     .option("--cancel", "let the node accept objects again")
     .action((options) => {
@@ -206,7 +212,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("retire <machine>")
-    .description("take a machine out of the cluster for good; name its host, console URL or id (CASK_CLUSTER_SECRET)")
+    .description("take a machine out of the cluster for good; name its host, console URL or id (admin)")
     .option("--timeout <duration>", "then stop waiting, with the exit code 1; the drain goes on", "24h")
     .option("--force", "remove its dead nodes even if that could lose data, and drain it even if its data may not fit")
     .action(async (machine, options) => {
@@ -214,26 +220,26 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("purge")
-    .description("free the space of deleted objects on all nodes now; they can't be restored (CASK_CLUSTER_SECRET)")
+    .description("free the space of deleted objects on all nodes now; they can't be restored (admin)")
     .action(() => purge(admin(), terminal()));
   cask
     .command("remove <uuid>")
-    .description("remove a node that will never return; the beginning of its UUID is enough (CASK_CLUSTER_SECRET)")
+    .description("remove a node that will never return; the beginning of its UUID is enough (admin)")
     .action((uuid) => removeNode(admin(), terminal(), uuid));
 }
 
 function addMaintenance(cask: Command, { terminal, admin }: CommandContext): void {
   cask
     .command("encrypt [place]")
-    .description("encrypt all objects, or <bucket>/<prefix>, with the newest key (CASK_CLUSTER_SECRET)")
+    .description("encrypt all objects, or <bucket>/<prefix>, with the newest key (admin)")
     .action(async (place) => (await import("./encrypt.ts")).encrypt(admin(), terminal(), place));
   cask
     .command("lost")
-    .description("list objects and blobs that no node has; the exit code is 1 if there are any (CASK_CLUSTER_SECRET)")
+    .description("list objects and blobs that no node has; the exit code is 1 if there are any (admin)")
     .action(async () => (await import("./lost.ts")).listLost(admin(), terminal()));
   cask
     .command("verify [place]")
-    .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (CASK_CLUSTER_SECRET)")
+    .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (admin)")
     .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
     .addHelpText("after", "\nThe exit code is 2 if any version or blob is damaged, and otherwise 1 if any is unknown.")
     .action(async (place, { recover }) =>
@@ -244,7 +250,7 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
 const ENDPOINT_OPTION = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;
 const RATE_OPTION = ["--rate <MB/s>", "send at most this many megabytes per second", "50"] as const;
 
-/** They are loaded late, because the SDK of S3 takes a quarter of a second. */
+/** Loads the backup commands on demand, because importing the AWS SDK would add 0.25 s to every other command. */
 function backupCommands() {
   return import("./backup.ts");
 }
@@ -256,7 +262,7 @@ function targetAccessIn(env: Environment) {
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   const backup = cask
     .command("backup <target>")
-    .description("save all objects to a folder or s3://BUCKET/PREFIX; sends only what is new (CASK_CLUSTER_SECRET)")
+    .description("save all objects to a folder or s3://BUCKET/PREFIX; sends only what is new (admin)")
     .option(...ENDPOINT_OPTION)
     .option(...RATE_OPTION)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
@@ -265,7 +271,8 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .action(async (target, options) =>
       (await backupCommands()).runBackup(admin(), terminal(), target, { ...options, ...targetAccessIn(env) }),
     );
-  /** `backup` takes the options that it knows, also after the name of a subcommand. */
+  // Commander gives `backup` every option that it declares, even one that follows a subcommand. So the subcommands
+  // read --endpoint and --rate from their parent, and must refuse its other options themselves.
   const sharedWith = (command: string) => {
     const { keep, every, acceptLoss, ...shared } = backup.opts();
     if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccessIn(env) };
@@ -304,7 +311,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
 function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   cask
     .command("restore <target> [place]")
-    .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (CASK_CLUSTER_SECRET)")
+    .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (admin)")
     .option(...ENDPOINT_OPTION)
     .option(...RATE_OPTION)
     .option("--snapshot <time>", "the snapshot whose name begins with this; its later changes only with --at")
@@ -326,9 +333,7 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
 function addImport(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
   cask
     .command("import <url> [buckets...]")
-    .description(
-      "copy objects, settings and users from a running S3 server; sends only what is new (CASK_CLUSTER_SECRET)",
-    )
+    .description("copy objects, settings and users from a running S3 server; sends only what is new (admin)")
     .option("--dry-run", "only print what would be left out, and whether the space suffices")
     .option("--delete", "also delete the imported objects, buckets, users and policies that the source has deleted")
     .option("--rate <MB/s>", "read at most this many megabytes per second")

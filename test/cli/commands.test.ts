@@ -63,6 +63,7 @@ test("completes commands and options in each shell", async () => {
     "-l json",
     '-n "__fish_seen_subcommand_from drain" -l wait',
     '-n "__fish_seen_subcommand_from key" -a add',
+    '-n "__fish_seen_subcommand_from key; and __fish_seen_subcommand_from add" -l right',
   ])
     expect(fish).toContain(`complete -c cask ${line}`);
 });

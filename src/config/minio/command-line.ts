@@ -2,6 +2,18 @@ import { parseArgs } from "node:util";
 import { messageOf } from "../../core/errors.ts";
 import { cannotStart } from "./variables.ts";
 
+/** The flags that the help, the shell completion and the CLI reference show. */
+export const SERVER_FLAGS: Readonly<Record<string, string>> = {
+  "--address <[host]:port>": "the address of the S3 API (default :9000)",
+  "--console-address <[host]:port>": "the address of the console (default :9001; any free port if S3 is not at 9000)",
+  "-S, --certs-dir <folder>": "the folder with public.crt and private.key (default ~/.minio/certs)",
+  "-q, --quiet": "log only warnings and errors",
+  "--new-cluster": "found a cluster although some machines do not answer",
+  "--dry-run": "report what cask would copy from a MinIO volume, and exit",
+};
+
+const FLAG_LINES = Object.entries(SERVER_FLAGS).map(([flag, meaning]) => `  ${flag.padEnd(33)}${meaning}`);
+
 export const USAGE = `Usage: cask server [options] DIR...
        cask server [options] http://HOST{1...4}/DIR{1...2}...
 
@@ -9,12 +21,7 @@ Starts a server with the command line and the variables of MinIO (see docs/serve
 Name one folder on each drive, also as /disk{1...4}. For a cluster, name the drives of all
 machines by URL, and run the same line on each (see docs/clusters.md).
 
-  --address [HOST]:PORT          of the S3 API (default :9000)
-  --console-address [HOST]:PORT  of the console (default :9001; any free port if S3 is not at 9000)
-  -S, --certs-dir DIR            has public.crt and private.key (default ~/.minio/certs)
-  -q, --quiet                    log only warnings and errors
-  --new-cluster                  found a cluster although some machines do not answer
-  --dry-run                      report what cask would copy from the MinIO volume DIR, and exit
+${FLAG_LINES.join("\n")}
 
 MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and win.
 `;

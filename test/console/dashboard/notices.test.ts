@@ -456,7 +456,9 @@ test.each<[string, Said, number]>([
     1,
   ],
 ])("counts the notices for %s", (_what, said, count) => {
-  expect([...clusterNotices(statusOf(said), { mayLoseData: false }), ...ownNotices(statusOf(said))]).toHaveLength(count);
+  expect([...clusterNotices(statusOf(said), { mayLoseData: false }), ...ownNotices(statusOf(said))]).toHaveLength(
+    count,
+  );
 });
 
 test("notices name all queued blobs, all nodes without a zone, and a dead member by its name", () => {
