@@ -111,6 +111,19 @@ test("every page that the source names exists, and every page that version 0.2 p
   expect([...named, ...staying.map((name) => `docs/${name}.md`)].filter((page) => !existsSync(page))).toEqual([]);
 });
 
+test("every section that a message names is on the page that it names", () => {
+  const named = sourceFiles("src").flatMap(({ text }) => [...text.matchAll(/"([\w ]+)" in (docs\/[\w-]+\.md)/g)]);
+  const missing = named.filter(([, heading, page = ""]) => !readFileSync(page, "utf8").includes(`# ${heading}\n`));
+  expect(named).not.toEqual([]);
+  expect(missing.map(([mention]) => mention)).toEqual([]);
+});
+
+test("the README lists every page of the manual", () => {
+  const [, contents = ""] = readFileSync("README.md", "utf8").split("## Documentation");
+  const manual = readdirSync("docs").filter((name) => name.endsWith(".md") && name !== "index.md");
+  expect(manual.filter((name) => !contents.includes(`(docs/${name})`))).toEqual([]);
+});
+
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
   const source = ["src/core/metrics.ts", "src/node/gauges.ts", "src/node/events.ts", "src/launch/machine-metrics.ts"]
@@ -128,10 +141,9 @@ test.each(aboutMetrics)("%s uses only metrics that exist", (file) => {
   expect(names.filter((name) => !known.has(`"${name.replace(/_(count|bucket)$/, "")}"`))).toEqual([]);
 });
 
-test("docs/operations.md has one row for each metric, and no others", () => {
+test("docs/metrics.md has one row for each metric, and no others", () => {
   const names = metricNames();
-  const [, section = ""] = /^## Metrics\n(.*?)^## /ms.exec(readFileSync("docs/operations.md", "utf8")) ?? [];
-  const rows = rowsOf(section, /^\| `cask_/).map((row) => row.split("`")[1]);
+  const rows = rowsOf(readFileSync("docs/metrics.md", "utf8"), /^\| `cask_/).map((row) => row.split("`")[1]);
   expect(rows.sort()).toEqual([...names].map((name) => name.slice(1, -1)).sort());
 });
 

@@ -1,4 +1,4 @@
-# Rules for Prometheus. Adjust the thresholds to your cluster. docs/operations.md explains the metrics.
+# Rules for Prometheus. Adjust the thresholds to your cluster. docs/metrics.md explains the metrics.
 groups:
   - name: cask
     rules:

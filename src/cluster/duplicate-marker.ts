@@ -11,7 +11,7 @@ export class RefusedAsDuplicate extends CaskError {
   constructor(stateFolder: string, uuid: string) {
     const file = path.join(stateFolder, markerName(uuid));
     const problem = `this node was refused because another live node had its UUID, ${uuid}`;
-    const advice = `If it is a copy, see "Clone production for staging" in docs/clusters.md. If the other one is gone for good, delete ${file}`;
+    const advice = `If it is a copy, see "Clone production for staging" in docs/staging.md. If the other one is gone for good, delete ${file}`;
     super("UUID_IN_USE", `${problem}. ${advice}`);
   }
 }

@@ -163,7 +163,7 @@ export class Heartbeat {
     const { cluster, log, onRefused, onConflict } = this.options;
     const error = new CaskError(
       "UUID_IN_USE",
-      `${message}. If one is a copy of the other, see "Clone production for staging" in docs/clusters.md. Otherwise, set a different CASK_UUID for each node`,
+      `${message}. If one is a copy of the other, see "Clone production for staging" in docs/staging.md. Otherwise, set a different CASK_UUID for each node`,
     );
     if (this.isNewcomer(other)) {
       onRefused(error);

@@ -180,7 +180,7 @@ export const SETTINGS = {
   )({
     default: "ring",
     example: "table",
-    desc: "How blobs are placed: `ring`, or `table`, which fills nodes evenly (see docs/clusters.md)",
+    desc: "How blobs are placed: `ring`, or `table`, which fills nodes evenly (see docs/cluster-reference.md)",
   }),
   CASK_LOG_LEVEL: v.choice(
     "trace",
@@ -282,7 +282,7 @@ export const SETTINGS = {
   }),
   CASK_INDEX: v.database({
     example: "postgres://cask:SECRET@db/cask",
-    desc: "SQL database, or SQLite file, to which this node writes what it holds (see docs/operations.md)",
+    desc: "SQL database, or SQLite file, to which this node writes what it holds (see docs/sql-index.md)",
     secret: true,
   }),
   CASK_S3_API_PORT: v.port(0)({

@@ -2,7 +2,7 @@ import { MIB } from "./limits.ts";
 
 /**
  * The space policy: what a volume's free space may be used for. Every writer asks it, so that all of them give way in
- * one order. docs/operations.md states that order for operators.
+ * one order. docs/disk-space.md states that order for operators.
  */
 
 /**

@@ -91,7 +91,7 @@ function assertNoneLocked(copies: readonly DriveCopy[]): void {
   const lost = locked.lockedBy.map((id) => `lost:${id}`).join();
   const sentences = [
     lockedSecretMessage(locked.folder, locked.lockedBy),
-    'To do without it, see "The cluster secret" in docs/encryption.md',
+    'To do without it, see "The cluster secret" in docs/encryption-reference.md',
     `If it is lost, add ${lost} instead`,
     "Stored access keys may then stop working",
   ];

@@ -1,6 +1,6 @@
 /**
  * `npm run campaign bench-index [-- --count 1000000]`: stores many small blobs in a data folder, and lets a
- * node index them in PostgreSQL. Then measures the next comparison, and each query in docs/operations.md
+ * node index them in PostgreSQL. Then measures the next comparison, and each query in docs/sql-index.md
  * with three replicas of each blob and as many files.
  */
 import { mkdtempSync, rmSync } from "node:fs";

@@ -83,8 +83,9 @@ test("refuses exactly the names that the SDK has, and that no operation of cask 
   expect(UNSUPPORTED_HEADERS.filter((pattern) => !headers.some((name) => namesOf([pattern]).test(name)))).toEqual([]);
 });
 
-describe("docs/s3.md", () => {
-  const [, section = ""] = /^## Supported operations\n(.*?)\n## /ms.exec(readFileSync("docs/s3.md", "utf8")) ?? [];
+describe("docs/s3-reference.md", () => {
+  const [, section = ""] =
+    /^## Supported operations\n(.*?)\n## /ms.exec(readFileSync("docs/s3-reference.md", "utf8")) ?? [];
   const rows = section.split("\n").map((line) => line.split("|").map((cell) => cell.trim()));
   const markedAs = (level: string) =>
     rows.flatMap(([, , support, names = ""]) => (support === level ? names.split(", ") : []));

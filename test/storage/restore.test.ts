@@ -9,7 +9,7 @@ import { bytesOf, fetchBlob, listKeys, storeBlob } from "../support/storage/stor
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-// See "Backup and restore" in deploy/README.md.
+// See "Copy a data folder" in docs/plain-nodes.md.
 test("a copy of a data folder in use, without the checkpoint, restores all blobs on an empty node", async () => {
   const folder = await folders.make();
   const options = { random: new SystemRandom(), onNotice: (message: string) => notices.push(message) };

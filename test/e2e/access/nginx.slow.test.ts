@@ -6,9 +6,9 @@ import { ProcessCluster, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
-if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not installed");
+if (!hasNginx) console.warn("skipped the tests of docs/tls-reference.md: nginx is not installed");
 
-(hasNginx ? describe : describe.skip)("nginx with the configuration in docs/tls.md", () => {
+(hasNginx ? describe : describe.skip)("nginx with the configuration in docs/tls-reference.md", () => {
   const folders = new TemporaryFolders();
   let cluster: ProcessCluster;
   let cockatielUrl: string;
@@ -71,7 +71,7 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
   });
 
   test("keeps a replaceable file for one second before it asks again", () => {
-    expect(readFileSync("docs/tls.md", "utf8")).toContain("proxy_cache_valid 200 1s;");
+    expect(readFileSync("docs/tls-reference.md", "utf8")).toContain("proxy_cache_valid 200 1s;");
   });
 
   test("answers ranges and conditional requests from its copy", async () => {
@@ -106,7 +106,8 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls.md: nginx is not inst
 
 /** Replaces the addresses and folders of the documented configuration. */
 function configuration(folder: string, port: number, ports: readonly string[]): string {
-  const [, documented = ""] = /```nginx\n(proxy_cache_path .*?)```/s.exec(readFileSync("docs/tls.md", "utf8")) ?? [];
+  const [, documented = ""] =
+    /```nginx\n(proxy_cache_path .*?)```/s.exec(readFileSync("docs/tls-reference.md", "utf8")) ?? [];
   mkdirSync(join(folder, "cache"));
   const left = [...ports];
   const adapted = documented

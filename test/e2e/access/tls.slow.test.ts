@@ -1,6 +1,6 @@
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:https";
 import { join, resolve } from "node:path";
 import { connect } from "node:tls";
@@ -16,6 +16,7 @@ import {
 } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
+const CASK = `${process.execPath} ${resolve("dist/cli/cask.js")}`;
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
@@ -129,30 +130,67 @@ testWithOpenssl(
 /** Needs the addresses 127.0.0.2 and 127.0.0.3, which only Linux has. */
 const testThePage = hasOpenssl && process.platform === "linux" ? test : test.skip;
 
+/** Makes the certificates of docs/tls.md in a folder, and returns the page's other commands, for a console at `port`. */
+function followTlsPage(folder: string, port: string) {
+  const page = readFileSync("docs/tls.md", "utf8").replaceAll("10.0.0.", "127.0.0.").replaceAll("9001", port);
+  const blocks = [...page.matchAll(/```sh\n(.*?)```/gs)].map((match) => match[1]);
+  const [authority = "", certificates = "", server = "", clients = "", expiry = ""] = blocks;
+  const command = `cask() { ${CASK} "$@"; }`;
+  const run = (commands: string) =>
+    execFileSync("bash", ["-ec", `${command}\n${commands}`], { cwd: folder, encoding: "utf8", stdio: "pipe" });
+  run(authority + certificates);
+  return { run, server, clients, expiry: expiry.replace("/etc/cask/certs", "host1") };
+}
+
 testThePage(
-  "a running cluster changes to TLS with the commands of docs/tls.md",
+  "three servers and their clients use TLS with the commands of docs/tls.md",
+  async () => {
+    const folder = await folders.make();
+    const [s3Port, port, gossipPort] = (await freePorts(3)).map(String) as [string, string, string];
+    const { run, server, clients } = followTlsPage(folder, port);
+    const servers = [1, 2, 3].map((i) => {
+      const cwd = join(folder, `machine${i}`);
+      mkdirSync(join(cwd, "data"), { recursive: true });
+      const addresses = `--address 127.0.0.${i}:${s3Port} --console-address 127.0.0.${i}:${port}`;
+      const commands = server
+        .replace("cask server", `exec ${CASK} server ${addresses}`)
+        .replace("/etc/cask/certs", join(folder, `host${i}`))
+        .replace("/mnt/data", "/proc/self/cwd/data");
+      const env = { PATH: process.env["PATH"], CASK_GOSSIP_PORT: gossipPort };
+      const child = spawn("bash", ["-ec", commands], { cwd, env, stdio: "ignore" });
+      return { child, ended: once(child, "exit") };
+    });
+    try {
+      const [variables] = clients.split("\n");
+      run(`${variables}\nNODE_EXTRA_CA_CERTS=ca.pem cask wait --timeout 60s`);
+      const output = run(clients);
+      expect(output).toContain(readFileSync(join(folder, "ca.pem"), "utf8"));
+      expect(output.match(/ alive .* https:/g)).toHaveLength(3);
+    } finally {
+      for (const { child } of servers) child.kill();
+      await Promise.all(servers.map(({ ended }) => ended));
+    }
+  },
+  90_000,
+);
+
+testThePage(
+  "a running cluster changes to TLS with the settings of docs/plain-nodes.md",
   async () => {
     const folder = await folders.make();
     const [port, gossipPort] = (await freePorts(2)).map(String) as [string, string];
-    const page = readFileSync("docs/tls.md", "utf8")
-      .replaceAll("10.0.0.", "127.0.0.")
-      .replaceAll("8080", port)
-      .replaceAll("/etc/cask", folder);
-    const blocks = [...page.matchAll(/```(?:sh|ini)\n(.*?)```/gs)].map((match) => match[1] as string);
-    const [authority, certificates, settings, clients, end] = blocks as [string, string, string, string, string];
-    const command = `cask() { ${process.execPath} ${resolve("dist/cli/cask.js")} "$@"; }`;
-    const run = (commands: string) =>
-      execFileSync("bash", ["-ec", `${command}\n${commands}`], { cwd: folder, encoding: "utf8", stdio: "pipe" });
-    run(authority + certificates);
+    const { run, clients, expiry } = followTlsPage(folder, port);
+    const [, documented = ""] = /```ini\n(.*?)```/s.exec(readFileSync("docs/plain-nodes.md", "utf8")) ?? [];
 
     const nodes = [1, 2, 3].map((i) => {
-      const [url, cert, key, ...shared] = settings.split("\n");
-      const own = [url, cert, key].map((line) =>
-        line?.replace("127.0.0.1", `127.0.0.${i}`).replace("node1", `node${i}`),
-      );
+      const settings = documented
+        .replace("10.0.0.1", `10.0.0.${i}`)
+        .replaceAll("10.0.0.", "127.0.0.")
+        .replaceAll("8080", port)
+        .replaceAll("/etc/cask/certs", join(folder, `host${i}`));
       const more = { CASK_HOST: `127.0.0.${i}`, CASK_PORT: port, CASK_GOSSIP_PORT: gossipPort, CASK_KEEP_FREE: "1MiB" };
       const root = { CASK_DISK_BACKEND_ROOT: join(folder, `data${i}`), CASK_GOSSIP_PROFILE: "local" };
-      return new NodeProcess(`node${i}`, { ...parseEnv([...own, ...shared].join("\n")), ...more, ...root });
+      return new NodeProcess(`node${i}`, { ...parseEnv(settings), ...more, ...root });
     });
     const ca = join(folder, "ca.pem");
     try {
@@ -177,7 +215,7 @@ testThePage(
       expect(output).toContain(readFileSync(ca, "utf8"));
       expect(output).toContain(`https://127.0.0.3:${port}`);
       expect((await ask(nodes[2] as NodeProcess, "/files/docs/before", ca)).bytes.toString()).toBe("before");
-      expect(run(end)).toMatch(/^notAfter=/);
+      expect(run(expiry)).toMatch(/^notAfter=/);
     } finally {
       await Promise.all(nodes.map((node) => node.kill()));
     }

@@ -10,7 +10,7 @@ const LARGE = "a large file ".repeat(100_000);
 
 /** Returns the documented commands, for other folders. */
 function commands(data: string, backup: string): string[] {
-  const section = readFileSync("deploy/README.md", "utf8").split("## Backup and restore")[1] as string;
+  const section = readFileSync("docs/plain-nodes.md", "utf8").split("## Copy a data folder")[1] as string;
   const lines = section.split("\n## ")[0]?.match(/^ {4,}(rsync|sqlite3) .*$/gm) ?? [];
   return lines.map((line) =>
     line.trim().replaceAll("/var/lib/cask/data", data).replaceAll("/var/backups/cask", backup),

@@ -69,6 +69,6 @@ test("the nodes of one machine write what they hold to a SQLite file, also after
   });
 }, 90_000);
 
-test("the queries in docs/operations.md give the right answers in SQLite", async () => {
+test("the queries in docs/sql-index.md give the right answers in SQLite", async () => {
   expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);
 });

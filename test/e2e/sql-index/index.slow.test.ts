@@ -99,7 +99,7 @@ const STORED_WITHIN_MS = 25_000;
     expect(shown).not.toMatch(new RegExp(`${PASSWORD}|a-wrong-password`));
   }, 60_000);
 
-  test("gives the right answers to the queries in docs/operations.md", async () => {
+  test("gives the right answers to the queries in docs/sql-index.md", async () => {
     expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);
   });
 });

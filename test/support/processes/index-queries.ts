@@ -11,9 +11,9 @@ export interface DocumentedQuery {
 /** The table of an application that one of the queries uses. */
 export const DOCUMENTS = "CREATE TABLE documents (blob TEXT PRIMARY KEY)";
 
-/** Returns the queries in docs/operations.md. */
+/** Returns the queries in docs/sql-index.md. */
 export function documentedQueries(): DocumentedQuery[] {
-  const text = readFileSync("docs/operations.md", "utf8");
+  const text = readFileSync("docs/sql-index.md", "utf8");
   const pattern = /^-- ([^\n?]+\?)[^\n]*\n(?:--[^\n]*\n)*(SELECT .*?;)$/gms;
   return [...text.matchAll(pattern)].map(([, question = "", sql = ""]) => ({ question, sql }));
 }
