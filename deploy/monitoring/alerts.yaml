@@ -7,7 +7,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} does not respond"
-          action: Start it again. If you can't, run `cask status` against another machine, which says what to do.
+          action: Start it again. If you can't, see "Nodes and disks" in docs/troubleshooting.md.
       - alert: CaskDriveDown
         expr: cask_drive_up == 0
         for: 5m
