@@ -158,7 +158,9 @@ test("docs/workers.md lists every worker", () => {
   const source = sourceFiles("src")
     .map(({ text }) => text)
     .join("\n");
-  const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\bworker\(\s*)"([\w ]+)"/g)].map(([, name]) => name);
+  const made = [...source.matchAll(/(?:new Worker\(\{[^}]*?name: |\b(?:worker|newWorker)\(\s*)"([\w ]+)"/g)].map(
+    ([, name]) => name,
+  );
   const table = readFileSync("docs/workers.md", "utf8");
   expect([...table.matchAll(/^\| `([\w ]+)`/gm)].map(([, name]) => name).sort()).toEqual(made.sort());
 });

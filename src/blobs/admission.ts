@@ -19,7 +19,7 @@ interface AnnouncedUpload {
 /** Refuses an upload before its body is read if the cluster could not store it. */
 export async function admitUpload({ sizeBytes, quorum }: AnnouncedUpload, options: AdmissionOptions): Promise<void> {
   const { writes } = options;
-  if (writes.makeRoom) await writes.makeRoom(sizeBytes ?? 0);
+  await writes.makeRoom(sizeBytes ?? 0);
   refuseIfNoneIsWriteable(options);
   refuseIfTooManyAreFull(options, quorum);
   await writes.admit(sizeBytes);

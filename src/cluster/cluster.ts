@@ -31,7 +31,13 @@ export const REMEMBER_TIMEOUT_MS = 500;
 /** A member's last response outweighs only removals that are this much older, because the clocks of nodes differ. */
 const CLOCK_SKEW_MS = 60_000;
 
-export interface ClusterOptions extends Services {
+export interface ClusterHooks {
+  onViewChange(): void;
+  onMeeting(): void;
+  onSpreadChange(): void;
+}
+
+export interface ClusterOptions extends ClusterHooks, Services {
   /** What this process announces about itself all the time. */
   readonly self: Pick<
     NodeInfo,
@@ -73,9 +79,6 @@ export interface ClusterOptions extends Services {
 
 /** Owns the list of members and the view of the cluster that requests work with. */
 export class Cluster {
-  onViewChange: () => void = () => undefined;
-  onMeeting: () => void = () => undefined;
-  onSpreadChange: () => void = () => undefined;
   private spread: number | undefined;
   private readonly options: ClusterOptions;
   private readonly membership: Membership;
@@ -205,7 +208,7 @@ export class Cluster {
     const spread = isPartial ? Math.max(compared, this.spread ?? 0) : compared;
     if (spread === this.spread) return;
     this.spread = spread;
-    this.onSpreadChange();
+    this.options.onSpreadChange();
   }
 
   get isWriteable(): boolean {
@@ -232,7 +235,7 @@ export class Cluster {
     if (this.current && isCurrent) return this.current;
     this.builtFrom = builtFrom;
     this.current = this.build(nowMs);
-    this.onViewChange();
+    this.options.onViewChange();
     return this.current;
   }
 
@@ -368,7 +371,7 @@ export class Cluster {
   /** Another node has responded, and has thereby reported whether this node's disk was replaced. */
   noteMeeting(): void {
     this.hasMetSomebody = true;
-    this.onMeeting();
+    this.options.onMeeting();
   }
 
   /**

@@ -21,6 +21,11 @@ export interface IdentityState {
   readonly namesToken?: string;
 }
 
+export interface IdentityHooks {
+  /** Called when a change that other nodes must learn is saved. */
+  onChange(): void;
+}
+
 interface IdentityOptions {
   readonly stateFolder: string;
   readonly configuredUuid: string | undefined;
@@ -31,13 +36,13 @@ interface IdentityOptions {
 /** The UUID of this node, and whether its data folder is the one that other nodes know. */
 export class Identity {
   readonly isNew: boolean;
-  /** Called when a change that other nodes must learn is saved. */
-  onChange: () => void = () => undefined;
+  private readonly hooks: IdentityHooks;
   private readonly file: StateFile;
   private state: IdentityState;
   private hasCopy = false;
 
-  private constructor(file: StateFile, state: IdentityState, isNew: boolean) {
+  private constructor(file: StateFile, state: IdentityState, isNew: boolean, hooks: IdentityHooks) {
+    this.hooks = hooks;
     this.isNew = isNew;
     this.file = file;
     this.state = state;
@@ -57,7 +62,7 @@ export class Identity {
    * `isVolatile`: the backend is expected to lose its blobs with each restart.
    */
   static async load(
-    options: IdentityOptions & { store: string; isAlone?: boolean; isVolatile?: boolean },
+    options: IdentityOptions & IdentityHooks & { store: string; isAlone?: boolean; isVolatile?: boolean },
   ): Promise<Identity> {
     const { file, kept, uuid } = await read(options);
     const sameUuid = kept?.uuid === uuid;
@@ -79,7 +84,7 @@ export class Identity {
     };
     // A node on a full disk must still be able to start.
     if (!isDeepStrictEqual(state, kept)) await file.write(state);
-    return new Identity(file, state, kept === null);
+    return new Identity(file, state, kept === null, options);
   }
 
   get uuid(): string {
@@ -140,7 +145,7 @@ export class Identity {
   private async change(what: Partial<IdentityState>): Promise<void> {
     this.state = { ...this.state, ...what };
     await this.file.write(this.state);
-    this.onChange();
+    this.hooks.onChange();
   }
 }
 

@@ -47,6 +47,8 @@ export interface KeySettings {
 export interface StoredKeysOptions extends MetadataServices, KeySettings {
   /** Earlier cluster secrets, which only decrypt. See `Seals`. */
   readonly formerSecrets?: readonly string[] | undefined;
+  /** Called when an access key has stopped working. */
+  readonly onKeyRevoked: () => void;
 }
 
 export interface ListedKey extends NewKey {
@@ -76,8 +78,6 @@ interface Snapshot {
 
 /** Access keys that operators add and remove while the cluster runs. They are replicated with the metadata. */
 export class StoredKeys {
-  /** Called when a key has stopped working. */
-  onRemoval: () => void = () => undefined;
   /** The seals are replaced when the cluster secrets change. */
   seals: Seals;
   private readonly options: StoredKeysOptions;
@@ -497,7 +497,7 @@ export class StoredKeys {
       return false;
     }
     if ([...before.byName].some(([name, { secret }]) => this.known.byName.get(name)?.secret !== secret))
-      this.onRemoval();
+      this.options.onKeyRevoked();
     return true;
   }
 

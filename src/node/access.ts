@@ -15,7 +15,7 @@ import { secretsOf } from "./members.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** The parts that decide who may do what. */
-export function buildAccess(parts: NodeParts) {
+export function buildAccess(parts: NodeParts, onKeyRevoked: () => void) {
   const { config, replicas, members, metastore, objectLayer, machine, clock, random, log } = parts;
   const { replicator } = objectLayer;
   const services = { clock, random, log };
@@ -32,8 +32,9 @@ export function buildAccess(parts: NodeParts) {
     configured: keys,
     secrets: secretsOf(config),
     formerSecrets: machine.drive?.attributes.formerSecrets,
+    onKeyRevoked,
   });
-  replicator.exchange.onSettings = () => stored.renewIfEnded();
+  parts.wiring.connect("storedKeys", stored);
   const buckets = new BucketStatements({ ...services, buckets: objectLayer.objects.buckets, replicator });
   const policies = new StoredPolicies(stored);
   const webIdentities = webIdentitiesOf(config, { ...services, stored, policies });

@@ -1,9 +1,11 @@
 import type { Config } from "../config/config.ts";
+import type { BackgroundRates } from "../core/async/background-rates.ts";
 import type { Clock } from "../core/async/clock.ts";
 import type { CaskError } from "../core/errors.ts";
 import type { Logger, LogRing } from "../core/log.ts";
 import type { Random } from "../core/random.ts";
 import type { Machine } from "./machine.ts";
+import type { Wiring } from "./wiring.ts";
 
 export interface NodeDependencies {
   readonly config: Config;
@@ -14,4 +16,6 @@ export interface NodeDependencies {
   readonly clock?: Clock;
   readonly random?: Random;
   readonly machine?: Machine;
+  readonly rates?: BackgroundRates;
+  readonly wiring?: Wiring;
 }

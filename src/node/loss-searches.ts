@@ -33,7 +33,7 @@ export function buildLossSearches(parts: NodeParts) {
   });
   const records = new LossRecords({ metastore, replicator });
   const lostBlobs = new LostBlobs({ records, metastore, replicator, backend, ...shared });
-  backend.onQuarantine = (key) => void lostBlobs.noteQuarantined(key);
+  parts.wiring.connect("lostBlobs", lostBlobs);
   const worker = (name: string, search: LostFiles | LostBlobs) =>
     new Worker({ name, intervalMs: LOOK_EVERY_MS, step: (signal) => search.step(signal), clock, random, log });
   return { lostFiles, lostBlobs, workers: [worker("lost files", lostFiles), worker("lost blobs", lostBlobs)] };

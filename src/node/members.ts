@@ -142,6 +142,7 @@ function buildCluster(
   const { identity, writes, localPeer } = replicas;
   const { drive } = dependencies.machine;
   return new Cluster({
+    ...dependencies.wiring.cluster,
     self: {
       uuid: identity.uuid,
       base_url: config.CASK_BASE_URL,

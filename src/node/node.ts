@@ -8,6 +8,7 @@ import { budgetOf } from "../config/memory-setting.ts";
 import { readTakeover, TAKEOVER_FILE } from "../config/minio/takeover-state.ts";
 import { summaryOf } from "../config/summary.ts";
 import { Dashboard } from "../console/dashboard/dashboard.ts";
+import { BackgroundRates } from "../core/async/background-rates.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
@@ -43,6 +44,7 @@ import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { settingsRenewal } from "./renewal.ts";
 import { buildStandaloneBlobs } from "./standalone-blobs.ts";
 import type { Condition, Supervisable } from "./supervised.ts";
+import { Wiring } from "./wiring.ts";
 
 /** A lone node often needs only the S3 API, so it loads the others at their first request. */
 const loadMainApi = () => import("../api/request-handler.ts");
@@ -109,7 +111,8 @@ export async function withParts<T>(
   complete: (parts: NodeParts) => T | Promise<T>,
 ): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
-  const all = { ...dependencies, clock, random, machine };
+  const { rates = new BackgroundRates(config, clock), wiring = new Wiring() } = dependencies;
+  const all = { ...dependencies, clock, random, machine, rates, wiring };
   setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
@@ -118,6 +121,7 @@ export async function withParts<T>(
     uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
     clock,
     random,
+    compactionRate: rates.newLimit("CASK_REPAIR_RATE"),
     onNotice: (message) => log.warn({}, message),
     onLost: dependencies.onFatal,
   });
@@ -148,7 +152,11 @@ async function openMetadataStoreWithBallast(
 }
 
 async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined): Promise<CaskNode> {
-  const guards = buildAccess(built);
+  const onKeysChange = (): void => {
+    servers.dashboard.stop(); // its viewers are checked when they reconnect
+    built.objectLayer.objects.feed.recheck();
+  };
+  const guards = buildAccess(built, onKeysChange);
   const searches = buildLossSearches(built);
   const { cluster, gossip } = built.members;
   const declaredBuckets = new DeclaredBuckets({ ...built, ...built.objectLayer, cluster, hasGossip: gossip !== null });
@@ -174,11 +182,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
   const base = baseContext(parts);
   const status = statusContext(parts, base);
   const servers = await buildServers(parts, base, status);
-  const onKeysChange = () => {
-    servers.dashboard.stop(); // its viewers are checked when they reconnect
-    built.objectLayer.objects.feed.recheck();
-  };
-  guards.storedKeys.onRemoval = onKeysChange;
+  built.wiring.assertConnected();
   const renewSettings = settingsRenewal(parts, onKeysChange);
   return {
     uuid: built.replicas.identity.uuid,

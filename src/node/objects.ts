@@ -18,6 +18,7 @@ import { AccessTimes } from "../objects/gc/access-times.ts";
 import { GarbageCollector, type GarbageCollectorOptions } from "../objects/gc/garbage-collector.ts";
 import { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import { Objects } from "../objects/objects.ts";
+import type { Uses } from "../objects/services.ts";
 import { UniqueObjects } from "../objects/unique-objects.ts";
 import { LifecycleWorker } from "../objects/versions/lifecycle.ts";
 import { Sidecars } from "../objects/versions/sidecars.ts";
@@ -25,6 +26,7 @@ import type { Blobs } from "./blobs.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
+import type { Wiring } from "./wiring.ts";
 
 const COMPARE_ALL_EVERY_MS = 86_400_000;
 
@@ -32,17 +34,19 @@ const REMOVE_EVERY_MS = 60_000;
 
 const SIDECARS_EVERY_MS = 6 * 3_600_000;
 
-export async function openMetadataStore({ config, ...parts }: Required<NodeDependencies>): Promise<MetadataStore> {
-  if (config.CASK_BACKEND === "memory") return MetadataStore.open({ path: ":memory:", ...parts });
+export async function openMetadataStore(dependencies: Required<NodeDependencies>): Promise<MetadataStore> {
+  const { config, wiring, clock, random, log } = dependencies;
+  const options = { hooks: wiring.metastore, clock, random, log };
+  if (config.CASK_BACKEND === "memory") return MetadataStore.open({ path: ":memory:", ...options });
   await mkdir(config.CASK_STATE_DIR, { recursive: true });
-  const metastore = await MetadataStore.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...parts });
+  const metastore = await MetadataStore.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...options });
   await metastore.records.verifyAtStart(metastore.table.checkRecords(), metastore.pacer());
   return metastore;
 }
 
 interface ObjectPartsOptions extends Services {
   readonly metastore: MetadataStore;
-  readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten" | "onMeeting">;
+  readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten">;
   readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
   readonly blobs: Pick<Blobs, "put" | "get" | "cache" | "slowPeers">;
   readonly localPeer: Pick<Replicas["localPeer"], "remove">;
@@ -52,8 +56,12 @@ interface ObjectPartsOptions extends Services {
     Pick<GarbageCollectorOptions, "purgeAfterMs"> &
     Pick<ReplicatorOptions, "spareSeriesCount">;
   readonly identity: GenerationTokenOptions["identity"] & Pick<Replicas["identity"], "markIncomplete">;
+  readonly wiring: Pick<Wiring, "exchange" | "collector">;
   readonly random: Random;
 }
+
+/** What most parts of the object layer take as options. */
+type LayerServices = Uses<"metastore" | "buckets" | "replicator" | "view" | "onRemoval" | "clock" | "random" | "log">;
 
 /** An older copy of the data folder also lacks blobs, so "absent" from this node must not count. */
 function rebuildOldCopy({ identity, log }: ObjectPartsOptions): void {
@@ -63,17 +71,62 @@ function rebuildOldCopy({ identity, log }: ObjectPartsOptions): void {
   });
 }
 
+/** Builds the object layer: metadata replication, garbage collection, and the operations that the APIs call. */
 export function buildObjects(options: ObjectPartsOptions) {
-  const { metastore, cluster, heartbeat, blobs, localPeer, backend, settings, identity, ...parts } = options;
-  const worker = (name: string, intervalMs: number, task: { step(signal: AbortSignal): Promise<StepResult> }) =>
-    new Worker({ name, intervalMs, step: (signal) => task.step(signal), ...parts });
-  const view = () => cluster.view();
-  const onRemoval = () => removing.wake();
-  metastore.onOldCopy = () => rebuildOldCopy(options);
+  const { metastore, cluster, identity, clock, random, log } = options;
+  const newWorker = (name: string, intervalMs: number, task: { step(signal: AbortSignal): Promise<StepResult> }) =>
+    new Worker({ name, intervalMs, step: (signal) => task.step(signal), clock, random, log });
+
+  // The collector needs the replicator, which in turn wakes the collector when a peer has deleted something.
+  const onRemoval = (): void => collectorWorker.wake();
   const buckets = new Buckets(metastore);
-  const replicator = new Replicator({
+  const replicator = buildReplicator(options, buckets, onRemoval);
+  const services = { metastore, buckets, replicator, view: () => cluster.view(), onRemoval, clock, random, log };
+  const collector = buildCollector(options, services);
+  const collectorWorker = newWorker("removal", REMOVE_EVERY_MS, collector);
+
+  const isFirst = () => collector.isFirst();
+  const operations = buildOperations(options, services, isFirst);
+  const { objects, sidecars } = operations;
+  const lifecycle = new LifecycleWorker({ metastore, buckets, replicator, history: objects.history, isFirst });
+  const comparison = new MetadataAntiEntropy(services);
+  const comparisonWorker = newWorker("compare names", COMPARE_ALL_EVERY_MS, comparison);
+  const pullWorker = newWorker("names", ROUND_EVERY_MS, replicator.rounds);
+
+  return {
+    ...operations,
+    replicator,
+    exchange: replicator.exchange,
+    decider: replicator.decider,
+    collector,
+    comparison,
+    generationToken: new GenerationToken({ metastore, identity, clock, random, log }),
+    workers: [
+      pullWorker,
+      collectorWorker,
+      newWorker("lifecycle", REMOVE_EVERY_MS, lifecycle),
+      newWorker("sidecars", SIDECARS_EVERY_MS, sidecars),
+      comparisonWorker,
+      newWorker("encryption", REMOVE_EVERY_MS, objects.keySelector),
+    ],
+    /** The pull is urgent: if a node fails while all metadata databases are still new, the others can't list objects. */
+    pullIfIncomplete(): void {
+      if (!replicator.provides("completeCopy")) pullWorker.wake();
+    },
+    restartComparison(): void {
+      comparison.restart();
+      comparisonWorker.wake();
+    },
+    rebuildOldCopy: () => rebuildOldCopy(options),
+  };
+}
+
+function buildReplicator(options: ObjectPartsOptions, buckets: Buckets, onRemoval: () => void): Replicator {
+  const { metastore, cluster, heartbeat, blobs, settings, wiring, clock, random } = options;
+  return new Replicator({
+    ...wiring.exchange,
     metastore,
-    view,
+    view: () => cluster.view(),
     onRemoval,
     isRemoved: (uuid) => cluster.hasForgotten(uuid),
     assertSameCluster: (uuid) => heartbeat.assertSameCluster(uuid),
@@ -83,50 +136,43 @@ export function buildObjects(options: ObjectPartsOptions) {
     needsMajority: settings.CASK_NAMES_QUORUM === "majority",
     spareSeriesCount: settings.spareSeriesCount,
     slowPeers: blobs.slowPeers,
-    ...parts,
+    clock,
+    random,
   });
-  const { exchange, decider, rounds } = replicator;
-  const isFirst = () => removal.isFirst();
-  const shared = { metastore, buckets, replicator, view, onRemoval, isFirst, ...parts };
-  const sidecars: Sidecars = new Sidecars({ ...shared, objects: () => objects });
-  const keepMs = settings.CASK_FILES_KEEP;
-  const given = { keepMs, encryptionKeys: settings.CASK_ENCRYPTION_KEYS, encryptsAll: settings.CASK_ENCRYPT_ALL };
-  const objects = new Objects({ ...shared, ...blobs, sidecars, ...given });
-  const removal: GarbageCollector = new GarbageCollector({
-    ...shared,
+}
+
+function buildCollector(options: ObjectPartsOptions, services: LayerServices): GarbageCollector {
+  const { blobs, backend, localPeer, settings, wiring } = options;
+  return new GarbageCollector({
+    ...services,
+    ...wiring.collector,
     removeReplica: async (key) => {
       blobs.cache.delete(key);
       if (backend.mayBeHere(key)) await localPeer.remove(key);
     },
     nextReplica: (from) => backend.nextMaybeHere(from),
-    keepMs,
+    keepMs: settings.CASK_FILES_KEEP,
     purgeAfterMs: settings.purgeAfterMs,
   });
-  const removing = worker("removal", REMOVE_EVERY_MS, removal);
-  const lifecycle = new LifecycleWorker({ metastore, buckets, replicator, history: objects.history, isFirst });
-  const comparison = new MetadataAntiEntropy({ metastore, replicator, view, ...parts });
-  const comparing = worker("compare names", COMPARE_ALL_EVERY_MS, comparison);
-  metastore.records.onCorruption = () => {
-    comparison.restart();
-    comparing.wake();
+}
+
+function buildOperations({ blobs, settings }: ObjectPartsOptions, services: LayerServices, isFirst: () => boolean) {
+  // Objects have sidecars, which are themselves stored as objects.
+  const sidecars: Sidecars = new Sidecars({ ...services, isFirst, objects: () => objects });
+  const objects = new Objects({
+    ...services,
+    ...blobs,
+    sidecars,
+    keepMs: settings.CASK_FILES_KEEP,
+    encryptionKeys: settings.CASK_ENCRYPTION_KEYS,
+    encryptsAll: settings.CASK_ENCRYPT_ALL,
+  });
+  return {
+    objects,
+    sidecars,
+    uniqueObjects: new UniqueObjects({ ...services, objects, bucket: COCKATIEL_BUCKET }),
+    cacheObjects: new CacheObjects({ ...services, objects }),
+    multipart: new MultipartUploads({ ...services, objects, sidecars }),
+    accessTimes: new AccessTimes(services),
   };
-  const fetching = worker("names", ROUND_EVERY_MS, rounds);
-  // Pull at once: if a node fails while all metadata databases are still new, the others can't list objects.
-  cluster.onMeeting = () => replicator.provides("completeCopy") || fetching.wake();
-  exchange.onPeerReady = cluster.onMeeting;
-  const workers = [
-    fetching,
-    removing,
-    worker("lifecycle", REMOVE_EVERY_MS, lifecycle),
-    worker("sidecars", SIDECARS_EVERY_MS, sidecars),
-    comparing,
-    worker("encryption", REMOVE_EVERY_MS, objects.keySelector),
-  ];
-  const uniqueObjects = new UniqueObjects({ ...shared, objects, bucket: COCKATIEL_BUCKET });
-  const cacheObjects = new CacheObjects({ ...shared, objects });
-  const multipart = new MultipartUploads({ metastore, objects, replicator, sidecars, ...parts });
-  const generationToken = new GenerationToken({ metastore, identity, ...parts });
-  const accessTimes = new AccessTimes({ metastore, buckets, ...parts });
-  const forClients = { objects, accessTimes, cacheObjects, uniqueObjects, multipart };
-  return { ...forClients, generationToken, replicator, exchange, decider, comparison, sidecars, removal, workers };
 }

@@ -8,7 +8,7 @@ export type OfflineNode = ReturnType<typeof offlineNodeOf>;
 
 function offlineNodeOf(parts: NodeParts) {
   const { objects, multipart, sidecars } = parts.objectLayer;
-  const { storedKeys, policies } = buildAccess(parts);
+  const { storedKeys, policies } = buildAccess(parts, () => undefined); // It has no clients to disconnect.
   return { metastore: parts.metastore, objects, multipart, sidecars, storedKeys, policies };
 }
 

@@ -1,15 +1,14 @@
 import { DEPARTURES_EVERY_MS } from "../cluster/departures.ts";
 import { KnownMembers } from "../cluster/known-members.ts";
 import { untilAny, withTimeout } from "../core/async/deadlines.ts";
-import { RateLimit } from "../core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../core/async/worker.ts";
-import { CaskError, SPACE_ADVICE } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import { Metrics } from "../core/metrics.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Erasure } from "../objects/gc/erasure.ts";
-import { FullDisk, isQuorumFull } from "../objects/gc/full-disk.ts";
+import { FullDisk } from "../objects/gc/full-disk.ts";
 import { Orphans } from "../objects/gc/orphans.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
@@ -49,8 +48,20 @@ export async function buildParts(
   const built = await build(dependencies, opened, metastore);
   const antiEntropy = buildAntiEntropy(built);
   const index = buildIndex(built);
+  const upkeep = buildWorkers(built);
+  dependencies.wiring.connect("parts", {
+    cluster: built.members.cluster,
+    writes: built.replicas.writes,
+    fullDisk: built.fullDisk,
+    reclaimer: built.reclaimer,
+    objectLayer: built.objectLayer,
+    purgeWorker: upkeep.purgeWorker,
+    announceWorker: upkeep.announceWorker,
+    antiEntropy,
+    index,
+  });
   const workers = [
-    ...buildWorkers(built),
+    ...upkeep.workers,
     ...antiEntropy.workers,
     buildHandover(built, antiEntropy),
     ...built.objectLayer.workers,
@@ -103,7 +114,7 @@ export async function stopParts(
 
 /** Each part is built from those before it. */
 async function build(dependencies: Required<NodeDependencies>, opened: OpenedBackend, metastore: MetadataStore) {
-  const { config, machine, clock, log } = dependencies;
+  const { config, machine, rates, clock, log } = dependencies;
   const metrics = new Metrics();
   const knownMembers = new KnownMembers(config.CASK_STATE_DIR, machine.fileSystem);
   const known = await knownMembers.load();
@@ -113,35 +124,25 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const { backend, writes } = replicas;
   const { releaseBallast } = opened;
   const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
-  metastore.freeSpace = (ballast) => fullDisk.freeSpace(ballast);
-  metastore.room.refresh = () => fullDisk.refresh();
   await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
   const blobs = buildBlobs({ ...replicas, ...members, config, clock, random: dependencies.random, log });
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
-  const { objects, replicator, sidecars, removal } = objectLayer;
+  const { objects, replicator, sidecars, collector } = objectLayer;
   const { buckets, history } = objects;
   const historyGivesWay = config.CASK_HISTORY_GIVES_WAY;
-  const reclaimer = new SpaceReclaimer({ metastore, buckets, history, historyGivesWay, writes, removal, clock, log });
-  writes.makeRoom = (sizeBytes) => reclaimer.makeRoom(sizeBytes);
+  const reclaimer = new SpaceReclaimer({ metastore, buckets, history, historyGivesWay, writes, collector, clock, log });
   const foreground = new ForegroundLoad(clock);
-  const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);
+  const rate = rates.newLimit("CASK_SCRUB_RATE");
   const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
   const view = () => members.cluster.view();
-  metastore.room.isQuorumFull = () => isQuorumFull(view(), () => replicator.voting());
-  metastore.room.isJustFilled = () => writes.isJustFilled;
-  metastore.room.isLive = (uuid) => view().node(uuid)?.live ?? false;
-  metastore.room.onFull = () => {
-    log.warn({}, `the disk has no room for the metadata of new objects; ${SPACE_ADVICE}`);
-    void writes.look(0);
-  };
   const erasure = new Erasure({
     ...opened,
     metastore,
     replicator,
     view,
-    removal,
+    collector,
     writes,
     onCorrupt: (key) => replicas.queue.add(key, 1),
   });
@@ -160,6 +161,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     orphans,
     erasure,
     fullDisk,
+    reclaimer,
   };
 }
 
@@ -172,7 +174,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...parts,
     ...replicas,
     cluster: members.cluster,
-    pendingHandover: parts.objectLayer.replicator.pendingHandover,
+    pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {
@@ -187,14 +189,14 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildHandover(
-  { config, opened, replicas, members, metrics, clock, random, log }: Built,
+  { config, opened, replicas, members, metrics, rates, clock, random, log }: Built,
   { workers }: AntiEntropy,
 ): Worker {
   const handover = new Handover({
     ...replicas,
     inventory: replicas.backend,
     view: () => members.cluster.view(),
-    rate: new RateLimit(config.CASK_REPAIR_RATE, clock),
+    rate: rates.newLimit("CASK_REPAIR_RATE"),
     beginErasure: () => opened.segments?.beginErasure(),
     graceMs: config.CASK_TRIM_GRACE,
     dryRun: config.CASK_TRIM_DRY_RUN,
@@ -218,11 +220,10 @@ function buildWorkers({
   orphans,
   erasure,
   fullDisk,
-  objectLayer,
   clock,
   random,
   log,
-}: Built): Worker[] {
+}: Built) {
   const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
     new Worker({ name, intervalMs, step, clock, random, log });
   const hasDefaultCache = config.CASK_CACHE_BYTES === memorySizes().blobCacheBytes;
@@ -237,21 +238,22 @@ function buildWorkers({
     return "idle";
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));
-  const purge = worker("purge", PURGE_LOOK_EVERY_MS, (signal) => erasure.step(signal));
-  objectLayer.removal.onCollected = () => purge.wake();
-  if (config.CASK_CLUSTER_SECRET === undefined) return [space, names, purge];
-  const place = worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal));
-  const always = [space, names, purge, place];
-  if (!members.gossip) return always;
+  const purgeWorker = worker("purge", PURGE_LOOK_EVERY_MS, (signal) => erasure.step(signal));
+  const workers = [space, names, purgeWorker];
+  if (config.CASK_CLUSTER_SECRET !== undefined) {
+    workers.push(worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal)));
+  }
+  if (!members.gossip) return { workers, purgeWorker, announceWorker: null };
+
   const { gossipMembers, join } = members.gossip;
-  const announce = worker("announce", config.CASK_HEARTBEAT_INTERVAL, async () => {
+  const announceWorker = worker("announce", config.CASK_HEARTBEAT_INTERVAL, async () => {
     gossipMembers.announce();
     return "idle";
   });
-  replicas.identity.onChange = () => announce.wake();
-  replicas.writes.onShortageChange = () => announce.wake();
-  members.cluster.onSpreadChange = () => announce.wake();
-  const departures = worker("departures", DEPARTURES_EVERY_MS, (signal) => members.departures.step(signal));
-  const joining = worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal));
-  return [...always, announce, departures, joining];
+  workers.push(
+    announceWorker,
+    worker("departures", DEPARTURES_EVERY_MS, (signal) => members.departures.step(signal)),
+    worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal)),
+  );
+  return { workers, purgeWorker, announceWorker };
 }

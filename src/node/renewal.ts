@@ -10,7 +10,7 @@ import { secretsOf } from "./members.ts";
  * `onChange` disconnects those who watch the dashboard: they may have lost the right to.
  */
 export function settingsRenewal(parts: Parts, onChange: () => void) {
-  const { config, antiEntropy, members, objectLayer, log } = parts;
+  const { config, rates, members, objectLayer, log } = parts;
   const { access, storedKeys, backupSeals, keysWorker, secrets, sessions } = parts.guards;
   let inUse = valuesOf(config);
   return (read: () => Config): void => {
@@ -19,7 +19,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       objectLayer.objects.keySelector.renew(now.CASK_ENCRYPTION_KEYS);
       objectLayer.workers.find(({ name }) => name === "encryption")?.wake();
       const { CASK_REPAIR_RATE: repair, CASK_SCRUB_RATE: scrub } = now;
-      antiEntropy.changeRates({ repair, scrub });
+      rates.renew(now);
       parts.targets.renew(now.CASK_WEBHOOKS);
       objectLayer.replicator.staleReads = now.CASK_STALE_READS;
       log.info({}, `the limit is ${repair} bytes a second for repair, and ${scrub} for the scrub`);

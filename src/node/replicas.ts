@@ -15,7 +15,7 @@ export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
 
 /** `isAlone`: this node has no neighbors and knows no other node. */
 export async function buildReplicas(
-  { config, machine, clock, random, log }: Required<NodeDependencies>,
+  { config, machine, wiring, clock, random, log }: Required<NodeDependencies>,
   { backend: inner, segments }: OpenedBackend,
   {
     isAlone,
@@ -23,8 +23,9 @@ export async function buildReplicas(
     metastore,
   }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "deletionOf" | "backlog" | "room"> },
 ) {
-  const backend = new Inventory({ inner, known: segments?.known, pause: machine.pause });
+  const backend = new Inventory({ ...wiring.inventory, inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
+    ...wiring.identity,
     stateFolder: config.CASK_STATE_DIR,
     configuredUuid: config.CASK_UUID,
     store: backend.store,
@@ -47,9 +48,19 @@ export async function buildReplicas(
   const isDraining = () => identity.drainingSinceMs !== null;
   const { backlog, room: metadata } = metastore;
   const reservedBytes = () => Math.max(backlog.reservedBytes, metadata.wantedBytes);
-  const writes = new WriteState({ backend, keepFreeBytes, writeable, isDraining, reservedBytes, metadata, clock, log });
+  const writes = new WriteState({
+    ...wiring.writes,
+    backend,
+    keepFreeBytes,
+    writeable,
+    isDraining,
+    reservedBytes,
+    metadata,
+    clock,
+    log,
+  });
   await writes.look(); // the first announcement needs the free space
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(wiring.repairQueue);
   const gaps = new ReplicaGaps(clock);
   const localPeer = new LocalPeer({
     uuid: identity.uuid,

@@ -58,7 +58,6 @@ export function buildIndex({
     yieldTo: (signal) => foreground.yieldTo(signal),
     clock: parts.clock,
   });
-  replicas.backend.onChange = (key) => index.noteReplica(key);
   const noteFiles = followMetadata(metastore, index);
   const step = async (signal: AbortSignal) => {
     await noteFiles(signal);
@@ -66,6 +65,7 @@ export function buildIndex({
   };
   return {
     workers: [new Worker({ name: "index", intervalMs: WRITE_EVERY_MS, step, ...parts })],
+    noteReplica: (key: Key) => index.noteReplica(key),
     status: () => index.status(),
     close: () => index.close(),
   };

@@ -1,6 +1,6 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Identity } from "../cluster/identity.ts";
-import { RateLimit } from "../core/async/rate-limit.ts";
+import type { BackgroundRates } from "../core/async/background-rates.ts";
 import { type StepResult, Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { REPAIR_BATCH_COUNT, REPAIR_RETRY_MS, TRIM_IDLE_MS, WORKER_BACKOFF_MAX_MS } from "../core/limits.ts";
@@ -26,20 +26,19 @@ export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendin
   readonly foreground: ForegroundLoad;
   readonly compact?: ((signal: AbortSignal) => Promise<Compacted>) | undefined;
   readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
-  readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread" | "onViewChange">;
+  readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread">;
   readonly settings: RepairSettings;
+  readonly rates: BackgroundRates;
   readonly scrubPlace: { load(): Promise<ScrubCheckpoint | null>; save(place: ScrubCheckpoint): Promise<void> };
   readonly counters: RepairCounters;
   readonly random: Random;
 }
 
-/** The rows of `config/settings.ts` that repair reads. Times are in milliseconds, rates in bytes per second. */
+/** The rows of `config/settings.ts` that repair reads. Times are in milliseconds. */
 export interface RepairSettings {
   readonly CASK_RECONCILE_INTERVAL: number;
-  readonly CASK_REPAIR_RATE: number;
-  readonly CASK_SCRUB_RATE: number;
   readonly CASK_AAE_INTERVAL: number;
-  /** Whether the operator has set one of the two above. */
+  /** Whether the operator has set CASK_AAE_INTERVAL or CASK_SCRUB_RATE. */
   readonly isScrubConfigured?: boolean;
   readonly CASK_TRIM_GRACE: number;
   readonly CASK_TRIM_DRY_RUN: boolean;
@@ -59,12 +58,12 @@ const IN_TRANSIT_RETRY_MS = 2_000;
 /** The background workers that keep the replicas of this node complete and correct. */
 export class AntiEntropy {
   readonly drain: Drain;
+  readonly repairWorker: Worker;
+  readonly reconcileWorker: Worker;
   readonly workers: readonly Worker[];
   private readonly options: AntiEntropyOptions;
   private readonly parts: ReturnType<AntiEntropy["build"]>;
   private readonly failures = new Map<Key, number>();
-  private readonly repairRate: RateLimit;
-  private readonly scrubRate: RateLimit;
   private sentBytes = 0;
   /** Progress since the queue was last empty. */
   private run = { startMs: 0, done: 0 };
@@ -72,18 +71,14 @@ export class AntiEntropy {
   private inQuarantine: { readonly count: number; readonly found: number } | null = null;
 
   constructor(options: AntiEntropyOptions) {
-    const { settings, clock } = options;
     this.options = options;
-    this.repairRate = new RateLimit(settings.CASK_REPAIR_RATE, clock);
-    this.scrubRate = new RateLimit(settings.CASK_SCRUB_RATE, clock);
     this.parts = this.build();
     this.drain = this.parts.drain;
+    this.repairWorker = this.newWorker("repair", IDLE_LOOK_MS, (signal) => this.repairSome(signal));
+    this.reconcileWorker = this.newWorker("reconcile", options.settings.CASK_RECONCILE_INTERVAL, (signal) =>
+      this.parts.reconcile.step(signal),
+    );
     this.workers = this.buildWorkers();
-  }
-
-  changeRates({ repair, scrub }: { readonly repair: number; readonly scrub: number }): void {
-    this.repairRate.bytesPerSecond = repair;
-    this.scrubRate.bytesPerSecond = scrub;
   }
 
   /** Saves the progress of the scrub. Must be called after the workers have stopped. */
@@ -120,7 +115,7 @@ export class AntiEntropy {
 
   /** Starts a comparison ahead of its schedule, unless one is running or has just ended. */
   compareNow(): void {
-    if (this.parts.reconcile.hasRested) this.workers.find(({ name }) => name === "reconcile")?.wake();
+    if (this.parts.reconcile.hasRested) this.reconcileWorker.wake();
   }
 
   /** Null if nothing waits, or nothing was done yet. */
@@ -132,7 +127,7 @@ export class AntiEntropy {
 
   private build() {
     const { backend, identity, settings, scrubPlace, counters, clock, random, log, cluster } = this.options;
-    const { localPeer: own, foreground, queue } = this.options;
+    const { localPeer: own, foreground, queue, rates } = this.options;
     const shared = { view: () => cluster.view(), clock, random, log };
     const trim: Trim = new Trim({
       ...shared,
@@ -144,7 +139,8 @@ export class AntiEntropy {
     const onSurplus = (key: Key) => trim.add(key);
     const refusals = new Refusals(clock);
     const links = new LinkSharing({ ...shared, hasClients: () => foreground.active > 0 || own.inTransit.hasUploads });
-    const repair = new Repair({ ...shared, rate: this.repairRate, foreground, onSurplus, refusals, links });
+    const repairRate = rates.newLimit("CASK_REPAIR_RATE");
+    const repair = new Repair({ ...shared, rate: repairRate, foreground, onSurplus, refusals, links });
     const reconcile = new Reconcile({
       ...shared,
       own,
@@ -166,7 +162,7 @@ export class AntiEntropy {
       backend,
       own,
       count: () => (backend.ready ? backend.count : null),
-      rate: this.scrubRate,
+      rate: rates.newLimit("CASK_SCRUB_RATE"),
       foreground,
       intervalMs: settings.CASK_AAE_INTERVAL,
       // Nodes of Go Cask compare no digests, so only the scrub finds the replicas that they lack.
@@ -188,29 +184,26 @@ export class AntiEntropy {
     return { trim, repair, reconcile, scrub, drain };
   }
 
+  private newWorker(name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>): Worker {
+    const { clock, random, log } = this.options;
+    return new Worker({ name, intervalMs, step, clock, random, log });
+  }
+
   private buildWorkers(): Worker[] {
-    const { settings, clock, random, log, backend, compact, queue, cluster } = this.options;
-    const worker = (name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>) =>
-      new Worker({ name, intervalMs, step, clock, random, log });
-    const repair = worker("repair", IDLE_LOOK_MS, (signal) => this.repairSome(signal));
-    const reconcile = worker("reconcile", settings.CASK_RECONCILE_INTERVAL, (signal) =>
-      this.parts.reconcile.step(signal),
-    );
-    queue.onAdd = () => repair.wake();
-    cluster.onViewChange = () => reconcile.wake();
+    const { settings, backend, compact } = this.options;
     return [
-      worker("inventory", IDLE_LOOK_MS, async (signal) => {
+      this.newWorker("inventory", IDLE_LOOK_MS, async (signal) => {
         // Lists the disk once, and again only after an operation with an unknown outcome.
         if (!backend.ready || backend.uncertainCount > 0) await backend.load(signal);
         await this.countQuarantined();
         return "idle";
       }),
-      repair,
-      reconcile,
-      worker("scrub", settings.CASK_AAE_INTERVAL, (signal) => this.parts.scrub.step(signal)),
-      worker("trim", TRIM_IDLE_MS, (signal) => this.parts.trim.step(signal)),
-      worker("drain", IDLE_LOOK_MS, (signal) => this.drain.step(signal)),
-      ...(compact ? [worker("compaction", IDLE_LOOK_MS, (signal) => this.compactSome(compact, signal))] : []),
+      this.repairWorker,
+      this.reconcileWorker,
+      this.newWorker("scrub", settings.CASK_AAE_INTERVAL, (signal) => this.parts.scrub.step(signal)),
+      this.newWorker("trim", TRIM_IDLE_MS, (signal) => this.parts.trim.step(signal)),
+      this.newWorker("drain", IDLE_LOOK_MS, (signal) => this.drain.step(signal)),
+      ...(compact ? [this.newWorker("compaction", IDLE_LOOK_MS, (signal) => this.compactSome(compact, signal))] : []),
     ];
   }
 

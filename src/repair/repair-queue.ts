@@ -7,12 +7,20 @@ export const REPAIR_QUEUE_MAX_COUNT = 50_000;
 /** Keys with this many replicas or more have the same, lowest priority. */
 const LEVELS = 8;
 
+export interface RepairQueueHooks {
+  onAdd(): void;
+}
+
 /** Keys to repair, fewest replicas first. Reconciliation finds rejected keys again. */
 export class RepairQueue {
   size = 0;
   private readonly levels: Array<Set<Key>> = Array.from({ length: LEVELS }, () => new Set<Key>());
   private readonly retries = new Map<Key, { readonly copies: number; readonly atMs: number }>();
-  onAdd: () => void = () => undefined;
+  private readonly hooks: RepairQueueHooks;
+
+  constructor(hooks: RepairQueueHooks) {
+    this.hooks = hooks;
+  }
 
   get waitingForRetry(): number {
     return this.retries.size;
@@ -37,7 +45,7 @@ export class RepairQueue {
     this.retries.delete(key);
     (this.levels[level] as Set<Key>).add(key);
     this.size++;
-    this.onAdd();
+    this.hooks.onAdd();
     return true;
   }
 

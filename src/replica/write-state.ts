@@ -41,7 +41,13 @@ const ROW_FOLLOWS_MS = 2_000;
 /** After a replica was too large to be rebalanced here, peers look for another place for this time. */
 const TOO_LARGE_REMEMBERED_MS = 600_000;
 
-export interface WriteStateOptions extends Services {
+export interface WriteStateHooks {
+  /** See `WriteState.makeRoom`. */
+  makeRoom(sizeBytes: number): Promise<void>;
+  onShortageChange(): void;
+}
+
+export interface WriteStateOptions extends Services, WriteStateHooks {
   readonly backend: Pick<Backend, "space" | "probe" | "lastSentMs">;
   readonly keepFreeBytes: number;
   readonly writeable: boolean;
@@ -57,9 +63,6 @@ export class WriteState {
   /** Less than CASK_KEEP_FREE is free. */
   isLow = false;
   isHanging = false;
-  /** Tries to free space for an upload. */
-  makeRoom?: (sizeBytes: number) => Promise<void>;
-  onShortageChange: () => void = () => undefined;
   private readonly options: WriteStateOptions;
   private measuredShortage: Shortage | undefined;
   private tooLargeMs = Number.NEGATIVE_INFINITY;
@@ -81,6 +84,11 @@ export class WriteState {
 
   constructor(options: WriteStateOptions) {
     this.options = { ...options, clock: patient(options.clock) };
+  }
+
+  /** Tries to free space for an upload. */
+  makeRoom(sizeBytes: number): Promise<void> {
+    return this.options.makeRoom(sizeBytes);
   }
 
   get isWriteable(): boolean {
@@ -235,7 +243,7 @@ export class WriteState {
   private updateShortage(): void {
     const before = this.measuredShortage;
     this.measuredShortage = this.measureShortage();
-    if (this.measuredShortage !== before) this.onShortageChange();
+    if (this.measuredShortage !== before) this.options.onShortageChange();
   }
 
   private measureShortage(): Shortage | undefined {
@@ -287,7 +295,7 @@ export class WriteState {
   /** Must be called every few seconds. */
   async check(): Promise<void> {
     await this.look(0);
-    void this.makeRoom?.(0);
+    void this.makeRoom(0);
     await this.probe();
   }
 

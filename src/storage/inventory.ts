@@ -33,7 +33,14 @@ export interface KnownKeys {
   list(): AsyncIterable<Key>;
 }
 
-export interface InventoryOptions {
+export interface InventoryHooks {
+  /** Called after each change of a key. */
+  onChange(key: Key): void;
+  /** Called after a replica has gone to quarantine without a replacement. */
+  onQuarantine(key: Key): void;
+}
+
+export interface InventoryOptions extends InventoryHooks {
   readonly inner: Backend;
   readonly known?: KnownKeys | undefined;
   /** Called between parts of a listing, so that other work can run. */
@@ -49,10 +56,7 @@ export interface InventoryOptions {
 export class Inventory implements Backend {
   /** True once a listing has been completed. From then on the table is kept up to date. */
   ready = false;
-  /** Called after each change of a key. */
-  onChange: (key: Key) => void = () => undefined;
-  /** Called after a replica has gone to quarantine without a replacement. */
-  onQuarantine: (key: Key) => void = () => undefined;
+  private readonly hooks: InventoryHooks;
   private readonly inner: Backend;
   private readonly pause: () => Promise<unknown>;
   private readonly known: KnownKeys;
@@ -67,7 +71,8 @@ export class Inventory implements Backend {
   private loading: Promise<void> | undefined;
   private readonly looks = new Map<Key, Promise<void>>();
 
-  constructor({ inner, known = allListed(inner), pause = turn }: InventoryOptions) {
+  constructor({ inner, known = allListed(inner), pause = turn, ...hooks }: InventoryOptions) {
+    this.hooks = hooks;
     this.inner = inner;
     this.known = known;
     this.table = known.table;
@@ -161,7 +166,7 @@ export class Inventory implements Backend {
 
   async quarantine(key: Key, generation: Generation): Promise<boolean> {
     const isMoved = await this.remove(key, () => this.inner.quarantine(key, generation));
-    if (isMoved) this.onQuarantine(key);
+    if (isMoved) this.hooks.onQuarantine(key);
     return isMoved;
   }
 
@@ -272,7 +277,7 @@ export class Inventory implements Backend {
     this.touched?.add(key);
     if (isThere) this.table.insert(key);
     else this.table.delete(key);
-    this.onChange(key);
+    this.hooks.onChange(key);
   }
 
   private async list(signal: AbortSignal | undefined): Promise<void> {

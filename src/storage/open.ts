@@ -1,5 +1,5 @@
 import type { Clock } from "../core/async/clock.ts";
-import { RateLimit } from "../core/async/rate-limit.ts";
+import type { RateLimit } from "../core/async/rate-limit.ts";
 import type { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Backend } from "./backend.ts";
@@ -14,7 +14,6 @@ export interface BackendSettings {
   readonly CASK_DISK_BACKEND_ROOT: string;
   readonly CASK_SEGMENT_THRESHOLD: number;
   readonly CASK_KEEP_FREE: number;
-  readonly CASK_REPAIR_RATE: number;
   readonly CASK_STATE_DIR: string;
   readonly CASK_S3_PREFIX: string;
   readonly CASK_S3_FORCE_PATH_STYLE: boolean;
@@ -29,6 +28,7 @@ export interface OpenBackendOptions {
   readonly uuid: () => Promise<string>;
   readonly clock: Clock;
   readonly random: Random;
+  readonly compactionRate: RateLimit;
   /** Called with problems that an operator should know about, and that do not stop the node. */
   readonly onNotice: (message: string) => void;
   /** Called if another process has taken over the volume: this one must end. */
@@ -57,7 +57,6 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
         root: config.CASK_DISK_BACKEND_ROOT,
         segmentBlobMaxBytes: config.CASK_SEGMENT_THRESHOLD,
         keepFreeBytes: config.CASK_KEEP_FREE,
-        compactionRate: new RateLimit(config.CASK_REPAIR_RATE, options.clock),
       });
       return {
         backend,

@@ -23,8 +23,8 @@ async function openCluster() {
     const metastore = network.metastores[self];
     const replicator = network.replicators[self];
     const own = { ...parts, metastore, replicator, buckets: new Buckets(metastore), view: () => network.viewOf(self) };
-    const stored = new StoredKeys({ ...own, configured, secrets: ["old"] });
-    replicator.exchange.onSettings = () => stored.renewIfEnded();
+    const stored = new StoredKeys({ onKeyRevoked: () => undefined, ...own, configured, secrets: ["old"] });
+    network.wirings[self].connect("storedKeys", stored);
     const policies = new StoredPolicies(stored);
     const access = new Access(
       stub({ keys: configured, stored, policies, cacheSpaces: [], buckets: new BucketStatements(own) }),

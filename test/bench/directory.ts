@@ -12,6 +12,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { type ChangesPart, parseChangesPart } from "../../src/peer/replication-protocol.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
 const count = Number(values.files);
@@ -19,7 +20,13 @@ const AT_ONCE = 500;
 const folder = mkdtempSync(join(tmpdir(), "cask-directory-"));
 const path = join(folder, "files.sqlite");
 const open = (file: string) =>
-  MetadataStore.open({ path: file, clock: new SystemClock(), random: new SystemRandom(), log: silentLogger() });
+  MetadataStore.open({
+    hooks: unwired().metastore,
+    path: file,
+    clock: new SystemClock(),
+    random: new SystemRandom(),
+    log: silentLogger(),
+  });
 const metastore = await open(path);
 const say = (line: string) => process.stdout.write(`${line}\n`);
 

@@ -13,6 +13,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { Layout } from "../../src/storage/fs/layout.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { KeyTable } from "../../src/storage/key-table.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 
 const KEYS_COUNT = 1_000_000;
@@ -94,7 +95,7 @@ async function measureListing(): Promise<void> {
     say(`${onDisk} tiny files created in ${(madeMs / 1000).toFixed(1)} s`);
     for (const pass of ["first", "second"]) {
       const inner = await openTiers(root, "files", { random: new SystemRandom(), onNotice: () => undefined });
-      const inventory = new Inventory({ inner });
+      const inventory = new Inventory({ ...unwired().inventory, inner });
       let longestMs = 0;
       let lastMs = performance.now();
       const watch = setInterval(() => {

@@ -13,7 +13,7 @@ function admit({ full, dead = [], quorum }: { full: string[]; dead?: string[]; q
   const view = viewOf({ peers, zones: ZONES, replication: 3, writeQuorum: 2, readOnly: full, shortages, dead });
   return admitUpload(
     { quorum },
-    { view: () => view, writes: stub({ admit: async () => undefined }), needsTwoZones: true },
+    { view: () => view, writes: stub({ makeRoom: jest.fn(), admit: async () => undefined }), needsTwoZones: true },
   );
 }
 

@@ -42,6 +42,7 @@ function setUp({
     writes: {
       isLow,
       reason: null,
+      makeRoom: async () => undefined,
       admit: async () => {
         if (noRoom) throw new CaskError("NO_SPACE", "no room");
       },
@@ -172,7 +173,7 @@ function withSpies(reason: string | null = null) {
       view,
       backend,
       cache,
-      writes: { admit, reason },
+      writes: { admit, reason, makeRoom: jest.fn() },
       maxUploadBytes: 65_537,
       clock: new ManualClock(),
     }),

@@ -7,6 +7,7 @@ import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending, spyLog, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
@@ -73,6 +74,7 @@ describe("the view of a cluster", () => {
     const close = jest.fn();
     const cluster = new Cluster(
       stub({
+        ...unwired().cluster,
         self: nodeInfoOf("a"),
         state: () => ({ writeable: true, draining: false }),
         settings: {},
@@ -103,11 +105,11 @@ describe("the view of a cluster", () => {
   });
 
   test("is announced with each new member, and a failure is logged as a warning", async () => {
-    const { cluster, log } = setUp();
-    cluster.onViewChange = jest.fn();
+    const onViewChange = jest.fn();
+    const { cluster, log } = setUp({ onViewChange });
     await cluster.learn([B]);
     for (const state of ["alive", "suspect", "left"] as const) await cluster.observed(B, state);
-    expect(cluster.onViewChange).toHaveBeenCalledTimes(4);
+    expect(onViewChange).toHaveBeenCalledTimes(4);
     expect(log.warn.mock.calls).toEqual([[{}, "node b at http://b:8080 is suspect (was alive)"]]);
   });
 

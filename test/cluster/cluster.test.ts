@@ -11,6 +11,7 @@ import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
 const REMEMBER_TIMEOUT_MS = 500;
@@ -39,6 +40,7 @@ function setUp({ members = [], ...options }: Partial<ClusterOptions> & { members
   const saved: Array<readonly KnownMember[]> = [];
   const self = { writeable: true };
   const cluster = new Cluster({
+    ...unwired().cluster,
     self: SELF,
     state: () => ({ ...self, incomplete: false, draining: false, free_bytes: 77 }),
     settings: { replication: undefined, maxReplication: undefined },

@@ -9,6 +9,7 @@ import { idOf, makeTables, PARTITIONS_COUNT, type PlacementTable, uuidsIn } from
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const GRACE_MS = 10_000;
@@ -36,6 +37,7 @@ class TestNode {
     this.uuid = uuid;
     this.placements = placements;
     this.cluster = new Cluster({
+      ...unwired().cluster,
       self: {
         uuid,
         base_url: `http://${uuid}`,

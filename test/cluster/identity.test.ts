@@ -3,6 +3,7 @@ import path from "node:path";
 import { Identity } from "../../src/cluster/identity.ts";
 import { StateFile } from "../../src/storage/fs/state-file.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -10,7 +11,7 @@ afterAll(() => folders.removeAll());
 
 let seed = 0;
 const load = (stateFolder: string, store: string, configuredUuid?: string) =>
-  Identity.load({ stateFolder, store, configuredUuid, random: new SeededRandom(seed++) });
+  Identity.load({ ...unwired().identity, stateFolder, store, configuredUuid, random: new SeededRandom(seed++) });
 
 test("creates a UUID once and keeps it", async () => {
   const folder = await folders.make();
@@ -94,7 +95,13 @@ test.each([
 });
 
 describe("the saved state", () => {
-  const OPTIONS = { stateFolder: "unused", store: "s1", configuredUuid: "a", random: new SeededRandom(1) };
+  const OPTIONS = {
+    ...unwired().identity,
+    stateFolder: "unused",
+    store: "s1",
+    configuredUuid: "a",
+    random: new SeededRandom(1),
+  };
   const KEPT = { uuid: "a", store: "s1", incomplete: false, drainingSinceMs: null };
   afterEach(() => jest.restoreAllMocks());
 

@@ -13,6 +13,7 @@ import { systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 const { signal } = new AbortController();
 const EIO = systemError("EIO");
@@ -206,8 +207,10 @@ describe("the cluster", () => {
     const save = slow();
     const close = slow();
     const onChange = jest.fn();
+    const onViewChange = jest.fn();
     const cluster = new Cluster(
       stub({
+        ...unwired().cluster,
         ...parts,
         self: infoOf("a"),
         state: () => ({ writeable: true }),
@@ -217,28 +220,28 @@ describe("the cluster", () => {
         makePeer: () => ({ close }),
         save,
         onChange,
+        onViewChange,
       }),
     );
-    cluster.onViewChange = jest.fn();
-    return { ...parts, cluster, save, close, onChange };
+    return { ...parts, cluster, save, close, onChange, onViewChange };
   }
   const B = infoOf("b", { replication: 2, max_replication: 3, writeable: true });
 
   test("saves each change before it is used", async () => {
-    const { cluster, clock, save, close, onChange, log } = clusterOf(1);
+    const { cluster, clock, save, close, onChange, onViewChange, log } = clusterOf(1);
     await whileBlocked(save, () => cluster.start());
     await whileBlocked(
       save,
       () => cluster.learn([B]),
-      () => expect(cluster.onViewChange).not.toHaveBeenCalled(),
+      () => expect(onViewChange).not.toHaveBeenCalled(),
     );
-    expect(cluster.onViewChange).toHaveBeenCalledTimes(1);
+    expect(onViewChange).toHaveBeenCalledTimes(1);
     await whileBlocked(
       save,
       () => cluster.observed(B, "alive"),
       () => expect(cluster.member("b")?.state).not.toBe("alive"),
     );
-    expect(cluster.onViewChange).toHaveBeenCalledTimes(2);
+    expect(onViewChange).toHaveBeenCalledTimes(2);
     expect(log.info).toHaveBeenCalledTimes(1);
     await whileBlocked(save, () => cluster.noteFullyReplicated());
     save.mockClear();
@@ -295,7 +298,7 @@ test("the identity and its copy are on disk when a change resolves, and are not 
     return saved.size;
   };
   const options = { stateFolder: "/data", configuredUuid: "a", store: "s", files };
-  const identity = await Identity.load(stub(options));
+  const identity = await Identity.load(stub({ ...unwired().identity, ...options }));
   expect(saved.size).toBe(2);
   expect(await filesSavedBy(() => Identity.uuidOf(stub(options)))).toBe(2);
   for (const change of [

@@ -4,6 +4,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import type { NewVersion } from "../../src/metadata/store/stored-row.ts";
 import type { ChangesPart, VersionRecord } from "../../src/peer/replication-protocol.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
 export function metadataStoreConformance(open: () => Promise<MetadataStore>): void {
@@ -429,7 +430,13 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
 }
 
 export function openMetadataStore(path: string): Promise<MetadataStore> {
-  return MetadataStore.open({ path, clock: new SystemClock(), random: new SystemRandom(), log: silentLogger() });
+  return MetadataStore.open({
+    hooks: unwired().metastore,
+    path,
+    clock: new SystemClock(),
+    random: new SystemRandom(),
+    log: silentLogger(),
+  });
 }
 
 function newVersion(id: string, bucket: string, name: string, more: Partial<NewVersion> = {}): NewVersion {

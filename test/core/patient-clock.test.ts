@@ -2,6 +2,7 @@ import { patient } from "../../src/core/async/patient-clock.ts";
 import { DISK_STALL_MS, WriteState } from "../../src/replica/write-state.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 /** Each turn of its event loop takes this long. */
 function lagging(lagMs: number) {
@@ -26,7 +27,14 @@ test.each([
 test("a write that waits for a starved process is not taken for a hanging disk", async () => {
   const clock = lagging(500);
   const backend = { space: async () => ({ freeBytes: null, totalBytes: null }) };
-  const writes = new WriteState({ backend, keepFreeBytes: 0, writeable: true, clock, log: spyLog() });
+  const writes = new WriteState({
+    ...unwired().writes,
+    backend,
+    keepFreeBytes: 0,
+    writeable: true,
+    clock,
+    log: spyLog(),
+  });
   const outcome = writes.durable(clock.sleep(3 * DISK_STALL_MS), 0).then(() => "durable", String);
   await clock.advance(4 * DISK_STALL_MS);
   expect(await outcome).toBe("durable");

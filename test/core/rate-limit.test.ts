@@ -16,9 +16,10 @@ test("keeps to the rate and to the order of the requests", async () => {
 
 test("a changed rate applies to what is taken later", async () => {
   const clock = new ManualClock();
-  const limit = new RateLimit(1_000, clock);
+  let bytesPerSecond = 1_000;
+  const limit = new RateLimit(() => bytesPerSecond, clock);
   await limit.take(100);
-  limit.bytesPerSecond = 10_000;
+  bytesPerSecond = 10_000;
   let passed = 0;
   for (let i = 0; i < 20; i++) void limit.take(1_000).then(() => passed++);
   await clock.advance(1_000);

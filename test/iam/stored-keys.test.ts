@@ -25,9 +25,10 @@ async function openCluster(writeQuorum: number) {
   const { clock, parts, metastores, replicators } = network;
   const keysOf = (self: Name) => {
     const own = { metastore: metastores[self], replicator: replicators[self], view: () => network.viewOf(self) };
-    const keys = new StoredKeys({ ...parts, ...own, configured, secrets: ["old"] });
-    own.replicator.exchange.onSettings = () => keys.renewIfEnded();
-    return { keys };
+    const onKeyRevoked = jest.fn();
+    const keys = new StoredKeys({ onKeyRevoked, ...parts, ...own, configured, secrets: ["old"] });
+    network.wirings[self].connect("storedKeys", keys);
+    return { keys, onKeyRevoked };
   };
   const nodes = { a: keysOf("a"), b: keysOf("b"), c: keysOf("c") };
   const open = (self: Name) => network.replaceDisk(self).then(() => keysOf(self));
@@ -74,12 +75,12 @@ describe("a key with limits", () => {
     const { clock, nodes, step } = await openCluster(3);
     const { secret } = await nodes.a.keys.add({ ...APP, name: "short", endsMs: clock.wallMs() + 1_000 });
     const found = () => NAMES.map((name) => nodes[name].keys.withSecret(secret) ?? nodes[name].keys.named("short"));
-    nodes.b.keys.onRemoval = jest.fn();
+    nodes.b.onKeyRevoked.mockClear();
     await clock.advance(999);
     expect(found()).not.toContain(null);
     await clock.advance(1);
     await step();
-    expect(nodes.b.keys.onRemoval).toHaveBeenCalledTimes(1);
+    expect(nodes.b.onKeyRevoked).toHaveBeenCalledTimes(1);
     expect(found()).toEqual([null, null, null]);
     expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("has ended");
   });
@@ -196,6 +197,7 @@ describe("with slow disks", () => {
     const { network } = nodes;
     const keysOf = ({ metastore, replicator }: ObjectNode, secrets = ["old"]) =>
       new StoredKeys({
+        onKeyRevoked: () => undefined,
         ...network.parts,
         metastore,
         replicator,
@@ -249,6 +251,7 @@ describe("the keys of a single node", () => {
     const replicator = replicatorStub(steps);
     const keys = new StoredKeys(
       stub({
+        onKeyRevoked: () => undefined,
         configured,
         secrets: ["old"],
         log,

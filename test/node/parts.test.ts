@@ -22,6 +22,7 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -138,6 +139,7 @@ describe("the parts of a node", () => {
     return stub<Required<NodeDependencies>>({
       config,
       machine,
+      wiring: unwired(),
       clock: new ManualClock(),
       random: new SeededRandom(1),
       log: spyLog(),
@@ -154,7 +156,9 @@ describe("the parts of a node", () => {
       buildReplicas(
         dependencies,
         stub(opened),
-        stub({ metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom(() => false) } }),
+        stub({
+          metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom(() => false, unwired().metastore) },
+        }),
       ),
     );
     expect(replicas).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });

@@ -1,10 +1,10 @@
 import { parseMetadata } from "../../src/cluster/metadata.ts";
 import { loadConfig } from "../../src/config/config.ts";
 import { digestKeys } from "../../src/core/access-key.ts";
+import { BackgroundRates } from "../../src/core/async/background-rates.ts";
 import { LogRing, silentLogger } from "../../src/core/log.ts";
 import { Gossip } from "../../src/gossip/gossip.ts";
 import { type CaskNode, createNode } from "../../src/node/node.ts";
-import { AntiEntropy } from "../../src/repair/anti-entropy.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -46,7 +46,7 @@ test("a running node changes access keys, the cluster secret and rates, and keep
   expect(await accepted()).toEqual([200, 200, 401, 200, 403]);
   await node.renew(() => loadConfig({ ...settings, CASK_ACCESS_KEYS: "wrong" }).config);
   expect(await accepted()).toEqual([200, 200, 401, 200, 403]);
-  const changeRates = jest.spyOn(AntiEntropy.prototype, "changeRates");
+  const renewRates = jest.spyOn(BackgroundRates.prototype, "renew");
   const next = {
     CASK_REPAIR_RATE: "5MB",
     CASK_CLUSTER_SECRET: "the second secret",
@@ -54,7 +54,7 @@ test("a running node changes access keys, the cluster secret and rates, and keep
   };
   await node.renew(() => loadConfig({ ...settings, ...next }).config);
   expect(await accepted()).toEqual([401, 401, 200, 403, 200]);
-  expect(changeRates.mock.calls).toEqual([[{ repair: 5e6, scrub: 20e6 }]]);
+  expect(renewRates.mock.calls).toMatchObject([[{ CASK_REPAIR_RATE: 5e6, CASK_SCRUB_RATE: 20e6 }]]);
 });
 
 test("a running node gossips with a new secret, and announces its new access keys", async () => {

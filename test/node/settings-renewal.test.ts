@@ -21,7 +21,7 @@ test.each([
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
         objectLayer: { replicator: {}, objects: { keySelector: { renew: jest.fn() } }, workers: [] },
         targets: { renew: jest.fn() },
-        antiEntropy: { changeRates: jest.fn() },
+        rates: { renew: jest.fn() },
         members: { renewSecrets: note("members") },
         guards: {
           secrets: { renew: note("secrets") },

@@ -6,11 +6,13 @@ import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import { Lookup } from "../../src/objects/lookup.ts";
 import { Steps } from "../conformance/steps.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { replicatorStub } from "../support/metadata/replicator.ts";
 import { addObject } from "../support/metadata/rows.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
   const metastore = await MetadataStore.open({
+    hooks: unwired().metastore,
     path: ":memory:",
     clock: new SystemClock(),
     random: new SystemRandom(),

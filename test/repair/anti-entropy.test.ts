@@ -1,3 +1,4 @@
+import { BackgroundRates } from "../../src/core/async/background-rates.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { createLogger, LogRing } from "../../src/core/log.ts";
@@ -14,6 +15,7 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { storeBlob } from "../support/storage/store-blob.ts";
@@ -31,12 +33,12 @@ async function setUp() {
   const ring = new LogRing();
   const log = createLogger({ level: "info", ring, output: { write: () => true } });
   const inner = new FaultyBackend(random);
-  const backend = new Inventory({ inner });
+  const backend = new Inventory({ ...unwired().inventory, inner });
   await storeBlob(backend, BYTES);
   const other = new FakePeer("b");
   const outcomes: RepairOutcome[] = [];
-  const queue = new RepairQueue();
-  const writes = new WriteState({ backend, keepFreeBytes: 0, writeable: true, clock, log });
+  const queue: RepairQueue = new RepairQueue({ onAdd: () => service.repairWorker.wake() });
+  const writes = new WriteState({ ...unwired().writes, backend, keepFreeBytes: 0, writeable: true, clock, log });
   const localPeer = new LocalPeer({
     uuid: "self",
     backend,
@@ -63,16 +65,14 @@ async function setUp() {
       view: () => viewOf({ peers: [localPeer, other], replication: 2, segments: [] }),
       noteSpread: () => undefined,
       noteFullyReplicated: async () => undefined,
-      onViewChange: () => undefined,
     },
     settings: {
       CASK_RECONCILE_INTERVAL: 60_000,
-      CASK_REPAIR_RATE: 1e9,
-      CASK_SCRUB_RATE: 1e9,
       CASK_AAE_INTERVAL: 0,
       CASK_TRIM_GRACE: 1_000,
       CASK_TRIM_DRY_RUN: false,
     },
+    rates: new BackgroundRates({ CASK_REPAIR_RATE: 1e9, CASK_SCRUB_RATE: 1e9 }, clock),
     scrubPlace: { load: async () => null, save: async () => undefined },
     counters: { rebalanced: (outcome) => void outcomes.push(outcome), deleted: () => undefined },
     clock,
@@ -167,7 +167,7 @@ describe("with parts that do nothing", () => {
 
   function workersOf(...names: string[]) {
     const clock = new ManualClock();
-    const queue = new RepairQueue();
+    const queue: RepairQueue = new RepairQueue({ onAdd: () => service.repairWorker.wake() });
     const log = spyLog();
     const scrubPlace = { load: slow(null), save: slow() };
     const compact = slow(null);
@@ -177,7 +177,6 @@ describe("with parts that do nothing", () => {
       view: () => view,
       noteSpread: () => undefined,
       noteFullyReplicated: jest.fn(),
-      onViewChange: jest.fn(),
     };
     const backend = {
       ready: true,
@@ -188,8 +187,10 @@ describe("with parts that do nothing", () => {
       quarantinedCount: slow(5),
     };
     const identity = { incomplete: true, drainingSinceMs: null, markComplete: slow() };
+    const rates = new BackgroundRates({ CASK_REPAIR_RATE: 1e9, CASK_SCRUB_RATE: 1e9 }, clock);
     const service = new AntiEntropy(
       stub({
+        rates,
         backend,
         localPeer: own,
         queue,
@@ -210,7 +211,7 @@ describe("with parts that do nothing", () => {
       for (const name of names) workerOf(service, name)?.start();
       return clock.advance(ms);
     };
-    return { log, scrubPlace, compact, clock, queue, own, cluster, backend, identity, service, runFor };
+    return { log, scrubPlace, compact, clock, queue, own, cluster, backend, identity, rates, service, runFor };
   }
 
   test("the quarantine is counted every 5 s, and the disk is listed while a key is uncertain", async () => {
@@ -250,25 +251,27 @@ describe("with parts that do nothing", () => {
   });
 
   test("a change of the cluster starts a comparison, which ends a rebuild", async () => {
-    const { runFor, cluster, identity, service, clock, log } = workersOf("reconcile");
+    const { runFor, identity, service, clock, log } = workersOf("reconcile");
     identity.markComplete.mockImplementation(() => clock.sleep(1));
     await runFor(0);
     expect(log.info).not.toHaveBeenCalled();
     await runFor(1);
     expect(log.info).toHaveBeenCalledTimes(1);
     identity.incomplete = false;
-    cluster.onViewChange();
+    const wiring = unwired();
+    wiring.connect("parts", stub({ antiEntropy: service }));
+    wiring.cluster.onViewChange();
     await runFor(0);
     expect(service.status().reconcile.passes).toBe(2);
     expect(identity.markComplete).toHaveBeenCalledTimes(1);
   });
 
   test("new rates apply at once, a Go node that is no owner is not asked, and a failed save is logged", async () => {
-    const { runFor, service, own, backend, scrubPlace, log, queue } = workersOf("scrub", "repair");
+    const { runFor, service, own, backend, scrubPlace, log, queue, rates } = workersOf("scrub", "repair");
     const take = jest.spyOn(RateLimit.prototype, "take");
     own.blobs.set(KEY, BYTES);
     Object.assign(own, { getForScrub: () => own.get(KEY) });
-    service.changeRates({ repair: 1e6, scrub: 2e6 });
+    rates.renew({ CASK_REPAIR_RATE: 1e6, CASK_SCRUB_RATE: 2e6 });
     await runFor(0);
     expect(take).toHaveBeenCalledTimes(1);
     expect(backend.load).toHaveBeenCalledWith(expect.any(AbortSignal));

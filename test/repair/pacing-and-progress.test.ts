@@ -308,7 +308,8 @@ test("background work waits only while clients are served, and can be aborted th
 test("the status estimates the rest of a repair, and counts from zero when the queue was empty", async () => {
   const parts = setUp("a");
   const { clock } = parts;
-  const queue = new RepairQueue();
+  const onAdd = jest.fn();
+  const queue = new RepairQueue({ onAdd });
   const rebalanced = jest.fn();
   const repair = jest
     .spyOn(Repair.prototype, "repair")
@@ -323,11 +324,13 @@ test("the status estimates the rest of a repair, and counts from zero when the q
       backend: {},
       localPeer: {},
       settings: {},
+      rates: { newLimit: jest.fn() },
       identity: { drainingSinceMs: null },
       counters: { rebalanced },
     }),
   );
   const worker = all.workers.find(({ name }) => name === "repair")!;
+  onAdd.mockImplementation(() => worker.wake());
   worker.start();
   await clock.advance(7);
   for (let i = 0; i < 160; i++) queue.add(keyOfBytes(Uint8Array.of(i)), 1);

@@ -12,6 +12,7 @@ import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { numberedKey } from "../support/storage/listed-keys.ts";
 
@@ -45,7 +46,7 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   const build = (more: Partial<ViewOptions> = {}): ClusterView =>
     viewOf({ peers, segments: all(...(order ?? peers.map(({ uuid }) => uuid))), replication: 3, ...rest, ...more });
   const state = { view: build(), ready: true, completed: 0, fullyReplicated: 0, takesSurplus: true };
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   const surplus: Key[] = [];
   const clock = new ManualClock();
   const hooks = { isRebuilding: jest.fn(), onCaughtUp: jest.fn() };

@@ -2,6 +2,7 @@ import type { Key } from "../../src/core/key.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { REPAIR_RETRIES_MAX_COUNT } from "../../src/core/limits.ts";
 import { REPAIR_QUEUE_MAX_COUNT, RepairQueue } from "../../src/repair/repair-queue.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 const key = (name: string | number) => keyOfBytes(Buffer.from(String(name)));
 const A = key("a");
@@ -9,7 +10,7 @@ const B = key("b");
 const C = key("c");
 
 test("returns keys with the fewest replicas first, and otherwise in order of arrival", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   queue.add(A, 2);
   queue.add(B, 2);
   queue.add(C, 1);
@@ -20,7 +21,7 @@ test("returns keys with the fewest replicas first, and otherwise in order of arr
 });
 
 test("holds each key once, and moves it forward if it has fewer replicas, but never back", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   queue.add(A, 5);
   queue.add(B, 3);
   for (const copies of [1, 5, 100]) expect(queue.add(A, copies)).toBe(true);
@@ -29,7 +30,7 @@ test("holds each key once, and moves it forward if it has fewer replicas, but ne
 });
 
 test("rejects keys when full, except those with fewer replicas, which replace another", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   for (let i = 0; i < REPAIR_QUEUE_MAX_COUNT; i++) queue.add(key(i), 2);
   expect(queue.isFull).toBe(true);
   expect(queue.isBusy).toBe(true);
@@ -43,7 +44,7 @@ test("rejects keys when full, except those with fewer replicas, which replace an
 });
 
 test("returns a retry when it is due, according to its priority", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   queue.retry(A, 1, 100);
   queue.add(B, 2);
   expect(queue.size).toBe(1);
@@ -55,7 +56,7 @@ test("returns a retry when it is due, according to its priority", () => {
 });
 
 test("drops the retry of a key that is added again", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   queue.retry(A, 1, 100);
   queue.add(A, 1);
   expect(queue.take(9, 0)).toEqual([A]);
@@ -63,7 +64,7 @@ test("drops the retry of a key that is added again", () => {
 });
 
 test("limits the number of retries; reconcile finds the dropped ones again", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   for (let i = 0; i <= REPAIR_RETRIES_MAX_COUNT; i++) queue.retry(key(i), 1, i);
   expect(queue.waitingForRetry).toBe(REPAIR_RETRIES_MAX_COUNT);
   expect(queue.retry(key(REPAIR_RETRIES_MAX_COUNT), 1, 50)).toBe(false);
@@ -72,7 +73,7 @@ test("limits the number of retries; reconcile finds the dropped ones again", () 
 });
 
 test("keeps retries while the queue is full", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   queue.retry(A, 2, 0);
   for (let i = 0; i < REPAIR_QUEUE_MAX_COUNT; i++) queue.add(key(i), 2);
   queue.take(1, 0);
@@ -82,17 +83,14 @@ test("keeps retries while the queue is full", () => {
 });
 
 test("notifies waiting workers", () => {
-  const queue = new RepairQueue();
   let told = 0;
-  queue.onAdd = () => {
-    told++;
-  };
+  const queue = new RepairQueue({ onAdd: () => told++ });
   queue.add(A, 2);
   expect(told).toBe(1);
 });
 
 test("orders by up to seven replicas, and keeps the place of a key that is added again", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   for (const [name, copies] of [
     ["a", 8],
     ["b", 7],
@@ -108,7 +106,7 @@ test("orders by up to seven replicas, and keeps the place of a key that is added
 });
 
 test("is busy above 5,000 keys, full with 50,000, and has room for 10,000 retries", () => {
-  const queue = new RepairQueue();
+  const queue = new RepairQueue(unwired().repairQueue);
   while (!queue.isBusy) queue.add(`${queue.size}` as Key, 7);
   expect(queue.size).toBe(5_001);
   while (!queue.isFull) queue.add(`${queue.size}` as Key, 7);

@@ -18,6 +18,7 @@ import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -27,7 +28,7 @@ const SIZE_BYTES = 1_000;
 async function setUp(count = 10) {
   const clock = new ManualClock();
   const backend = new FaultyBackend(new SeededRandom(1));
-  const inventory = new Inventory({ inner: backend });
+  const inventory = new Inventory({ ...unwired().inventory, inner: backend });
   const quarantined: Key[] = [];
   const verified: Key[] = [];
   const disk: { place: ScrubCheckpoint | null } = { place: null };

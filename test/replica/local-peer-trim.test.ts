@@ -12,6 +12,7 @@ import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
@@ -62,7 +63,7 @@ async function setUp({ started = true } = {}) {
   const peers = () => [store, new FakePeer("b")];
   const store: LocalPeer = new LocalPeer({
     uuid: "self",
-    backend: new Inventory({ inner: backend }),
+    backend: new Inventory({ ...unwired().inventory, inner: backend }),
     isIncomplete: () => false,
     writes: HEALTHY_WRITES,
     onQuarantined: (key) => void quarantined.push(key),

@@ -12,6 +12,7 @@ import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
 const SMALL = Buffer.from("kept on this node");
@@ -71,11 +72,19 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
   const backend = new FaultyBackend(new SeededRandom(1));
   const clock = new ManualClock();
   const isDraining = () => draining;
-  const writes = new WriteState({ backend, keepFreeBytes: 0, writeable, isDraining, clock, log: silentLogger() });
+  const writes = new WriteState({
+    ...unwired().writes,
+    backend,
+    keepFreeBytes: 0,
+    writeable,
+    isDraining,
+    clock,
+    log: silentLogger(),
+  });
   const quarantined: Key[] = [];
   const store: LocalPeer = new LocalPeer({
     uuid: "this-node",
-    backend: new Inventory({ inner: backend }),
+    backend: new Inventory({ ...unwired().inventory, inner: backend }),
     isIncomplete: () => incomplete,
     writes,
     onQuarantined: (key) => void quarantined.push(key),

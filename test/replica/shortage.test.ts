@@ -2,6 +2,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../src/core/space-policy.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 const GIB = 2 ** 30;
 
@@ -9,7 +10,14 @@ const GIB = 2 ** 30;
 async function driveWith(freeGib: number, writeable = true) {
   const clock = new ManualClock();
   const backend = { space: async () => ({ freeBytes: freeGib * GIB, totalBytes: 101 * GIB }) };
-  const writes = new WriteState({ backend, keepFreeBytes: GIB, writeable, clock, log: silentLogger() });
+  const writes = new WriteState({
+    ...unwired().writes,
+    backend,
+    keepFreeBytes: GIB,
+    writeable,
+    clock,
+    log: silentLogger(),
+  });
   await writes.look();
   const store = async (purpose: ReplicaPurpose, sizeBytes = 1) => {
     writes.assertAccepts(purpose, "a");

@@ -13,6 +13,7 @@ import { decodeFingerprints, encodeFingerprints } from "../../src/replica/stored
 import { verifiedChunks, verify } from "../../src/replica/verify.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { type DiskUnderTest, openDisk } from "../support/storage/disk-under-test.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 import { systemError } from "../support/storage/watched-files.ts";
@@ -32,7 +33,7 @@ let log: ReturnType<typeof spyLog>;
 
 async function start(): Promise<void> {
   disk = await openDisk(root);
-  inventory = new Inventory({ inner: disk.backend, known: disk.backend.known });
+  inventory = new Inventory({ ...unwired().inventory, inner: disk.backend, known: disk.backend.known });
   log = spyLog();
   const writes = {
     assertAccepts: () => undefined,

@@ -4,6 +4,7 @@ import type { FileSystem } from "../../src/storage/fs/file-system.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { firstOrAll } from "../support/long-run.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
@@ -27,7 +28,10 @@ for (const [name, budget] of firstOrAll(1, [
 
 backendConformance("inventory over disk, simulated", async () => {
   const disk = new SimDisk();
-  const backend = new Inventory({ inner: await openSimRoot(disk, { random: new SeededRandom(1) }) });
+  const backend = new Inventory({
+    ...unwired().inventory,
+    inner: await openSimRoot(disk, { random: new SeededRandom(1) }),
+  });
   await backend.load();
   return { backend, damage: async (key, bytes) => disk.put(SIM_LAYOUT.blob(key), bytes) };
 });

@@ -10,6 +10,7 @@ import { Inventory } from "../../src/storage/inventory.ts";
 import { listOf, Steps } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 
 const REST = "0".repeat(38);
 const failure = (code: string) => Object.assign(new Error(code), { code });
@@ -102,7 +103,7 @@ describe("the inventory", () => {
         stage: () => steps.slow({ commit: "stored" }),
       }),
     };
-    const inventory = Object.assign(new Inventory({ inner: stub(inner) }), steps.instant("onChange"));
+    const inventory = new Inventory({ ...unwired().inventory, inner: stub(inner), ...steps.instant("onChange") });
     return { steps, inventory, store: async () => (await inventory.stage(3)).commit(KEY) };
   }
 

@@ -4,6 +4,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { Layout } from "../../src/storage/fs/layout.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { openDisk } from "../support/storage/disk-under-test.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
@@ -29,7 +30,7 @@ for (const [name, settings] of [
 
 backendConformance("inventory over disk", async () => {
   const { backend: inner, layout } = await openDisk(await folders.make());
-  const backend = new Inventory({ inner });
+  const backend = new Inventory({ ...unwired().inventory, inner });
   await backend.load();
   return { backend, damage: (key, bytes) => writeFile(layout.blob(key), bytes) };
 });

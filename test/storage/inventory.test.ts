@@ -7,6 +7,7 @@ import { MemoryBackend } from "../../src/storage/memory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { unwired } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { openDisk } from "../support/storage/disk-under-test.ts";
 import { KeySum } from "../support/storage/key-sum.ts";
@@ -60,7 +61,7 @@ async function loaded(blobs = 20) {
   const inner = new LooseMemory(new SeededRandom(1));
   const keys: Key[] = [];
   for (let i = 0; i < blobs; i++) keys.push((await storeBlob(inner, Buffer.from(`blob ${i}`))).key);
-  const inventory = new Inventory({ inner });
+  const inventory = new Inventory({ ...unwired().inventory, inner });
   await inventory.load();
   return { inner, inventory, keys: keys.sort() };
 }
@@ -73,7 +74,7 @@ async function seenIn(backend: Backend, key: Key): Promise<Generation> {
 for (const when of ["before", "never"] as const) {
   backendConformance(`inventory over memory, loaded ${when}`, async () => {
     const inner = new LooseMemory(new SeededRandom(1));
-    const backend = new Inventory({ inner });
+    const backend = new Inventory({ ...unwired().inventory, inner });
     if (when === "before") await backend.load();
     return { backend, damage: (key, bytes) => inner.damage(key, bytes) };
   });
@@ -83,7 +84,7 @@ describe("the key index", () => {
   test("returns unknown until it is loaded, even if it has some keys", async () => {
     const inner = new LooseMemory(new SeededRandom(1));
     await storeBlob(inner, bytesOf(10));
-    const inventory = new Inventory({ inner });
+    const inventory = new Inventory({ ...unwired().inventory, inner });
     await storeBlob(inventory, bytesOf(20));
     expect(inventory.ready).toBe(false);
     expect(() => inventory.digest(WHOLE_RANGE)).toThrow(expect.objectContaining({ code: "DONT_KNOW" }));
@@ -169,7 +170,7 @@ describe("the key index", () => {
   test("does not block other operations while it is loaded", async () => {
     const { inner } = await loaded(5_000);
     let turns = 0;
-    const inventory = new Inventory({ inner, pause: async () => turns++ });
+    const inventory = new Inventory({ ...unwired().inventory, inner, pause: async () => turns++ });
     await inventory.load();
     expect(turns).toBe(5);
   });
@@ -180,7 +181,7 @@ describe("changes while the keys are listed", () => {
     const random = new SeededRandom(seed);
     const inner = new LooseMemory(random);
     const pool = Array.from({ length: 60 }, (_, i) => Buffer.from(`blob ${i}`));
-    const inventory = new Inventory({ inner });
+    const inventory = new Inventory({ ...unwired().inventory, inner });
     for (const bytes of pool) if (random.next() < 0.5) await storeBlob(inner, bytes);
     const act = async () => {
       const bytes = pool[Math.floor(random.next() * pool.length)] as Buffer;
@@ -223,7 +224,7 @@ describe("changes while the keys are listed", () => {
 
   test("do not affect a correct index if the listing fails", async () => {
     const { inner, inventory, keys } = await loaded();
-    const fresh = new Inventory({ inner });
+    const fresh = new Inventory({ ...unwired().inventory, inner });
     inner.betweenKeys = async (key) => {
       if (key === keys[10]) throw systemError("EIO");
     };
@@ -238,7 +239,7 @@ describe("changes while the keys are listed", () => {
 
   test("do not prevent the listing from stopping early and starting again", async () => {
     const { inner } = await loaded();
-    const inventory = new Inventory({ inner });
+    const inventory = new Inventory({ ...unwired().inventory, inner });
     const stopping = new AbortController();
     inner.betweenKeys = async () => stopping.abort(new Error("stopped"));
     await expect(inventory.load(stopping.signal)).rejects.toThrow("stopped");
@@ -256,7 +257,7 @@ describe("after a change with an unknown outcome", () => {
    */
   async function failingDisk() {
     const disk = await openDisk(await folders.make());
-    const inventory = new Inventory({ inner: disk.backend });
+    const inventory = new Inventory({ ...unwired().inventory, inner: disk.backend });
     await inventory.load();
     return { ...disk, inventory };
   }

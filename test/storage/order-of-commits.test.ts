@@ -65,19 +65,19 @@ function setUp() {
 test("a new data folder gets cask.json last, and is unlocked if it can't be read", async () => {
   const { steps, options } = setUp();
   steps.answer("readdir", folderNames().slice(1), [{ name: "a", isDirectory: () => false }], EIO);
-  const order = await steps.of(() => FileStore.open(stub(options)));
+  const order = await steps.of(() => FileStore.open(stub(options), jest.fn()));
   expect(order).toMatch(/^mkdir lstat readFile mkdir mkdir mkdir readdir mkdir open\+/);
   expect(order.split("+").at(-1)).toBe(
     `close ${SYNCED} ${SYNCED} ${SYNCED} readdir unlink lstat onNotice ${REPLACED} ${REPLACED} readdir release !STORAGE_FAILED`,
   );
-  expect(await steps.answer("readFile", EIO).of(() => FileStore.open(stub(options)))).toBe(
+  expect(await steps.answer("readFile", EIO).of(() => FileStore.open(stub(options), jest.fn()))).toBe(
     "mkdir lstat readFile release !BAD_ROOT",
   );
 });
 
 test("the file of a blob is durable before it gets its name, and before a former one is removed", async () => {
   const { steps, options, handle } = setUp();
-  const store = await FileStore.open(stub(options));
+  const store = await FileStore.open(stub(options), jest.fn());
   const staged = stub<StagedBytes>({
     ...sourceOfBytes(BYTES),
     ...steps.slow({ toDurableFile: "a" }),
@@ -140,7 +140,7 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   const disk = {
     root: { settings: { format: 2 } },
     layout: {},
-    ballast: new Ballast(stub({ stat: async () => null }), ""),
+    ballast: new Ballast(stub({ stat: async () => null }), "", jest.fn()),
     staging: { begin, diskSpace: async () => null, ...steps.slow({ abortAll: null }) },
     ...steps.slow({ quarantineBytes: null, commit: null }),
     ...steps.instant("release"),
@@ -188,7 +188,7 @@ describe("a disk", () => {
     const disk = {
       root: { settings: { format: 2 } },
       layout: {},
-      ballast: new Ballast(stub({ stat: async () => null }), ""),
+      ballast: new Ballast(stub({ stat: async () => null }), "", jest.fn()),
       staging: { ...staging, diskSpace: async () => null },
       keys: () => streamOf(KEY),
       fingerprints: { keys: () => streamOf() },
@@ -263,7 +263,7 @@ test.each([
 ])("a data folder that fails with %s is rejected with advice", async (code, advice) => {
   const { steps, options } = setUp();
   steps.answer("mkdir", systemError(code));
-  await expect(FileStore.open(stub(options))).rejects.toMatchObject({
+  await expect(FileStore.open(stub(options), jest.fn())).rejects.toMatchObject({
     message: expect.stringMatching(advice),
     cause: { code },
   });
@@ -427,7 +427,7 @@ test("a checkpoint is due after 256 MiB", async () => {
 
 test("a disk has 32 MiB for large reads, and 32 MiB for staged uploads", async () => {
   const take = jest.spyOn(ByteBudget.prototype, "tryTake");
-  const store = await FileStore.open(stub(setUp().options));
+  const store = await FileStore.open(stub(setUp().options), jest.fn());
   await store.probe();
   expect([store.readBudget, ...take.mock.contexts]).toMatchObject([
     { freeBytes: 33_554_432 },

@@ -80,7 +80,7 @@ function setUp() {
   );
   const free = (bavail: number) => steps.answer("statfs", { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 });
   const budget = new ByteBudget(2 * MIB);
-  const staging = new Staging(stub({ files, layout, random, budget, ...steps.instant("onNotice") }));
+  const staging = new Staging(stub({ files, layout, random, budget, ...steps.instant("onNotice") }), jest.fn());
   return { steps, files, free, budget, staging };
 }
 const SYNCED = "open sync close";

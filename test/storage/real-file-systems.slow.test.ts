@@ -74,7 +74,7 @@ describeIfPossible("a data folder", () => {
   test("gets room on Btrfs from a ballast that is one extent", () =>
     on("btrfs", async (mounted) => {
       await writeFile(join(mounted, "ballast"), Buffer.alloc(8 * MIB + 1), { flush: true });
-      const ballast = new Ballast(systemFiles, join(mounted, "ballast"));
+      const ballast = new Ballast(systemFiles, join(mounted, "ballast"), jest.fn());
       await ballast.measure();
       await exhaust(mounted);
       expect(await ballast.release()).toBe(true);

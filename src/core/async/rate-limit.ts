@@ -5,15 +5,19 @@ const BURST_MS = 100;
 
 /** Limits bytes per second for all callers together, in call order. */
 export class RateLimit {
-  /** May be changed. Bytes that were granted before are not affected. */
-  bytesPerSecond: number;
+  private readonly rate: number | (() => number);
   private readonly clock: Clock;
   /** When everything granted so far has passed at the full rate. */
   private spentUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(bytesPerSecond: number, clock: Clock) {
-    this.bytesPerSecond = bytesPerSecond;
+  /** Pass a function if the rate may change. Bytes that were granted before a change are not affected. */
+  constructor(bytesPerSecond: number | (() => number), clock: Clock) {
+    this.rate = bytesPerSecond;
     this.clock = clock;
+  }
+
+  get bytesPerSecond(): number {
+    return typeof this.rate === "number" ? this.rate : this.rate();
   }
 
   /** Resolves when the bytes may pass. Rejects if the signal is aborted. */

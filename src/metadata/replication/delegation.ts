@@ -12,14 +12,14 @@ const NEAR_RETRY_MS = 10_000;
 
 export interface DelegationOptions extends ExchangeOptions {
   readonly exchange: Exchange;
+  /** Whether clients use this node. */
+  readonly isBusy: () => boolean;
 }
 
 /** Delegates quorum reads and writes to one voter, so that this node need not know exactly who votes. */
 export class Delegation {
   /** When the last successful read barrier began. */
   currentMs = Number.NEGATIVE_INFINITY;
-  /** Whether clients use this node. */
-  isBusy: () => boolean = () => false;
   private readonly options: DelegationOptions;
   /** The voter that last served a request successfully. */
   private preferred: Link | undefined;
@@ -42,7 +42,7 @@ export class Delegation {
     const turn = ++exchange.turn;
     const askedMs = clock.nowMs();
     return this.askVoters(patienceMs, async (link) => {
-      link.wantsCurrent = this.isBusy() ? "often" : "once";
+      link.wantsCurrent = this.options.isBusy() ? "often" : "once";
       await link.fetch.run();
       if (link.currentTurn < turn) return false;
       this.currentMs = Math.max(this.currentMs, askedMs);

@@ -37,7 +37,20 @@ const LEAVE_WAIT_MS = 300;
 /** How long a node delays an answer to find out whether its data folder was restored from an old copy. */
 export const OLD_COPY_WAIT_MS = 500;
 
-export interface ExchangeOptions extends IncomingOptions, MembersOptions, PeerSpeedsOptions {
+export interface ExchangeHooks {
+  /** Called when a peer whose last answer did not count toward a full round is ready to give one that does. */
+  onPeerReady(): void;
+  /** Called when an announcement has changed settings. The confirmation waits for it. */
+  onSettings(): Promise<void>;
+}
+
+/** Serves the requests that learners delegate to this node. The results are those of `Delegation`. */
+export interface LearnerRequests {
+  readBarrier(isOften: boolean): Promise<boolean>;
+  settle(): Promise<number>;
+}
+
+export interface ExchangeOptions extends ExchangeHooks, IncomingOptions, MembersOptions, PeerSpeedsOptions {
   readonly metastore: MetadataStore;
   readonly members: Members;
   readonly settled: Settled;
@@ -53,17 +66,13 @@ export class Exchange {
   turn = 0;
   /** True once this node has given its leases back. */
   hasLeft = false;
-  /** Called when a peer whose last answer did not count toward a full round is ready to give one that does. */
-  onPeerReady: () => void = () => undefined;
-  /** Called when an announcement has changed settings. The confirmation waits for it. */
-  onSettings: () => Promise<void> = async () => undefined;
-  /** Serves the requests that learners delegate to this node. The results are those of `Delegation`. */
-  forLearners = { readBarrier: async (_isOften: boolean) => false, settle: async () => 0 };
+  private readonly forLearners: LearnerRequests;
   private readonly options: ExchangeOptions;
   private readonly links = new Map<string, Link>();
   private readonly startedMs: number;
 
-  constructor(options: ExchangeOptions) {
+  constructor(options: ExchangeOptions, forLearners: LearnerRequests) {
+    this.forLearners = forLearners;
     this.options = options;
     this.startedMs = options.clock.nowMs();
     this.incoming = new IncomingChanges(options);
@@ -261,7 +270,7 @@ export class Exchange {
     const link = this.note(member, header);
     link.versionVector = seen;
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
-      this.onPeerReady();
+      this.options.onPeerReady();
     // The peer reaches this node, so retry the other direction. An idle node would not do so by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // The peer has caught up. It gets leases again once it confirms an announcement.
@@ -341,7 +350,7 @@ export class Exchange {
     if (!seen || !metastore.table.has(seen)) await this.fetchFrom(from);
     const own = metastore.table.versionVector();
     if (seen && !metastore.table.has(seen)) throw new CaskError("DONT_KNOW", `${from} no longer has what it announced`);
-    if (recordChanges !== metastore.recordChanges) await this.onSettings();
+    if (recordChanges !== metastore.recordChanges) await this.options.onSettings();
     await Promise.all([seen && settled.add({ ...seen, ...announcement.settled }), members.saved()]);
     const more = Object.entries(own).filter(([series, number]) => number > (seen?.[series] ?? 0));
     const done = announcement.wantsSettled && !members.delegates && { settledCopies: await this.forLearners.settle() };

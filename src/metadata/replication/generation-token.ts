@@ -25,6 +25,7 @@ export interface GenerationTokenOptions {
 export class GenerationToken {
   private readonly options: GenerationTokenOptions;
   private last: Promise<void> = Promise.resolve();
+  private isRunning = false;
   private hasChanged = false;
   /** Cancels the timer for the next renewal. Undefined if the metadata has not changed recently. */
   private cancel: (() => void) | undefined;
@@ -44,18 +45,20 @@ export class GenerationToken {
       log.warn({}, "the metadata database is older than this node: it is compared with those of the other nodes");
       await metastore.write("markIncomplete");
     }
-    metastore.onChange = () => this.noteChange();
+    this.isRunning = true;
     await this.renew();
   }
 
   /** Renews the token a last time, so that any backup taken while the node ran is recognised as old. */
   async stop(): Promise<void> {
-    this.options.metastore.onChange = () => undefined;
+    this.isRunning = false;
     this.cancel?.();
     await this.renew();
   }
 
-  private noteChange(): void {
+  /** Must be called after each durable change of the metadata. */
+  noteChange(): void {
+    if (!this.isRunning) return;
     this.hasChanged = this.cancel !== undefined;
     if (this.cancel) return;
     void this.renew();

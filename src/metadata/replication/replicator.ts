@@ -7,12 +7,13 @@ import { type Capability, lacks } from "../../peer/capabilities.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
 import type { StaleReads } from "../object-version.ts";
 import { isStrictQuorum, type PullScope } from "../quorums.ts";
+import type { ClockView } from "../store/cluster-clock.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { sumInSteps } from "../store/steps.ts";
 import { Decider, type DeciderOptions } from "./decider.ts";
 import { Delegation } from "./delegation.ts";
-import { Exchange } from "./exchange.ts";
+import { Exchange, type ExchangeHooks } from "./exchange.ts";
 import { Freshness, PATIENCE_MS } from "./freshness.ts";
 import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
@@ -32,6 +33,7 @@ const STALE_SHOWN_MS = 60_000;
 
 export interface ReplicatorOptions
   extends MembersOptions,
+    ExchangeHooks,
     IncomingOptions,
     PeerSpeedsOptions,
     Pick<DeciderOptions, "conditionOf">,
@@ -100,13 +102,10 @@ export class Replicator {
   readonly exchange: Exchange;
   readonly decider: Decider;
   readonly rounds: Rounds;
-  /** Resolves with what a drain of this node waits for, or null. */
-  readonly pendingHandover: () => Promise<string | null>;
-  /** See `laggingVoters`. */
-  readonly lagging: (cutoffMs: number, patienceMs: number) => Promise<string[]>;
   private readonly options: ReplicatorOptions;
   private readonly sync: Sync;
   private readonly members: Members;
+  private readonly settled: Settled;
   private readonly freshness: Freshness;
   private readonly delegation: Delegation;
   private readonly settling: Settling;
@@ -116,35 +115,55 @@ export class Replicator {
   constructor(options: ReplicatorOptions) {
     this.options = options;
     this.staleReads = options.staleReads;
-    const members = new Members(options);
-    options.metastore.clock.view = () => members.clockView;
-    const settled = new Settled(options.metastore, members);
-    const exchange = new Exchange({ ...options, members, settled });
-    const delegation = new Delegation({ ...options, members, settled, exchange });
-    const below = { ...options, members, settled, exchange, delegation };
-    const freshness = new Freshness(below);
-    const settling = new Settling({ ...below, isStrict: () => isStrictQuorum(this) });
-    const sync = new Sync({ ...below, freshness });
-    const rounds = new Rounds({ ...below, freshness, settling, sync });
-    delegation.isBusy = () => rounds.isBusy;
-    exchange.forLearners = {
-      async readBarrier(isOften) {
-        if (isOften) rounds.noteUse();
-        return (await freshness.readBarrier()).length === 0;
-      },
-      settle: () => settling.settle("majority"),
-    };
-    this.pendingHandover = () => pendingHandover(below);
-    this.lagging = (cutoffMs, patienceMs) => laggingVoters({ ...below, freshness, sync }, cutoffMs, patienceMs);
-    this.sync = sync;
-    this.delegation = delegation;
-    this.decider = new Decider({ ...below, freshness, settling });
-    this.reads = new Reads({ ...below, freshness, settling, sync, staleReads: () => this.staleReads });
-    this.members = members;
-    this.exchange = exchange;
-    this.freshness = freshness;
-    this.settling = settling;
-    this.rounds = rounds;
+    this.members = new Members(options);
+    this.settled = new Settled(options.metastore, this.members);
+
+    // Messages to and from single peers.
+    const peerOptions = { ...options, members: this.members, settled: this.settled };
+    this.exchange = new Exchange(peerOptions, {
+      readBarrier: (isOften) => this.readBarrierForLearner(isOften),
+      settle: () => this.settling.settle("majority"),
+    });
+    this.delegation = new Delegation({ ...peerOptions, exchange: this.exchange, isBusy: () => this.rounds.isBusy });
+
+    // Read and write quorums.
+    const quorumOptions = this.quorumOptions();
+    this.freshness = new Freshness(quorumOptions);
+    this.settling = new Settling({ ...quorumOptions, isStrict: () => isStrictQuorum(this) });
+    this.sync = new Sync({ ...quorumOptions, freshness: this.freshness });
+
+    // The operations that use these quorums.
+    const operationOptions = { ...quorumOptions, freshness: this.freshness, settling: this.settling, sync: this.sync };
+    this.rounds = new Rounds(operationOptions);
+    this.decider = new Decider(operationOptions);
+    this.reads = new Reads({ ...operationOptions, staleReads: () => this.staleReads });
+  }
+
+  private quorumOptions() {
+    const { members, settled, exchange, delegation } = this;
+    return { ...this.options, members, settled, exchange, delegation };
+  }
+
+  private async readBarrierForLearner(isOften: boolean): Promise<boolean> {
+    if (isOften) this.rounds.noteUse();
+    const silentNodes = await this.freshness.readBarrier();
+    return silentNodes.length === 0;
+  }
+
+  /** The nodes whose clocks make up the cluster time. */
+  get clockView(): ClockView {
+    return this.members.clockView;
+  }
+
+  /** Resolves with what a drain of this node waits for, or null. */
+  pendingHandover(): Promise<string | null> {
+    return pendingHandover(this.quorumOptions());
+  }
+
+  /** See `laggingVoters`. */
+  lagging(cutoffMs: number, patienceMs: number): Promise<string[]> {
+    const { freshness, sync } = this;
+    return laggingVoters({ ...this.quorumOptions(), freshness, sync }, cutoffMs, patienceMs);
   }
 
   /** Runs a query once the local metadata has every acknowledged change. Rejects with DONT_KNOW. */
@@ -160,22 +179,34 @@ export class Replicator {
   async write({ store, quorum, needs }: Write): Promise<number> {
     const { members, exchange } = this;
     const { metastore } = this.options;
-    // Nodes read settings, access keys and the build cache without a read barrier, so learners must be told.
-    const { recordChanges } = metastore;
-    const mustReachLearners = () => (store ? recordChanges !== metastore.recordChanges : quorum !== undefined);
+    const recordChangesBefore = metastore.recordChanges;
+    // Nodes read settings, access keys and the build cache without a read barrier, so learners must be told of them.
+    const mustReachLearners = () => {
+      if (store) return metastore.recordChanges !== recordChangesBefore;
+      return quorum !== undefined;
+    };
+
     if (quorum === 1) {
       await store?.({ silent: [] });
-      return this.settling.spread(mustReachLearners() ? exchange.everyone : exchange.all);
+      const recipients = mustReachLearners() ? exchange.everyone : exchange.all;
+      return this.settling.spread(recipients);
     }
-    if (store) await store(await this.admit(await this.begin({ needs }), quorum));
-    else {
+
+    if (store) {
+      const begun = await this.begin({ needs });
+      const known = await this.admit(begun, quorum);
+      await store(known);
+    } else {
+      // The rows are stored already, so they need no read barrier, only a quorum that can settle them.
       await this.settling.assertReachable(quorum ?? "quorum");
       this.assertOrdered({ silent: [] }, { needs });
       await this.members.saveOwnQuorum();
     }
+
     const copies = await this.settle(quorum);
     if (members.learners.length === 0 || !mustReachLearners()) return copies;
-    return Math.max(copies, await this.settling.spread(exchange.everyone));
+    const copiesWithLearners = await this.settling.spread(exchange.everyone);
+    return Math.max(copies, copiesWithLearners);
   }
 
   /** A conditional `write`. Rejects with PRECONDITION_FAILED unless the current version is the expected one. */

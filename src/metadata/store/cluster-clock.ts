@@ -35,16 +35,17 @@ interface Compared extends Offset {
  * are unknown. A node with clock skew would otherwise delete objects on all nodes.
  */
 export class ClusterClock {
-  /** Returns the nodes whose clocks count. It is null without a cluster, where only this node's clock counts. */
-  view: (() => ClockView) | null = null;
+  /** Returns the nodes whose clocks count, or null without a cluster, where only this node's clock counts. */
+  readonly view: () => ClockView | null;
   private readonly own: Pick<Clock, "wallMs" | "nowMs">;
   private readonly others = new Map<string, Compared>();
   /** The offsets of all compared clocks, when most were known. */
   private known: { readonly offsets: readonly Offset[]; readonly atMs: number } = { offsets: [], atMs: 0 };
   private ownOffsetMs: number;
 
-  constructor(own: Pick<Clock, "wallMs" | "nowMs">) {
+  constructor(own: Pick<Clock, "wallMs" | "nowMs">, view: () => ClockView | null) {
     this.own = own;
+    this.view = view;
     this.ownOffsetMs = own.wallMs() - own.nowMs();
   }
 
@@ -129,7 +130,7 @@ export class ClusterClock {
    */
   assertAgreedEverywhere(): void {
     this.assertAgreed();
-    const view = this.view?.();
+    const view = this.view();
     if (!view) return;
     const ownMs = this.own.wallMs() - this.own.nowMs();
     const others = view.nodes.filter(({ uuid, live }) => live && uuid !== view.self);
@@ -146,8 +147,8 @@ export class ClusterClock {
     const nowMs = this.own.nowMs();
     const wallMs = this.own.wallMs();
     this.noticeJump(wallMs - nowMs);
-    if (this.view === null) return wallMs;
     const view = this.view();
+    if (view === null) return wallMs;
     if (!view.joined) return null;
     const offsets: Offset[] = view.isLearner ? [] : [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
     for (const { uuid } of view.nodes) {

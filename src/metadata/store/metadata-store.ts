@@ -20,14 +20,14 @@ import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { Backlog, type BacklogSizes, beginsBacklog, endedEarly } from "./backlog/backlog.ts";
 import type { BackupItem, BackupQuery } from "./backup-listing.ts";
-import { ClusterClock } from "./cluster-clock.ts";
+import { type ClockView, ClusterClock } from "./cluster-clock.ts";
 import { type Condition, PROPOSAL_ID } from "./decisions.ts";
 import { missingIndexes } from "./optional-indexes.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
 import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
-import { MetadataRoom } from "./room.ts";
+import { type FullDiskHooks, MetadataRoom } from "./room.ts";
 import { writtenBytesOf } from "./row-space.ts";
 import { catchingUp } from "./sqlite-file.ts";
 import { type MetadataTable, openTable } from "./table.ts";
@@ -35,7 +35,7 @@ import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
 import { callAlone, LateWriter, type TableCall, type TableWriter } from "./writer/thread.ts";
 import { WalIndex } from "./writer/wal-index.ts";
-import { type BallastShare, demandedBytesOf, isMaintenance, WRITES, type WriteName } from "./writes.ts";
+import { demandedBytesOf, isMaintenance, WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
 
@@ -56,6 +56,16 @@ const WRITE_TIMEOUT_MS = 10_000;
 
 const NOT_A_DATABASE = /malformed|not a database/;
 
+export interface MetadataHooks extends FullDiskHooks {
+  /** See `ClusterClock.view`. */
+  clockView(): ClockView | null;
+  /** Called when a change is durable. */
+  onChange(): void;
+  /** Called when a peer reveals that this node's data folder is an older copy. */
+  onOldCopy(): void;
+  onCorruptRecord(): void;
+}
+
 export interface MetadataStoreOptions {
   /** The file, or ":memory:". */
   readonly path: string;
@@ -63,6 +73,7 @@ export interface MetadataStoreOptions {
   readonly random: Random;
   readonly log: Logger;
   readonly backlogSizes?: BacklogSizes;
+  readonly hooks: MetadataHooks;
 }
 
 /**
@@ -72,14 +83,8 @@ export interface MetadataStoreOptions {
 export class MetadataStore {
   /** The connection for reads. It is replaced if the database file is corrupt or deleted, so don't keep a reference. */
   table: Omit<MetadataTable, WriteName>;
-  /** Called when a change is durable. */
-  onChange: () => void = () => undefined;
   /** Called after each replicated change, once `recordChanges` is updated. They must not throw. */
   readonly watchers = new Set<() => void>();
-  /** Called when a peer reveals that this node's data folder is an older copy. */
-  onOldCopy: () => void = () => undefined;
-  /** Called when a write has found the disk full. If it resolves with true, the write is repeated. */
-  freeSpace: (ballast: BallastShare) => Promise<boolean> = async () => false;
   /** Counts the changes that may have touched records, to invalidate caches. */
   recordChanges = 0;
   /** Counts the calls that may have made a change which peers lack. */
@@ -92,7 +97,7 @@ export class MetadataStore {
   readonly clock: ClusterClock;
   readonly records: Records;
   readonly backlog: Backlog;
-  readonly room = new MetadataRoom((id) => this.table.despiteBacklog(() => Boolean(this.table.version(id))));
+  readonly room: MetadataRoom;
   private readonly options: MetadataStoreOptions;
   private readonly recent = new LookupCache();
   private writer: TableWriter;
@@ -109,9 +114,12 @@ export class MetadataStore {
 
   constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter, walIndex?: WalIndex) {
     this.options = options;
-    this.clock = new ClusterClock(options.clock);
+    const { hooks } = options;
+    const hasRow = (id: string) => this.table.despiteBacklog(() => Boolean(this.table.version(id)));
+    this.room = new MetadataRoom(hasRow, hooks);
+    this.clock = new ClusterClock(options.clock, () => hooks.clockView());
     this.table = table;
-    this.records = new Records(this, options.log);
+    this.records = new Records(this, options.log, () => hooks.onCorruptRecord());
     this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
     this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
     table.onDamaged = () => this.repairFile("it is damaged");
@@ -178,7 +186,7 @@ export class MetadataStore {
 
   /** The prefix of this node's series (see `ownerOf`). Empty without a cluster. */
   get owner(): string {
-    const self = this.ownPrefix === "" ? this.clock.view?.().self : undefined;
+    const self = this.ownPrefix === "" ? this.clock.view()?.self : undefined;
     if (self) this.ownPrefix = ownerOf(self);
     return this.ownPrefix;
   }
@@ -204,7 +212,7 @@ export class MetadataStore {
    */
   private repairFile(why: string): void {
     const { path, random, log } = this.options;
-    const view = this.clock.view?.();
+    const view = this.clock.view();
     const hasOthers = view?.isLearner || (view?.nodes.length ?? 0) > 1;
     const isDeleted = this.table.isMissing();
     const { walIndex } = this;
@@ -276,10 +284,10 @@ export class MetadataStore {
       const call = { name, args, owner, ...time };
       const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
       this.room.noteStored(name);
-      if (renewsToken) this.onChange();
+      if (renewsToken) this.options.hooks.onChange();
       if (isShared) this.ownCount++;
       if (name === "markIncomplete" || MERGING.has(name)) this.isKnownComplete = false;
-      if (wasComplete && !this.isComplete) this.onOldCopy();
+      if (wasComplete && !this.isComplete) this.options.hooks.onOldCopy();
       if (changesRecords) this.recordChanges++;
       if (isShared) this.notifyWatchers();
       return result as ReturnType<MetadataTable[K]>;
@@ -305,7 +313,7 @@ export class MetadataStore {
     if (!hasCode(error, "NO_SPACE") || isMaintenance(call.name)) throw error;
     const demandedBytes = demandedBytesOf(call.name, call.args);
     const ballast = demandedBytes > 0 ? "none" : WRITES[call.name].ballast;
-    if (await this.freeSpace(ballast)) {
+    if (await this.options.hooks.freeSpace(ballast)) {
       return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
     }
     this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes) + this.backlog.downloadedBytes);

@@ -40,13 +40,14 @@ export interface RecordBatch {
  */
 export class Records {
   /** Called when a record is found to be corrupt. */
-  onCorruption: () => void = () => undefined;
+  private readonly onCorruption: () => void;
   private readonly store: Store;
   private readonly log: Logger;
   /** The last verification of all records. Null if it found no damage; undefined if one is due. */
   private damage: { readonly asOf: number; readonly entries: Entry[]; readonly corrupt: Entry[] } | null | undefined;
 
-  constructor(store: Store, log: Logger) {
+  constructor(store: Store, log: Logger, onCorruption: () => void) {
+    this.onCorruption = onCorruption;
     this.store = store;
     this.log = log;
   }

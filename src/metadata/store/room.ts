@@ -6,6 +6,7 @@ import { SYSTEM_BUCKET } from "../object-version.ts";
 import { isObjectSize } from "./codec.ts";
 import { PARTS } from "./predicates.ts";
 import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";
+import type { BallastShare } from "./writes.ts";
 
 /** On a full disk, a batch of a backlog has this size, or this share of the batches before it. */
 const SMALL_BATCH_BYTES = 32 * KIB;
@@ -17,17 +18,22 @@ interface Refusal {
   readonly hadBallast: boolean;
 }
 
+export interface FullDiskHooks {
+  /** Whether so many voters are full or down that the others form no quorum. */
+  isQuorumFull(): boolean;
+  isLive(uuid: string): boolean;
+  /** See `WriteState.isJustFilled`. */
+  isJustFilled(): boolean;
+  /** Called when a write has found the disk full. If it resolves with true, the write is repeated. */
+  freeSpace(ballast: BallastShare): Promise<boolean>;
+  /** Called when the database turns out to be full. */
+  onFull(): void;
+  /** See `MetadataRoom.refresh`. */
+  refreshRoom(): Promise<void>;
+}
+
 /** Decides which rows of peers may use the last space of the disk, and remembers what has found no room. */
 export class MetadataRoom {
-  /** Whether so many voters are full or down that the others form no quorum. */
-  isQuorumFull: () => boolean = () => false;
-  isLive: (uuid: string) => boolean = () => true;
-  /** See `WriteState.isJustFilled`. */
-  isJustFilled: () => boolean = () => false;
-  /** Called when the database turns out to be full. */
-  onFull: () => void = () => undefined;
-  /** Brings `isFull` up to date if space has been freed since the last periodic check. Never rejects. */
-  refresh: () => Promise<void> = async () => undefined;
   /** A write has found no room, and the disk has not gained enough since. */
   isFull = false;
   /** The free space that the largest of these writes needs, as far as it is known. */
@@ -35,9 +41,16 @@ export class MetadataRoom {
   /** The UUIDs of the peers whose last answer did not fit, and the names of the own writes that didn't. */
   private readonly failing = new Map<string, Refusal>();
   private readonly hasRow: (id: string) => boolean;
+  private readonly hooks: FullDiskHooks;
 
-  constructor(hasRow: (id: string) => boolean) {
+  constructor(hasRow: (id: string) => boolean, hooks: FullDiskHooks) {
     this.hasRow = hasRow;
+    this.hooks = hooks;
+  }
+
+  /** Brings `isFull` up to date if space has been freed since the last periodic check. Never rejects. */
+  refresh(): Promise<void> {
+    return this.hooks.refreshRoom();
   }
 
   /**
@@ -50,7 +63,7 @@ export class MetadataRoom {
   }
 
   private get mayAllRowsUseBallast(): boolean {
-    return this.isFull && this.isQuorumFull();
+    return this.isFull && this.hooks.isQuorumFull();
   }
 
   /**
@@ -66,7 +79,7 @@ export class MetadataRoom {
     const addedBytes = added.reduce((sum, version) => sum + storedBytesOf(version), 0);
     const areFew = stagedBytes + addedBytes <= FEW_ROWS_BYTES;
     // An upload whose replica was accepted must not fail because that replica took the room for its row.
-    if (areFew && !this.isFull && this.isJustFilled()) return 0;
+    if (areFew && !this.isFull && this.hooks.isJustFilled()) return 0;
     return areFew && (addedBytes === 0 || versions.some(isDeletion)) ? 0 : stagedBytes + WITH_LOG_FACTOR * addedBytes;
   }
 
@@ -85,7 +98,7 @@ export class MetadataRoom {
 
   /** Throws NO_SPACE if the row of a new object could not be stored. */
   assertTakesObjects(): void {
-    if (!this.isFull && !this.isQuorumFull()) return;
+    if (!this.isFull && !this.hooks.isQuorumFull()) return;
     const subject = this.isFull ? "the disk of this node has" : "too many disks have";
     throw new CaskError("NO_SPACE", `${subject} no room for metadata: ${SPACE_ADVICE}`);
   }
@@ -102,7 +115,7 @@ export class MetadataRoom {
   /** A peer's answer was stored. This also settles the answers of dead peers, which can't be fetched again. */
   noteCaughtUp(sender: string): void {
     for (const [source, { kind }] of this.failing) {
-      if (kind === "peer" && (source === sender || !this.isLive(source))) this.noteStored(source);
+      if (kind === "peer" && (source === sender || !this.hooks.isLive(source))) this.noteStored(source);
     }
   }
 
@@ -110,7 +123,7 @@ export class MetadataRoom {
     const wasFull = this.isFull;
     this.isFull = true;
     this.wantedBytes = Math.max(this.wantedBytes, neededBytes);
-    if (!wasFull) this.onFull();
+    if (!wasFull) this.hooks.onFull();
   }
 
   /** Must be called when the disk has room for `wantedBytes`. */

@@ -55,7 +55,7 @@ export function catchingUp(): CaskError {
 
 /** A SQLite database whose statements are prepared once. All methods throw CORRUPT if it is damaged. */
 export class SqliteFile {
-  /** Called when the file turns out to be damaged. */
+  /** Called before CORRUPT is thrown. Only the main connection of a `MetadataStore` has a listener. */
   onDamaged: () => void = () => undefined;
   /** The time of the write that is running. */
   nowMs = 0;

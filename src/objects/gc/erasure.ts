@@ -11,7 +11,7 @@ const RETRY_MS = 5_000;
 export interface ErasureOptions
   extends Uses<"metastore" | "replicator" | "view">,
     Pick<OpenedBackend, "backend" | "segments"> {
-  readonly removal: Pick<GarbageCollector, "collectedPurgeMs">;
+  readonly collector: Pick<GarbageCollector, "collectedPurgeMs">;
   readonly writes: Pick<WriteState, "look" | "volume">;
   /** Called with a corrupt replica, which keeps its segment until it is quarantined. */
   readonly onCorrupt: (key: Key) => void;
@@ -48,10 +48,10 @@ export class Erasure {
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
-    const { metastore, replicator, backend, segments, removal, onCorrupt } = this.options;
+    const { metastore, replicator, backend, segments, collector, onCorrupt } = this.options;
     const task = metastore.table.erasureTask();
     const purgeMs = metastore.table.lastPurgeMs();
-    if (task === null || removal.collectedPurgeMs !== purgeMs) return "idle";
+    if (task === null || collector.collectedPurgeMs !== purgeMs) return "idle";
     if (task !== this.begunTask) segments?.beginErasure();
     this.begunTask = task;
     this.left.versions = metastore.table.countUnremoved();

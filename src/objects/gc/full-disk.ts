@@ -1,5 +1,5 @@
 import type { ClusterView } from "../../cluster/cluster-view.ts";
-import { messageOf } from "../../core/errors.ts";
+import { messageOf, SPACE_ADVICE } from "../../core/errors.ts";
 import { ballastBytesOf, isExhausted } from "../../core/space-policy.ts";
 import type { BallastShare } from "../../metadata/store/writes.ts";
 import type { WriteState } from "../../replica/write-state.ts";
@@ -8,7 +8,7 @@ import type { Uses } from "../services.ts";
 type LogSize = "normal" | "small";
 
 export interface FullDiskOptions extends Uses<"metastore" | "log"> {
-  readonly writes: Pick<WriteState, "volume" | "isLow">;
+  readonly writes: Pick<WriteState, "volume" | "isLow" | "look">;
   readonly releaseBallast: ((keptBytes: number) => Promise<boolean>) | undefined;
 }
 
@@ -28,6 +28,13 @@ export class FullDisk {
     const hasReleased = await this.release(ballast);
     const hasShrunk = this.logSize === "normal" && (await this.resizeLog("small"));
     return hasReleased || hasShrunk;
+  }
+
+  /** Warns the operator, and measures the free space at once, so that peers learn of the shortage. */
+  noteFull(): void {
+    const { writes, log } = this.options;
+    log.warn({}, `the disk has no room for the metadata of new objects; ${SPACE_ADVICE}`);
+    void writes.look(0);
   }
 
   /** Must be called every few seconds. Never rejects. */

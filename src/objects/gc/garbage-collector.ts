@@ -26,8 +26,14 @@ const BATCH_COUNT = 200;
 /** The hashes of deleted blobs that an idle step forgets. With one each minute, that is 29 million a day. */
 const FORGOTTEN_MAX_COUNT = 20_000;
 
+export interface GarbageCollectorHooks {
+  /** Called after each step that leaves no purged data to remove. */
+  onCollected(): void;
+}
+
 export interface GarbageCollectorOptions
   extends Uses<"metastore" | "buckets" | "replicator" | "view" | "keepMs" | "log">,
+    GarbageCollectorHooks,
     Pick<DeletionSweepOptions, "nextReplica"> {
   /** Deletes this node's replica of a blob, if it has one. */
   readonly removeReplica: (key: Key) => Promise<void>;
@@ -39,8 +45,6 @@ export interface GarbageCollectorOptions
 export class GarbageCollector {
   /** The time of the last purge whose data this process has removed, as far as it can. */
   collectedPurgeMs = 0;
-  /** Called after each step that leaves no purged data to remove. */
-  onCollected: () => void = () => undefined;
   private readonly options: GarbageCollectorOptions;
   private readonly banSweep: BanSweep;
   private readonly deletionSweep: DeletionSweep;
@@ -77,7 +81,7 @@ export class GarbageCollector {
     const removed = await this.removeBytes(nowMs, signal);
     if (purgeMs > 0 && areBansDone && removed < BATCH_COUNT) {
       this.collectedPurgeMs = purgeMs;
-      this.onCollected();
+      this.options.onCollected();
     }
     const purged = await metastore.write("purge", nowMs - keepMs - purgeAfterMs, replicator.stable(), BATCH_COUNT);
     const isBusy = Math.max(ended, removed, purged) >= BATCH_COUNT;

@@ -22,7 +22,7 @@ const UPLOAD_WAIT_MS = 20_000;
 const PAUSE_MS = 1_000;
 
 export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "clock" | "log"> {
-  readonly removal: Pick<GarbageCollector, "removeEarly" | "removeLeftovers">;
+  readonly collector: Pick<GarbageCollector, "removeEarly" | "removeLeftovers">;
   readonly history: Pick<History, "reclaimedUntilMs">;
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "volume" | "soonFreeBytes">;
   /** CASK_HISTORY_GIVES_WAY. */
@@ -89,8 +89,8 @@ export class SpaceReclaimer {
   }
 
   private async removeLeftovers(): Promise<void> {
-    const { removal, clock } = this.options;
-    if (await removal.removeLeftovers(KEPT_MIN_MS)) this.leftoversDueMs = clock.nowMs() + LEFTOVERS_EVERY_MS;
+    const { collector, clock } = this.options;
+    if (await collector.removeLeftovers(KEPT_MIN_MS)) this.leftoversDueMs = clock.nowMs() + LEFTOVERS_EVERY_MS;
     else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
   }
 
@@ -105,11 +105,11 @@ export class SpaceReclaimer {
 
   /** Returns whether it removed any object. */
   private async removeOldest(sizeBytes: number): Promise<boolean> {
-    const { metastore, buckets, removal, history, log } = this.options;
+    const { metastore, buckets, collector, history, log } = this.options;
     const nowMs = metastore.clock.certainMs();
     if (nowMs === null) return false;
     const untilMs = metastore.table.endOfOldest(sizeBytes, nowMs - KEPT_MIN_MS, [...buckets.ownKeepMs().keys()]);
-    if (untilMs === null || (await removal.removeEarly(untilMs)) === 0) return false;
+    if (untilMs === null || (await collector.removeEarly(untilMs)) === 0) return false;
     history.reclaimedUntilMs = Math.max(history.reclaimedUntilMs, untilMs);
     const until = new Date(untilMs).toISOString();
     log.warn({}, `the disk is nearly full: removed objects that were deleted or replaced until ${until}. Add space`);

@@ -19,13 +19,14 @@ export class Ballast {
   /** Counts as free space. */
   sizeBytes = 0;
   /** Called when a write has found the disk full: one that asks for ballast, or one of the ballast itself. */
-  onFull: () => void = () => undefined;
+  private readonly onFull: () => void;
   private readonly files: FileSystem;
   private readonly path: string;
   private readonly changes = new KeyedMutex();
   private releasing: Promise<boolean> | undefined;
 
-  constructor(files: FileSystem, path: string) {
+  constructor(files: FileSystem, path: string, onFull: () => void) {
+    this.onFull = onFull;
     this.files = files;
     this.path = path;
   }

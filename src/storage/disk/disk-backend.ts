@@ -70,8 +70,6 @@ export class DiskBackend implements Backend {
       list: () => this.allFiles(),
     };
     this.hiddenLimit = new HiddenLimit({ ...options, layout: disk.layout, ballast: disk.ballast });
-    disk.ballast.onFull = () => this.hiddenLimit.noteFailedWrite();
-    disk.staging.onFull = () => this.hiddenLimit.noteFailedWrite();
     const { mutex } = this;
     this.compaction = new Compaction({
       segments,
@@ -84,7 +82,8 @@ export class DiskBackend implements Backend {
 
   /** Rejects with ROOT_IN_USE, BAD_ROOT, NO_SPACE or STORAGE_FAILED. */
   static async open(options: DiskBackendOptions): Promise<DiskBackend> {
-    const disk = await FileStore.open(options);
+    let backend: DiskBackend | undefined;
+    const disk = await FileStore.open(options, () => backend?.hiddenLimit.noteFailedWrite());
     try {
       const { files, layout, ballast } = disk;
       await ballast.measure();
@@ -108,7 +107,8 @@ export class DiskBackend implements Backend {
         lastSegment: settings.lastSegment ?? 0,
         onCreated: (id) => writeSettings(files, layout, { ...settings, lastSegment: id }),
       });
-      return new DiskBackend(options, disk, segments);
+      backend = new DiskBackend(options, disk, segments);
+      return backend;
     } catch (error) {
       disk.release();
       throw storageFailure(error, `opening ${options.root}`);

@@ -50,7 +50,12 @@ export class FileStore {
    */
   private syncHasFailed = false;
 
-  private constructor(options: Required<FileStoreOptions>, root: OpenRoot, quarantined: Quarantine) {
+  private constructor(
+    options: Required<FileStoreOptions>,
+    root: OpenRoot,
+    quarantined: Quarantine,
+    onFull: () => void,
+  ) {
     this.options = options;
     this.root = root;
     this.quarantined = quarantined;
@@ -58,9 +63,10 @@ export class FileStore {
     const { layout } = root;
     this.fingerprints = new FingerprintFiles(files, layout, onNotice);
     const direct = directIo ? new DirectFiles(files) : null;
-    this.ballast = new Ballast(files, layout.ballast);
+    this.ballast = new Ballast(files, layout.ballast, onFull);
     this.staging = new Staging(
       { files, direct, layout, random, budget, readBudget: this.readBudget, onNotice },
+      onFull,
       this.ballast,
     );
   }
@@ -73,7 +79,8 @@ export class FileStore {
     return this.root.layout;
   }
 
-  static async open(options: FileStoreOptions): Promise<FileStore> {
+  /** `onFull` is called whenever a write has found the disk full. */
+  static async open(options: FileStoreOptions, onFull: () => void): Promise<FileStore> {
     const complete = {
       files: systemFiles,
       directIo: true,
@@ -85,7 +92,7 @@ export class FileStore {
     try {
       const quarantined = new Quarantine(complete.files, root.layout, options.random);
       await quarantined.load();
-      return new FileStore(complete, root, quarantined);
+      return new FileStore(complete, root, quarantined, onFull);
     } catch (error) {
       root.lock.release();
       throw storageFailure(error, `opening ${options.root}`);

@@ -15,7 +15,7 @@ const PLENTY_BYTES = 8 * SPACE_CHECK_EVERY_BYTES;
 /** The staged uploads of a folder. They must leave some space on its disk. */
 export class Staging {
   /** Called when an upload has found the disk full, and its staged bytes are removed. */
-  onFull: () => void = () => undefined;
+  private readonly onFull: () => void;
   private readonly options: Omit<DiskStageOptions, "pool" | "large" | "diskSpace" | "commit" | "onEnd">;
   private readonly ballast: { readonly sizeBytes: number };
   private readonly pool: BufferPool;
@@ -23,7 +23,8 @@ export class Staging {
   /** Bytes that may be accepted before free space is checked again. */
   private uncheckedBytes = 0;
 
-  constructor(options: Staging["options"], ballast = { sizeBytes: 0 }) {
+  constructor(options: Staging["options"], onFull: () => void, ballast = { sizeBytes: 0 }) {
+    this.onFull = onFull;
     this.ballast = ballast;
     this.options = options;
     this.pool = new BufferPool(WHOLE_BLOB_MAX_BYTES, memorySizes().stageBufferCount, {

@@ -271,7 +271,11 @@ function assemble(given: S3BackendOptions) {
   const { stageBudget: budget = new ByteBudget(memorySizes().stagedBytes) } = given;
   const state = new Layout(resolve(given.stateDir));
   // uploads are sent from memory without a file in between, so there are no direct writes
-  const staging = new Staging({ files, direct: null, layout: state, random, budget, readBudget: budget, onNotice });
+  const onFull = () => undefined; // The local disk only stages uploads, so its space is not the volume's.
+  const staging = new Staging(
+    { files, direct: null, layout: state, random, budget, readBudget: budget, onNotice },
+    onFull,
+  );
   const layout = new S3Layout(place.prefix);
   const traffic = new S3Traffic();
   const connection = new S3Connection({ place, timing, traffic, clock, random });

@@ -21,6 +21,7 @@ import { FakeResponse } from "../../support/fakes/fake-response.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../../support/fakes/stub.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 
 const SECRET = "known to all of them";
 const BYTES = Buffer.from("about to be trimmed");
@@ -33,7 +34,7 @@ let isDraining: boolean;
 
 beforeEach(async () => {
   const clock = new SystemClock();
-  const backend = new Inventory({ inner: new MemoryBackend(new SeededRandom(1)) });
+  const backend = new Inventory({ ...unwired().inventory, inner: new MemoryBackend(new SeededRandom(1)) });
   store = new LocalPeer({
     uuid: "self",
     backend,
@@ -50,7 +51,9 @@ beforeEach(async () => {
     },
   });
   isDraining = false;
-  writes = new WriteState(stub({ writeable: true, isDraining: () => isDraining, clock: new SystemClock() }));
+  writes = new WriteState(
+    stub({ ...unwired().writes, writeable: true, isDraining: () => isDraining, clock: new SystemClock() }),
+  );
   const context: Partial<PeerContext> = {
     localPeer: store,
     backend,

@@ -6,6 +6,7 @@ import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
@@ -13,7 +14,7 @@ const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silen
 /** Starts a node on an image of its list. `identity` is what it keeps outside of the list. */
 async function start(identity: { namesToken: string | null }, image?: Uint8Array) {
   const table = openTable(":memory:", parts.random.hex(6), image);
-  const metastore = new MetadataStore({ path: ":memory:", ...parts }, table);
+  const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...parts }, table);
   const setNamesToken = async (token: string) => {
     identity.namesToken = token;
   };
@@ -24,6 +25,7 @@ async function start(identity: { namesToken: string | null }, image?: Uint8Array
     },
   };
   const token = new GenerationToken({ metastore, identity: kept, ...parts });
+  hooksOf(metastore).onChange = () => token.noteChange();
   await token.start();
   return { table, metastore, token };
 }
@@ -64,7 +66,7 @@ it("renews the token at once after a change, then every second while metadata ch
   const log = spyLog();
   const write = jest.fn();
   const setNamesToken = jest.fn();
-  const metastore = { write, onChange: (): void => undefined };
+  const metastore = { write };
   let count = 0;
   const token = new GenerationToken(
     stub({ metastore, identity: { namesToken: null, setNamesToken }, random: { hex: () => ++count }, clock, log }),
@@ -77,7 +79,7 @@ it("renews the token at once after a change, then every second while metadata ch
     [0, 5_000, 3],
     [1, 0, 4],
   ] as const) {
-    for (let i = 0; i < changes; i++) metastore.onChange();
+    for (let i = 0; i < changes; i++) token.noteChange();
     await clock.advance(ms);
     expect(count).toBe(expected);
   }
@@ -90,12 +92,13 @@ it("renews the token at once after a change, then every second while metadata ch
 it("saves a token only when the database has it, and ignores changes after the stop", async () => {
   const clock = new ManualClock();
   const log = spyLog();
-  const metastore = await MetadataStore.open({ path: ":memory:", ...parts });
+  const metastore = await MetadataStore.open({ hooks: unwired().metastore, path: ":memory:", ...parts });
   await metastore.write("markComplete");
   const write = slow(metastore.write.bind(metastore));
   metastore.write = write;
   const identity = { namesToken: "lost", setNamesToken: slow() };
   const token = new GenerationToken(stub({ ...parts, clock, log, metastore, identity }));
+  hooksOf(metastore).onChange = () => token.noteChange();
   write.mockRejectedValueOnce(new Error("full"));
   await expect(token.start()).rejects.toThrow("full");
   await whileBlocked(
@@ -112,7 +115,7 @@ it("saves a token only when the database has it, and ignores changes after the s
     () => expect(identity.setNamesToken).toHaveBeenCalledTimes(1),
   );
   expect(identity.setNamesToken).toHaveBeenCalledTimes(2);
-  metastore.onChange();
+  token.noteChange();
   expect(clock.pendingTimers).toBe(0);
   expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("older than this node"));
 });

@@ -1,3 +1,4 @@
+import { hooksOf } from "../../support/fakes/unwired.ts";
 import { Stage } from "../../support/sim/protocol/stage.ts";
 
 test.each([
@@ -15,7 +16,7 @@ test.each([
   for (const id of [1, 2]) world.stop(host(id));
   host(1).disk = copy;
   for (const id of [1, 3]) world.start(host(id));
-  const onOldCopy = jest.spyOn(node(1).metastore, "onOldCopy");
+  const onOldCopy = jest.spyOn(hooksOf(node(1).metastore), "onOldCopy");
   const whileAway = [(await get(3, "a")).answer, (await get(1, "a")).answer];
   world.start(host(2));
   await wait(5_000);

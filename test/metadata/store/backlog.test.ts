@@ -3,6 +3,7 @@ import { type MetadataTable, openTable } from "../../../src/metadata/store/table
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { spyLog } from "../../support/fakes/stub.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { storeAsBacklog } from "../../support/metadata/answers.ts";
 
 let nowMs = 1_000;
@@ -43,7 +44,14 @@ const versionsOf = (table: MetadataTable) =>
 function storeOf(table: MetadataTable): MetadataStore {
   const backlogSizes = { partCount: 3, stepCount: 3, atOnceCount: 3 };
   return new MetadataStore(
-    { path: ":memory:", clock: new ManualClock(), random: new SeededRandom(1), log: spyLog(), backlogSizes },
+    {
+      hooks: unwired().metastore,
+      path: ":memory:",
+      clock: new ManualClock(),
+      random: new SeededRandom(1),
+      log: spyLog(),
+      backlogSizes,
+    },
     table,
   );
 }

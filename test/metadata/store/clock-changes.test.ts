@@ -5,8 +5,8 @@ import { stub } from "../../support/fakes/stub.ts";
 /** A node whose two members are an hour ahead. */
 async function setUp() {
   const own = new ManualClock();
-  const clock = new ClusterClock(own);
-  clock.view = () => stub({ self: "a", joined: true, nodes: [..."abc"].map((uuid) => ({ uuid })) });
+  const view = () => stub<never>({ self: "a", joined: true, nodes: [..."abc"].map((uuid) => ({ uuid })) });
+  const clock = new ClusterClock(own, view);
   const compare = (aheadMs: number) => {
     for (const uuid of "bc") clock.compare(uuid, own.wallMs() + aheadMs, own.nowMs());
   };

@@ -7,9 +7,9 @@ const HOUR_MS = 3_600_000;
 function clockAmong(othersMs: readonly number[], { silent = 0, joined = true } = {}) {
   const own = new ManualClock();
   own.wallMs = () => own.nowMs();
-  const clock = new ClusterClock(own);
   const names = ["b", "c", "d", "e"].slice(0, othersMs.length + silent);
-  clock.view = () => ({ self: "a", joined, nodes: ["a", ...names].map((uuid) => ({ uuid })) }) as never;
+  const view = () => ({ self: "a", joined, nodes: ["a", ...names].map((uuid) => ({ uuid })) }) as never;
+  const clock = new ClusterClock(own, view);
   for (const [i, ms] of othersMs.entries()) clock.compare(names[i] as string, own.nowMs() + ms, own.nowMs());
   return { own, clock };
 }
@@ -101,8 +101,8 @@ test.each([-86_400_000, 86_400_000])(
   "slow answers let no file expire early if the own clock is off by %i ms",
   (offMs) => {
     const RIGHT_MS = 1_700_000_000_000;
-    const clock = new ClusterClock({ nowMs: () => 10_000, wallMs: () => RIGHT_MS + offMs });
-    clock.view = () => ({ self: "a", joined: true, nodes: [..."abc"].map((uuid) => ({ uuid })) }) as never;
+    const view = () => ({ self: "a", joined: true, nodes: [..."abc"].map((uuid) => ({ uuid })) }) as never;
+    const clock = new ClusterClock({ nowMs: () => 10_000, wallMs: () => RIGHT_MS + offMs }, view);
     const errorsAfter = (oneWayMs: number) => {
       for (const uuid of "bc") clock.compare(uuid, RIGHT_MS - oneWayMs, 10_000 - 2 * oneWayMs);
       return [clock.certainMs()! - RIGHT_MS, clock.newMs()! - RIGHT_MS];
@@ -119,7 +119,7 @@ test.each([-HOUR_MS, HOUR_MS])("a clock that is off by %i ms is outvoted everywh
   const { clock } = clockAmong([offMs, 0]);
   const withLive = (live: string) => {
     const nodes = [..."abc"].map((uuid) => ({ uuid, live: live.includes(uuid) }));
-    clock.view = () => ({ self: "a", joined: true, nodes }) as never;
+    jest.spyOn(clock, "view").mockReturnValue({ self: "a", joined: true, nodes } as never);
     clock.assertAgreed();
     return () => clock.assertAgreedEverywhere();
   };

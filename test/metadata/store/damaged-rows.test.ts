@@ -7,6 +7,7 @@ import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { ChangesEnd, VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { matchesChecksum } from "../../support/metadata/rows.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
@@ -170,7 +171,7 @@ describe("a row with a wrong checksum", () => {
           return { uuid: `${i}`, live: true, peer: { member: { compareMetadata } } };
         });
         const metastore = new MetadataStore(
-          stub({ path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
+          stub({ hooks: unwired().metastore, path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
           table,
         );
         const view = () => ({ self: "own", nodes });

@@ -4,6 +4,7 @@ import { DatabaseSync } from "node:sqlite";
 import { openTable } from "../../../src/metadata/store/table.ts";
 import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
 import { metadataStoreConformance, openMetadataStore } from "../../conformance/metadata-store.ts";
+import { hooksOf } from "../../support/fakes/unwired.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -113,7 +114,7 @@ describe("in a file", () => {
     const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
     writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));
     const damaged = await openMetadataStore(path);
-    damaged.clock.view = () => ({ self: "a", joined: true, nodes: [{ uuid: "a" }, { uuid: "b" }] }) as never;
+    hooksOf(damaged).clockView = () => ({ self: "a", joined: true, nodes: [{ uuid: "a" }, { uuid: "b" }] }) as never;
     const readAll = () => [...damaged.changes({})];
     expect(readAll).toThrow("is damaged on this node");
     expect(() => damaged.table.list("docs", { limit: 1_000 })).toThrow("is damaged on this node");

@@ -10,13 +10,20 @@ import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 describe("a metadata store", () => {
   const folders = new TemporaryFolders();
   afterAll(() => folders.removeAll());
   afterEach(() => jest.restoreAllMocks());
-  const optionsFor = (path: string) => ({ path, clock: new ManualClock(), random: new SeededRandom(1), log: spyLog() });
+  const optionsFor = (path: string) => ({
+    path,
+    hooks: unwired().metastore,
+    clock: new ManualClock(),
+    random: new SeededRandom(1),
+    log: spyLog(),
+  });
   const END = { seen: {}, purged: {}, isComplete: false };
   const LONG = Array(5).fill({ versions: [] });
 
@@ -152,7 +159,7 @@ describe("a metadata store", () => {
     for (const nodes of [[{}], [{}, {}]]) {
       expect(metastore.isComplete).toBe(true);
       expect(close.mock.calls).toEqual([]);
-      metastore.clock.view = () => stub({ nodes });
+      hooksOf(metastore).clockView = () => stub({ nodes });
       await expect(metastore.write("end", "a")).rejects.toThrow("damaged");
     }
     while (metastore.table === former) await settle();

@@ -3,11 +3,13 @@ import { SystemRandom } from "../../../src/core/random.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { Backups } from "../../../src/objects/gc/backups.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 
 describe("a backup", () => {
   async function setUp() {
     const clock = new ManualClock(1_000_000);
     const metastore = await MetadataStore.open({
+      hooks: unwired().metastore,
       path: ":memory:",
       clock,
       random: new SystemRandom(),

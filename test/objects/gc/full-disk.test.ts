@@ -10,6 +10,7 @@ import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { chargeForMetadata } from "../../support/sim/metadata-space.ts";
 import { SimDisk } from "../../support/sim/sim-disk.ts";
 
@@ -23,7 +24,14 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
   const table = openTable(":memory:", "own");
   chargeForMetadata(table, disk);
   const metastore = new MetadataStore(
-    { path: ":memory:", clock: new ManualClock(), random: new SeededRandom(1), log, backlogSizes },
+    {
+      hooks: unwired().metastore,
+      path: ":memory:",
+      clock: new ManualClock(),
+      random: new SeededRandom(1),
+      log,
+      backlogSizes,
+    },
     table,
   );
   const ballast = { sizeBytes: BALLAST_BYTES };
@@ -34,9 +42,9 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
     return releasedBytes > 0;
   };
   const volume = { freeBytes: BALLAST_BYTES, totalBytes: 8 * MIB, keepFreeBytes: 2 * BALLAST_BYTES };
-  const writes = { volume, isLow: true };
+  const writes = { volume, isLow: true, look: jest.fn() };
   const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
-  metastore.freeSpace = (share) => fullDisk.freeSpace(share);
+  hooksOf(metastore).freeSpace = (share) => fullDisk.freeSpace(share);
 
   const peer = openTable(":memory:", "peer");
   const upload = (name: string, note = "n".repeat(7_000)) => {
@@ -124,10 +132,10 @@ test("the space of a discarded backlog does not count as new room", async () => 
 
 test("the upload whose replica has filled the disk gets its row, and later ones don't", async () => {
   const { metastore, disk, upload, pull } = await setUp();
-  metastore.room.isJustFilled = () => true;
+  hooksOf(metastore).isJustFilled = () => true;
   upload("second");
   await pull();
-  metastore.room.isJustFilled = () => false;
+  hooksOf(metastore).isJustFilled = () => false;
   disk.freeBytes = 20 * KIB;
   upload("third");
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
@@ -138,7 +146,7 @@ test("a full node catches up if deletions need it for their quorum", async () =>
   const { metastore, upload, pull } = await setUp();
   upload("second");
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
-  metastore.room.isQuorumFull = () => true;
+  hooksOf(metastore).isQuorumFull = () => true;
   expect(metastore.room.isStuck).toBe(false);
   await pull();
   expect(metastore.room).toMatchObject({ isStuck: false, isFull: true });
@@ -148,7 +156,7 @@ test("a node that deletions need is stuck if the rows don't fit into its ballast
   const { metastore, upload, pull } = await setUp();
   for (let i = 0; i < 1_000; i++) upload(`${i}`);
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
-  metastore.room.isQuorumFull = () => true;
+  hooksOf(metastore).isQuorumFull = () => true;
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
   expect(metastore.room.isStuck).toBe(true);
 });
@@ -159,7 +167,7 @@ test("an answer that did not fit stops counting once its sender is dead and anot
   await expect(pull()).rejects.toMatchObject(NO_SPACE);
   deleteFirst();
   await pull("other");
-  metastore.room.isLive = (uuid) => uuid === "other";
+  hooksOf(metastore).isLive = (uuid) => uuid === "other";
   expect(metastore.room.isStuck).toBe(true);
   await pull("other");
   expect(metastore.room.isStuck).toBe(false);

@@ -7,6 +7,7 @@ import { GarbageCollector } from "../../../src/objects/gc/garbage-collector.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { LinkedNodes } from "../../support/metadata/linked-nodes.ts";
 import { KEEP_MS, openObjectNodes } from "../../support/metadata/object-nodes.ts";
 import { replicatorStub } from "../../support/metadata/replicator.ts";
@@ -19,28 +20,29 @@ async function openPair(removeReplica: (key: Key) => Promise<void> = async () =>
   const network = await LinkedNodes.open(["a", "b"], 1);
   const { clock, parts, metastores, replicators } = network;
   const own = { metastore: metastores.a, replicator: replicators.a, view: () => network.viewOf("a") };
-  const removal = new GarbageCollector({
+  const collector = new GarbageCollector({
+    ...unwired().collector,
     ...parts,
     ...own,
     buckets: new Buckets(metastores.a),
     removeReplica,
     keepMs: 7 * 86_400_000,
   });
-  return { clock, network, metastores, replicators, removal };
+  return { clock, network, metastores, replicators, collector };
 }
 
 const { signal } = new AbortController();
 const upload = { bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: '{"parts":[]}' };
 
 it("keeps an object whose upload looks abandoned to a node that missed its end", async () => {
-  const { clock, network, metastores, replicators, removal } = await openPair();
+  const { clock, network, metastores, replicators, collector } = await openPair();
   const id = metastores.b.newId();
   await metastores.b.write("begin", { id, ...upload });
   await replicators.a.pull("all");
   network.apart = "b";
   await metastores.b.write("publish", id);
   await clock.advance(TWO_DAYS_MS);
-  await removal.step(signal);
+  await collector.step(signal);
   network.apart = "";
   await replicators.a.pull("all");
   await replicators.b.pull("all");
@@ -51,7 +53,7 @@ it("keeps an object whose upload looks abandoned to a node that missed its end",
 it("lets requests pass while it goes through many deleted blobs", async () => {
   let removed = 0;
   let removedAtNextTurn: number | undefined;
-  const { clock, metastores, removal } = await openPair(async () => {
+  const { clock, metastores, collector } = await openPair(async () => {
     if (removed++ > 0) return;
     setImmediate(() => {
       removedAtNextTurn = removed;
@@ -62,7 +64,7 @@ it("lets requests pass while it goes through many deleted blobs", async () => {
   });
   const startMs = clock.nowMs();
   jest.spyOn(clock, "nowMs").mockImplementation(() => startMs + removed / 50);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removedAtNextTurn).toBeLessThanOrEqual(200);
   expect(removed).toBeGreaterThanOrEqual(500);
 });
@@ -72,34 +74,34 @@ it.each([
   { olderNodes: ["http://b"], isRemoved: false },
 ])("removes leftovers early only if all nodes would follow: %j", async ({ olderNodes, isRemoved }) => {
   const key = `sha1:${"a".repeat(40)}` as Key;
-  const { clock, metastores, replicators, removal } = await openPair();
+  const { clock, metastores, replicators, collector } = await openPair();
   const id = metastores.a.newId();
   await metastores.a.write("begin", { id, ...upload, details: JSON.stringify({ parts: [{ key, sizeBytes: 1 }] }) });
   await metastores.a.write("abandon", id);
   await replicators.b.pull("all");
   await clock.advance(TWO_DAYS_MS);
   jest.spyOn(replicators.a, "nodesLacking").mockReturnValue(olderNodes);
-  await removal.removeLeftovers(TWO_DAYS_MS / 2);
+  await collector.removeLeftovers(TWO_DAYS_MS / 2);
   expect(metastores.a.isDeleted(key)).toBe(isRemoved);
 });
 
 it("does not finish a purge while a banned replica can't be removed", async () => {
-  const { metastores, removal } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
+  const { metastores, collector } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
   await metastores.a.records.atomically((batch) => batch.put(DELETED_BLOBS, `sha1:${"a".repeat(40)}`, {}));
   jest.spyOn(metastores.a.table, "lastPurgeMs").mockReturnValue(1);
-  await removal.step(signal);
-  expect(removal.collectedPurgeMs).toBe(0);
-  await removal.step(signal);
-  expect(removal.collectedPurgeMs).toBe(1);
+  await collector.step(signal);
+  expect(collector.collectedPurgeMs).toBe(0);
+  await collector.step(signal);
+  expect(collector.collectedPurgeMs).toBe(1);
 });
 
 it("ends an abandoned upload when all members respond", async () => {
-  const { clock, metastores, removal } = await openPair();
+  const { clock, metastores, collector } = await openPair();
   const id = metastores.b.newId();
   await metastores.b.write("begin", { id, ...upload });
-  await removal.step(signal);
+  await collector.step(signal);
   await clock.advance(TWO_DAYS_MS);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(metastores.a.table.version(id)?.state).toBe("gone");
 });
 
@@ -119,22 +121,22 @@ it("removes the other deleted blobs if the disk can't delete one, and tries it a
   const [first] = keys;
   const broken = new Set([first]);
   const removed: Key[] = [];
-  const { metastores, removal } = await openPair(async (key) => {
+  const { metastores, collector } = await openPair(async (key) => {
     if (broken.has(key)) throw new Error("EIO");
     removed.push(key);
   });
   for (const key of keys) await addObject(metastores.a, "", `blobs/${key}`);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removed).toEqual(expect.arrayContaining(keys.slice(1)));
   expect(removed).not.toContain(first);
   broken.clear();
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removed).toContain(first);
 });
 
 it("removes the data of deleted objects when an operator purges them, but not those of later ones", async () => {
   const removed: Key[] = [];
-  const { clock, network, metastores, replicators, removal } = await openPair(async (key) => {
+  const { clock, network, metastores, replicators, collector } = await openPair(async (key) => {
     removed.push(key);
   });
   const keys = [1, 2, 3].map((digit) => `sha1:${String(digit).repeat(40)}` as Key);
@@ -147,7 +149,7 @@ it("removes the data of deleted objects when an operator purges them, but not th
   };
   const step = async () => {
     await replicators.a.pull("all");
-    await removal.step(signal);
+    await collector.step(signal);
     return removed;
   };
   await deleteFile(keys[0]);
@@ -166,17 +168,17 @@ it("removes the data of deleted objects when an operator purges them, but not th
 });
 
 it("knows after a purge which keys were deleted, so that late uploads do not bring them back", async () => {
-  const { metastores, removal } = await openPair();
+  const { metastores, collector } = await openPair();
   const id = metastores.a.newId();
   await metastores.a.write("putDeleteMarker", "docs", "b", id);
   await metastores.a.write("end", id);
   await addObject(metastores.a, "", "purged-files");
-  await removal.step(signal);
+  await collector.step(signal);
   expect(metastores.a.table.hasDeleteMarker("docs", "b")).toBe(true);
 });
 
 it("ends parts that a crash left after their upload was complete", async () => {
-  const { clock, metastores, removal } = await openPair();
+  const { clock, metastores, collector } = await openPair();
   const { a } = metastores;
   const complete = a.newId();
   const open = a.newId();
@@ -191,60 +193,60 @@ it("ends parts that a crash left after their upload was complete", async () => {
   }
   await a.write("publish", complete);
   const states = () => parts.map((id) => a.table.version(id)?.state);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(states()).toEqual(["live", "live"]); // the node may be about to end them
   await clock.advance(TWO_DAYS_MS);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(states()[0]).toBe("gone");
   expect(a.table.version(complete)?.state).toBe("live");
 });
 
 it("removes nothing after its start before it has heard what the others have changed", async () => {
   const removed: string[] = [];
-  const { clock, network, metastores, replicators, removal } = await openPair(async (key) => void removed.push(key));
+  const { clock, network, metastores, replicators, collector } = await openPair(async (key) => void removed.push(key));
   const key = `sha1:${"1".repeat(40)}`;
   await addObject(metastores.a, "", `blobs/${key}`);
   await replicators.b.pull("all");
   network.apart = "b";
   await metastores.b.write("remove", "", `blobs/${key}`); // it is allowed again
   await clock.advance(5_000);
-  expect(await removal.step(signal)).toMatchObject({ afterMs: expect.any(Number) });
+  expect(await collector.step(signal)).toMatchObject({ afterMs: expect.any(Number) });
   network.apart = "";
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removed).toEqual([]);
 });
 
 it("ends expired objects by the clocks of most nodes, and none while these are unknown", async () => {
-  const { clock, network, metastores, removal } = await openPair();
+  const { clock, network, metastores, collector } = await openPair();
   const { a } = metastores;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() + 1_000 });
   await a.write("publish", id);
   network.apart = "b";
   await clock.advance(120_000);
-  await removal.step(signal);
+  await collector.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
   network.apart = "";
-  await removal.step(signal);
+  await collector.step(signal);
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
 it("ends no object while too few nodes respond to say which rules are in force", async () => {
-  const { clock, metastores, replicators, removal } = await openPair();
+  const { clock, metastores, replicators, collector } = await openPair();
   const { a } = metastores;
   const id = a.newId();
   await a.write("begin", { id, ...upload, expiresMs: clock.wallMs() - 1_000 });
   await a.write("publish", id);
   jest.spyOn(replicators.a, "pull").mockResolvedValueOnce([]).mockResolvedValueOnce(["b"]); // the quorum, then a majority
-  await removal.step(signal);
+  await collector.step(signal);
   expect(a.table.version(id)?.state).toBe("live");
-  await removal.step(signal);
+  await collector.step(signal);
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
 it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until it %s", async (end) => {
   const removed: Key[] = [];
-  const { clock, metastores, removal } = await openPair(async (key) => void removed.push(key));
+  const { clock, metastores, collector } = await openPair(async (key) => void removed.push(key));
   const backups = new Backups(metastores.a);
   const id = metastores.a.newId();
   const key = `sha1:${"1".repeat(40)}`;
@@ -256,10 +258,10 @@ it.each(["ends", "is killed"])("keeps deleted bytes for a running backup until i
   await clock.advance(4 * TWO_DAYS_MS);
   await backups.hold("one");
   await backups.release("another");
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removed).toEqual([]);
   await (end === "ends" ? backups.release("one") : clock.advance(HOLD_MS));
-  await removal.step(signal);
+  await collector.step(signal);
   expect(removed).toEqual([key]);
 });
 
@@ -268,7 +270,7 @@ it("replicates expiries and evictions, removes the data after the keep period, a
   const stepAfter = async (ms: number) => {
     await clock.advance(ms);
     await network.round();
-    await a.removal.step(signal);
+    await a.collector.step(signal);
     expect(a.disk.pendingWrites).toBe(0);
   };
   await a.objects.bucketRequests.set("docs", { ttlSeconds: 2 });
@@ -292,7 +294,7 @@ it("waits for peers to store its expiries, so that they do not fall behind", asy
   await a.put("expired", { expiresMs: clock.wallMs() });
   const peerDisk = slow(b.metastore.write);
   b.metastore.write = peerDisk;
-  await whileBlocked(peerDisk, () => a.removal.step(signal));
+  await whileBlocked(peerDisk, () => a.collector.step(signal));
 });
 
 it("fails a step if any one of its writes fails", async () => {
@@ -306,24 +308,24 @@ it("fails a step if any one of its writes fails", async () => {
   }
   const healthy = await withExpiredObjects();
   const write = jest.spyOn(healthy.metastore, "write");
-  await healthy.removal.step(signal);
+  await healthy.collector.step(signal);
   expect(write).toHaveBeenCalled();
   for (const count of write.mock.calls.keys()) {
-    const { metastore, removal } = await withExpiredObjects();
-    await expect(failingAfter(metastore, count, () => removal.step(signal))).rejects.toThrow("full");
+    const { metastore, collector } = await withExpiredObjects();
+    await expect(failingAfter(metastore, count, () => collector.step(signal))).rejects.toThrow("full");
   }
 });
 
 it("keeps deleted data for a backup that only a peer knows of", async () => {
   const { a, b, clock, drives } = await openObjectNodes();
-  await b.removal.step(signal);
+  await b.collector.step(signal);
   await b.put("old");
   await a.objects.backups.hold("one");
   await b.metastore.write("remove", "docs", "a");
   await clock.advance(2 * KEEP_MS);
   await a.objects.backups.hold("one");
   jest.spyOn(b.metastore.clock, "certainMs").mockReturnValue(clock.wallMs());
-  await b.removal.step(signal);
+  await b.collector.step(signal);
   expect(drives[0].blobs.size).toBe(1);
 });
 
@@ -353,8 +355,9 @@ describe("a step of the removal", () => {
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
-    const removal = new GarbageCollector(
+    const collector = new GarbageCollector(
       stub({
+        ...unwired().collector,
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,
@@ -377,7 +380,7 @@ describe("a step of the removal", () => {
         view: () => ({ self }),
       }),
     );
-    return { steps, log, table, clock, step: (given = signal) => removal.step(given) };
+    return { steps, log, table, clock, step: (given = signal) => collector.step(given) };
   }
 
   it("abandons uploads after a day, and forgets versions a day after their bytes", async () => {

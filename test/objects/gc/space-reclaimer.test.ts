@@ -28,7 +28,7 @@ test.each([
       stub({
         metastore: { clock: { certainMs: () => 0 }, table: { endOfOldest } },
         buckets: { ownKeepMs: () => new Map() },
-        removal: { removeLeftovers, removeEarly: async () => 1 },
+        collector: { removeLeftovers, removeEarly: async () => 1 },
         history: { reclaimedUntilMs: 0 },
         writes: { volume, soonFreeBytes, lackingBytes: () => 0, look: async () => undefined },
         historyGivesWay,

@@ -51,7 +51,7 @@ async function start(settings = {}, nodes = 1) {
   const after = async (days: number) => {
     host.wallErrorMs += days * DAY_MS;
     while ((await run(() => worker.step())) !== "idle");
-    await run(() => node.removal.step(new AbortController().signal));
+    await run(() => node.collector.step(new AbortController().signal));
     return table
       .listVersions(bucket, { limit: 1_000 })
       .files.map(storedFormOf)

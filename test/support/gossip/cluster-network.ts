@@ -16,6 +16,7 @@ import { CONFLICT_READ_ONLY_MS } from "../../../src/replica/write-state.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
+import { unwired } from "../fakes/unwired.ts";
 import { MemoryNetwork } from "./memory-transport.ts";
 
 const STEP_MS = 50;
@@ -192,6 +193,7 @@ export class ClusterNetwork {
   private cluster(options: NodeOptions, url: string, gossipAddress: string, outside: Outside): Cluster {
     const { uuid, seeds = [], store = `store-of-${uuid}`, known = [], replication } = options;
     return new Cluster({
+      ...unwired().cluster,
       self: {
         uuid,
         base_url: url,

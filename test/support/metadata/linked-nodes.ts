@@ -4,10 +4,12 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { Replicator } from "../../../src/metadata/replication/replicator.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import type { Wiring } from "../../../src/node/wiring.ts";
 import type { MemberRequests } from "../../../src/peer/peer.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { stub } from "../fakes/stub.ts";
+import { unwired } from "../fakes/unwired.ts";
 
 /** Nodes with lists in memory, whose requests take no time. No worker runs: tests call `round`. */
 export class LinkedNodes<Name extends string> {
@@ -15,6 +17,7 @@ export class LinkedNodes<Name extends string> {
   readonly parts = { clock: this.clock, random: new SystemRandom(), log: silentLogger() };
   readonly metastores = {} as Record<Name, MetadataStore>;
   readonly replicators = {} as Record<Name, Replicator>;
+  readonly wirings = {} as Record<Name, Wiring>;
   /** The node that reaches no other one. */
   apart = "";
   version = "0.3.0";
@@ -54,7 +57,8 @@ export class LinkedNodes<Name extends string> {
   }
 
   async replaceDisk(self: Name): Promise<void> {
-    this.metastores[self] = await MetadataStore.open({ path: ":memory:", ...this.parts });
+    const hooks = { ...unwired().metastore, clockView: () => this.replicators[self]?.clockView ?? null };
+    this.metastores[self] = await MetadataStore.open({ hooks, path: ":memory:", ...this.parts });
     this.restart(self);
   }
 
@@ -63,7 +67,15 @@ export class LinkedNodes<Name extends string> {
     const metastore = this.metastores[self];
     const view = () => this.viewOf(self);
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
-    this.replicators[self] = new Replicator({ ...this.parts, ...hooks, metastore, view, staleReads: "auto" });
+    this.wirings[self] = unwired();
+    this.replicators[self] = new Replicator({
+      ...this.wirings[self].exchange,
+      ...this.parts,
+      ...hooks,
+      metastore,
+      view,
+      staleReads: "auto",
+    });
   }
 
   /** Holds back the last part of each answer that has several, until the result is called. */

@@ -11,6 +11,7 @@ import { BlobCache } from "../../../src/storage/blob-cache.ts";
 import { MemoryBackend } from "../../../src/storage/memory.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { isPending, streamOf, stub } from "../fakes/stub.ts";
+import { hooksOf } from "../fakes/unwired.ts";
 import { viewOf } from "../fakes/views.ts";
 import { LinkedNodes } from "./linked-nodes.ts";
 
@@ -65,7 +66,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
     stub({
       ...forBlobs,
       backend: new MemoryBackend(parts.random),
-      writes: { admit: jest.fn() },
+      writes: { admit: jest.fn(), makeRoom: jest.fn() },
       maxUploadBytes: 1_000,
       onUnderReplicated: jest.fn(),
     }),
@@ -85,9 +86,11 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
         backend: { mayBeHere: () => true, nextMaybeHere: (from: string) => from },
         settings: { CASK_FILES_KEEP: KEEP_MS, CASK_STALE_READS: "auto" },
         identity: {},
+        wiring: network.wirings[self],
       }),
     );
     network.replicators[self] = built.replicator;
+    hooksOf(metastore).onCorruptRecord = built.restartComparison;
     const { objects } = built;
     return {
       ...built,

@@ -21,6 +21,7 @@ import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { stub } from "../fakes/stub.ts";
+import { unwired } from "../fakes/unwired.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const BLOB = keyOfBytes(Buffer.from("deleted"));
@@ -42,7 +43,7 @@ export function openNode(series: string, image?: Uint8Array, peer?: MetadataAnti
   const log = stub<never>({ ...silentLogger(), error: (_fields: object, text: string) => errors.push(text) });
   const services = { clock: new ManualClock(1.7e12), random: new SeededRandom(2), log };
   const table = openTable(":memory:", series, image);
-  const metastore = new MetadataStore({ path: ":memory:", ...services }, table);
+  const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...services }, table);
   const buckets = new Buckets(metastore);
   const nodes = [{ uuid: "peer", live: true, peer: { member: peer && { compareMetadata: peer.answer.bind(peer) } } }];
   const parts = stub<never>({
@@ -53,6 +54,7 @@ export function openNode(series: string, image?: Uint8Array, peer?: MetadataAnti
     view: () => ({ nodes }),
     configured,
     secrets: ["secret"],
+    onKeyRevoked: () => undefined,
   });
   const stored = Object.assign(new StoredKeys(parts), { seals });
   const policies = new StoredPolicies(stored);

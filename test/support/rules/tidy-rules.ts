@@ -35,6 +35,16 @@ const BANS: readonly Ban[] = [
     reason: "in a bundle, only programFile finds a file",
     allowed: ["src/core/program-files.ts"],
   },
+  {
+    pattern: /^ {2}\w+(\?: \(.*=>.*|: \(.*=>.* = .*);$/,
+    reason: "require the callback in the constructor, and see src/node/wiring.ts",
+    allowed: ["src/metadata/store/sqlite-file.ts"],
+  },
+  {
+    pattern: /\bnew RateLimit\(.*\bCASK_/,
+    reason: "take the limiter from BackgroundRates, so that it follows a reload",
+    allowed: [],
+  },
   { pattern: /\bexport default\b/, reason: "use named exports", allowed: [] },
   { pattern: /\bexport \* from\b/, reason: "barrel files are not allowed", allowed: [] },
   { pattern: /:\s*any\b|\bas any\b|<any>/, reason: "use a precise type", allowed: [] },

@@ -3,6 +3,7 @@ import type { Heartbeat } from "../../../src/cluster/heartbeat.ts";
 import type { Identity } from "../../../src/cluster/identity.ts";
 import type { Placements } from "../../../src/cluster/placements.ts";
 import { loadConfig } from "../../../src/config/config.ts";
+import { BackgroundRates } from "../../../src/core/async/background-rates.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
 import { type StepResult, Worker } from "../../../src/core/async/worker.ts";
 import { CaskError, hasCode } from "../../../src/core/errors.ts";
@@ -19,6 +20,7 @@ import type { Blobs } from "../../../src/node/blobs.ts";
 import type { Machine } from "../../../src/node/machine.ts";
 import type { OwnDrive } from "../../../src/node/own-drive.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
+import { Wiring } from "../../../src/node/wiring.ts";
 import type { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../../../src/objects/objects.ts";
 import type { UniqueObjects } from "../../../src/objects/unique-objects.ts";
@@ -277,9 +279,11 @@ export class NodeRun implements ServingNode {
     const log = silentLogger();
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
     const disk = await this.openDisk();
-    const metastore = this.openMetadataStore();
+    const wiring = new Wiring();
+    const rates = new BackgroundRates(config, clock);
+    const metastore = this.openMetadataStore(wiring);
     this.clusterClock = metastore.clock;
-    const parts = await buildParts(dependencies, disk, metastore);
+    const parts = await buildParts({ ...dependencies, wiring, rates }, disk, metastore);
     const { cluster, placements, heartbeat } = parts.members;
     const { objects, exchange, decider, comparison, multipart, uniqueObjects } = parts.objectLayer;
     Object.assign(this, { namesExchange: exchange, decider });
@@ -400,7 +404,7 @@ export class NodeRun implements ServingNode {
     return this.table?.version(versionId)?.state;
   }
 
-  private openMetadataStore(): MetadataStore {
+  private openMetadataStore(wiring: Wiring): MetadataStore {
     const { clock, random, metastore } = this.options;
     const table = openTable(":memory:", random.hex(6), metastore.load());
     this.table = table;
@@ -408,7 +412,8 @@ export class NodeRun implements ServingNode {
     table.close = () => undefined; // `die` saves it
     let earlier: Promise<unknown> = Promise.resolve();
     const { backlogSizes = BACKLOG_SIZES } = this.settings;
-    return new MetadataStore({ path: ":memory:", clock, random, backlogSizes, log: silentLogger() }, table, {
+    const options = { path: ":memory:", hooks: wiring.metastore, clock, random, backlogSizes, log: silentLogger() };
+    return new MetadataStore(options, table, {
       call: (call) => {
         const id =
           call.name === "note" ? (call.args[0] as ObjectVersion).id : call.name === "publish" && String(call.args[0]);

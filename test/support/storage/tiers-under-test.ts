@@ -8,6 +8,7 @@ import { type FileSystem, systemFiles } from "../../../src/storage/fs/file-syste
 import { Layout } from "../../../src/storage/fs/layout.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import type { BackendUnderTest } from "../../conformance/backend.ts";
+import { unwired } from "../fakes/unwired.ts";
 import { damagedSegment, recordAt } from "./segment-records.ts";
 
 export function openWithSegments(
@@ -32,7 +33,7 @@ export async function tiersUnderTest(
   { isInInventory }: { isInInventory: boolean },
 ): Promise<BackendUnderTest> {
   const tiers = await openWithSegments(root);
-  const backend = isInInventory ? new Inventory({ inner: tiers, known: tiers.known }) : tiers;
+  const backend = isInInventory ? new Inventory({ ...unwired().inventory, inner: tiers, known: tiers.known }) : tiers;
   if (backend instanceof Inventory) await backend.load();
   return {
     backend,

@@ -38,12 +38,14 @@ export type Front = ReturnType<typeof openFront>;
 /** The production code for authentication, authorization and `/files/`, above a simulated node and without sockets. */
 export function openFront(node: NamesNode, { random }: World) {
   const { objects, metastore, replicator, process: clock } = node;
-  const guards = buildAccess({
+  const parts = {
+    wiring: node.wiring,
     ...{ config: CONFIG, metastore, clock, random, log: silentLogger(), machine: {} },
     replicas: { identity: node.host },
     members: { cluster: { view: () => node.view(), keyComparison: { closedBecause: null } } },
     objectLayer: { objects, replicator },
-  } as never);
+  };
+  const guards = buildAccess(parts as never, () => undefined);
   guards.storedKeys.seals = SEALS;
   guards.keysWorker.start();
   objects.content = () =>

@@ -63,7 +63,7 @@ export class Site {
     };
     this.cluster = new SimCluster({ seed, nodes, settings });
     this.cluster.onReady = (run) => {
-      const guards = buildAccess(run["parts"]);
+      const guards = buildAccess(run["parts"], () => undefined);
       guards.storedKeys.seals = SEALS;
       Object.assign(run, guards);
     };

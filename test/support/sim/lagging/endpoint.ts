@@ -30,7 +30,7 @@ export class Endpoint {
   private readonly servers: Record<Request["port"], Server>;
 
   constructor(run: NodeRun) {
-    const guards = buildAccess(run.parts);
+    const guards = buildAccess(run.parts, () => undefined);
     guards.storedKeys.seals = SEALS;
     guards.keysWorker.start();
     const parts = { ...run.parts, ...buildEvents(run.parts), guards, bound: { port: 0 } } as Parts;

@@ -75,7 +75,7 @@ export class Operator {
     const { machines } = this;
     const listable = machines.hasQuorum ? [] : await this.listable();
     for (const host of hosts) {
-      const results = [await machines.ask(host, ({ removal }) => removal.step(NEVER_ABORTED))];
+      const results = [await machines.ask(host, ({ collector }) => collector.step(NEVER_ABORTED))];
       results.push(await machines.ask(host, applyRules));
       machines.say(`at ${host.uuid}: workers -> ${results.map((each) => JSON.stringify(each))}`);
     }
@@ -105,6 +105,6 @@ export class Operator {
   }
 }
 
-function applyRules({ objects: { buckets, history }, metastore, replicator, removal }: NamesNode) {
-  return new LifecycleWorker({ metastore, buckets, replicator, history, isFirst: () => removal.isFirst() }).step();
+function applyRules({ objects: { buckets, history }, metastore, replicator, collector }: NamesNode) {
+  return new LifecycleWorker({ metastore, buckets, replicator, history, isFirst: () => collector.isFirst() }).step();
 }

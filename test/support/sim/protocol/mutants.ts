@@ -22,14 +22,18 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a voter confirms a learner's change without waiting for leases",
     [
       "metadata/replication/replicator.ts",
-      'settle: () => settling.settle("majority")',
-      "settle: () => settling.spread()",
+      'settle: () => this.settling.settle("majority")',
+      "settle: () => this.settling.spread()",
     ],
   ],
   [
     "voter-is-current",
     "a voter answers a learner without becoming current",
-    ["metadata/replication/replicator.ts", "return (await freshness.readBarrier()).length === 0;", "return true;"],
+    [
+      "metadata/replication/replicator.ts",
+      "const silentNodes = await this.freshness.readBarrier();",
+      "const silentNodes = [];",
+    ],
   ],
   ["voters-by-zone", "most voters are on one machine", ["metadata/replication/voters.ts", ".size > 1", ".size > 99"]],
   [

@@ -6,13 +6,14 @@ import { Worker } from "../../../../src/core/async/worker.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { Replicator } from "../../../../src/metadata/replication/replicator.ts";
-import { MetadataStore } from "../../../../src/metadata/store/metadata-store.ts";
+import { type MetadataHooks, MetadataStore } from "../../../../src/metadata/store/metadata-store.ts";
 import { type MetadataTable, openTable } from "../../../../src/metadata/store/table.ts";
 import { callTable } from "../../../../src/metadata/store/writer/thread.ts";
 import { GarbageCollector } from "../../../../src/objects/gc/garbage-collector.ts";
 import { Objects, type ObjectsOptions } from "../../../../src/objects/objects.ts";
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
+import { unwired } from "../../fakes/unwired.ts";
 import { SimClock } from "../sim-clock.ts";
 import { isHalfApplied, judgeWrite, TINY_BACKLOGS } from "./backlog-judge.ts";
 import type { Host, World } from "./world.ts";
@@ -25,7 +26,8 @@ export class NamesNode {
   readonly metastore: MetadataStore;
   readonly replicator: Replicator;
   readonly objects: Objects;
-  readonly removal: GarbageCollector;
+  readonly collector: GarbageCollector;
+  readonly wiring = unwired();
   private readonly world: World;
   private readonly peers = new Map<string, { member: MemberRequests; isGo: false }>();
   private gossipCount = -1;
@@ -47,14 +49,20 @@ export class NamesNode {
     const parts = { clock, random: world.random, log: silentLogger(), view: () => this.view() };
     this.table = openTable(":memory:", world.random.hex(6), host.disk);
     const sizes = world.options.hasBacklogs && { backlogSizes: TINY_BACKLOGS };
-    const metastore = new MetadataStore({ path: ":memory:", ...parts, ...sizes }, this.table, this.writer());
-    // In a whole node, `FullDisk` notices that there is space again.
-    metastore.room.refresh = async () => {
-      if (!host.isFull) metastore.room.noteRoom();
+    const hooks: MetadataHooks = {
+      ...this.wiring.metastore,
+      clockView: () => this.replicator?.clockView ?? null,
+      // In a whole node, `FullDisk` notices that there is space again.
+      refreshRoom: async () => {
+        if (!host.isFull) this.metastore.room.noteRoom();
+      },
     };
+    const metastore = new MetadataStore({ hooks, path: ":memory:", ...parts, ...sizes }, this.table, this.writer());
     if (isHalfApplied(this.table)) world.backlogs.restartedCount++;
     const buckets = new Buckets(metastore);
-    const replicator = new Replicator({
+    const replicator: Replicator = new Replicator({
+      ...this.wiring.exchange,
+      onPeerReady: () => replicator.provides("completeCopy") || fetching.wake(),
       ...parts,
       metastore,
       keepMs,
@@ -69,12 +77,17 @@ export class NamesNode {
     this.metastore = metastore;
     this.replicator = replicator;
     this.objects = new Objects({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as ObjectsOptions);
-    this.removal = new GarbageCollector({ ...above, removeReplica: async () => undefined, keepMs, purgeAfterMs });
+    this.collector = new GarbageCollector({
+      ...unwired().collector,
+      ...above,
+      removeReplica: async () => undefined,
+      keepMs,
+      purgeAfterMs,
+    });
     const fetching = new Worker({ ...parts, name: "names", intervalMs: 0, step: () => replicator.rounds.step() });
-    replicator.exchange.onPeerReady = () => replicator.provides("completeCopy") || fetching.wake();
     fetching.start();
     const { removeEveryMs } = world.options;
-    const step = (signal: AbortSignal) => this.removal.step(signal);
+    const step = (signal: AbortSignal) => this.collector.step(signal);
     if (removeEveryMs) new Worker({ ...parts, name: "removal", intervalMs: removeEveryMs, step }).start();
   }
 

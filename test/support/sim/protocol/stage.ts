@@ -64,7 +64,7 @@ export class Stage {
 
   /** Lets a node end delete markers and forget rows, as far as it may. */
   readonly purgeOn = async (id: number, ms = 2_500) => {
-    void this.node(id).removal.step(new AbortController().signal);
+    void this.node(id).collector.step(new AbortController().signal);
     await this.wait(ms);
   };
 

@@ -1,0 +1,27 @@
+import type { Clock } from "./clock.ts";
+import { RateLimit } from "./rate-limit.ts";
+
+/** In bytes per second. */
+interface RateSettings {
+  readonly CASK_REPAIR_RATE: number;
+  readonly CASK_SCRUB_RATE: number;
+}
+
+/** Makes the limiters of a node's background work. Each has its own budget, and follows a reload of the settings. */
+export class BackgroundRates {
+  private settings: RateSettings;
+  private readonly clock: Clock;
+
+  constructor(settings: RateSettings, clock: Clock) {
+    this.settings = settings;
+    this.clock = clock;
+  }
+
+  renew(settings: RateSettings): void {
+    this.settings = settings;
+  }
+
+  newLimit(setting: keyof RateSettings): RateLimit {
+    return new RateLimit(() => this.settings[setting], this.clock);
+  }
+}
