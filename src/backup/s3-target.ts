@@ -4,34 +4,37 @@ import {
   CompleteMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
+  type GetObjectCommandInput,
   HeadObjectCommand,
-  type ListObjectsV2CommandOutput,
+  ListObjectsV2Command,
   PutObjectCommand,
-  paginateListObjectsV2,
-  S3Client,
-  type S3ServiceException,
+  type PutObjectCommandInput,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { Upload } from "@aws-sdk/lib-storage";
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { MIB } from "../core/limits.ts";
+import { SystemRandom } from "../core/random.ts";
 import { copiesOf } from "../replica/opened.ts";
-import { sendInPieces } from "../storage/s3/send-in-pieces.ts";
+import { S3Connection, type SendOptions } from "../storage/s3/client.ts";
+import { hasStatus, statusOf } from "../storage/s3/errors.ts";
+import { downloadStream, type S3Command, uploadStream } from "../storage/s3/transfers.ts";
+import { S3Traffic } from "../storage/s3/usage.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
 
-const ATTEMPTS = 5;
-/** The pauses of `patiently`. The attempts of the SDK follow each other within a few seconds. */
-const PAUSES_MS = [1_000, 4_000, 15_000, 40_000];
-const TOO_MANY_REQUESTS = 429;
+/** A target is often far away and no client waits for it, so it gets more time than the S3 backend. */
+const TIMING = { attemptMs: 60_000, changeMs: 60_000, attempts: 5, backoffMs: 150 };
+/** With the pauses between them, these attempts outlast an outage of about a minute. */
+const PATIENT_ATTEMPTS = 10;
+/** A part that hangs fails after about five minutes. */
+const TIMEOUTS_MAX_COUNT = 3;
 const CONNECT_MS = 5_000;
-/** Without a byte for this time, a request fails. */
-const IDLE_MS = 60_000;
-/** Allows more sockets than a restore uses, because waiting for one counts toward the connection timeout. */
-const AGENT = { maxSockets: 256 };
+/** Some servers copy all parts to complete a multipart upload, which takes minutes for a very large object. */
+const COMPLETE_MS = 300_000;
+const TOO_MANY_REQUESTS = 429;
 const PART_BYTES = 8 * MIB;
 /** Stays below S3's limit of 10,000 parts, because the size of an upload is only an estimate. */
 const PARTS_MAX_COUNT = 9_000;
@@ -45,17 +48,17 @@ export interface S3TargetOptions extends TargetOptions {
   readonly endpoint?: string | undefined;
   /** By default, the SDK finds the region. Most servers other than Amazon's accept any. */
   readonly region?: string | undefined;
-  readonly clock?: Pick<Clock, "sleep">;
+  readonly clock?: Clock;
 }
 
 /** Backups in a bucket. The SDK finds the credentials, as `aws` does. */
 export class S3Target implements Target {
   readonly name: string;
-  private readonly client: S3Client;
+  private readonly connection: S3Connection;
   private readonly bucket: string;
   private readonly prefix: string;
   private readonly signal: AbortSignal | undefined;
-  private readonly clock: Pick<Clock, "sleep">;
+  private readonly clock: Clock;
 
   constructor({ bucket, prefix, endpoint, region, signal, clock = new SystemClock() }: S3TargetOptions) {
     this.clock = clock;
@@ -63,15 +66,17 @@ export class S3Target implements Target {
     this.bucket = bucket;
     this.prefix = prefix === "" || prefix.endsWith("/") ? prefix : `${prefix}/`;
     this.name = `s3://${bucket}/${this.prefix}`;
-    this.client = new S3Client({
-      maxAttempts: ATTEMPTS,
-      requestChecksumCalculation: "WHEN_REQUIRED", // other servers may know only Content-MD5
-      responseChecksumValidation: "WHEN_REQUIRED",
-      requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: IDLE_MS, httpAgent: AGENT, httpsAgent: AGENT },
-      region: region ?? regionOfProfile(endpoint),
-      ...(endpoint === undefined ? { followRegionRedirects: true } : { endpoint, forcePathStyle: true }),
+    const isAmazon = endpoint === undefined;
+    this.connection = new S3Connection({
+      place: { bucket, prefix, endpoint, region, forcePathStyle: !isAmazon, credentials: undefined },
+      regionLookup: { region: region ?? regionOfProfile(endpoint), followRegionRedirects: isAmazon },
+      timing: TIMING,
+      timeoutsMax: TIMEOUTS_MAX_COUNT,
+      connectMs: CONNECT_MS,
+      traffic: new S3Traffic(),
+      clock,
+      random: new SystemRandom(),
     });
-    sendInPieces(this.client);
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes = 0): Promise<void> {
@@ -79,86 +84,94 @@ export class S3Target implements Target {
     let cause: unknown;
     async function* read() {
       try {
-        yield* copiesOf(untilAborted(chunks, signal)); // `Upload` keeps them
+        yield* copiesOf(untilAborted(chunks, signal)); // the upload keeps them
       } catch (error) {
         cause = error;
         throw error;
       }
     }
-    const body = Readable.from(read(), { objectMode: false });
-    const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX_COUNT));
-    const params = { ...this.locationOf(path), Body: body };
-    const upload = new Upload({ client: this.uploader(), params, partSize, queueSize: 2 });
     try {
-      await upload.done();
+      await uploadStream(this.connection, {
+        object: { Key: this.prefix + path },
+        chunks: read(),
+        partBytes: Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX_COUNT)),
+        prepare: (command) => this.prepareUploadRequest(command),
+      });
     } catch (error) {
       throw cause ?? signal?.reason ?? this.failed(error);
-    } finally {
-      body.destroy();
     }
   }
 
-  /**
-   * Wraps the client, because `Upload` can neither abort a request nor send Content-MD5, which buckets with retention
-   * require.
-   */
-  private uploader(): S3Client {
-    const { client, signal } = this;
-    const send = (command: PutObjectCommand) => {
-      const hasBytes = [PutObjectCommand, UploadPartCommand].some((kind) => command instanceof kind);
-      if (hasBytes) command.input.ContentMD5 = hash("md5", command.input.Body as Uint8Array, "base64");
-      const attempt = () => client.send(command, hasBytes && signal ? { abortSignal: signal } : undefined);
-      // If one of these fails, all parts that were sent before it are lost.
-      const isCostly = [UploadPartCommand, CompleteMultipartUploadCommand].some((kind) => command instanceof kind);
-      return isCostly ? this.patiently(attempt, isTemporary) : attempt();
-    };
-    return Object.create(client, { send: { value: send } }) as S3Client;
-  }
-
-  private async patiently<T>(attempt: () => Promise<T>, mayRepeat: (error: unknown) => boolean): Promise<T> {
-    for (const pauseMs of PAUSES_MS) {
-      try {
-        return await attempt();
-      } catch (error) {
-        if (!mayRepeat(error)) throw error;
-        await this.clock.sleep(pauseMs, this.signal);
-      }
+  /** Only requests with data get the signal, because an interrupted upload must still remove its parts. */
+  private prepareUploadRequest(command: S3Command): Partial<SendOptions> {
+    const { signal } = this;
+    if (command instanceof PutObjectCommand) {
+      addContentMd5(command.input);
+      return { signal };
     }
-    return attempt();
+    if (command instanceof UploadPartCommand) {
+      addContentMd5(command.input);
+      return { signal, attempts: multipartAttempts };
+    }
+    if (command instanceof CompleteMultipartUploadCommand)
+      return { attempts: multipartAttempts, attemptMs: COMPLETE_MS };
+    return {};
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
-    const found = await this.find(() => this.client.send(new GetObjectCommand(this.locationOf(path))));
+    const found = await this.find(() => this.open(path));
     if (!found) return null;
     const reopen = async (offset: number) => {
-      if (offset === found.ContentLength) return Readable.from([]);
-      const rest = new GetObjectCommand({ ...this.locationOf(path), Range: `bytes=${offset}-`, IfMatch: found.ETag });
-      return (await this.client.send(rest).catch((error: unknown) => Promise.reject(this.failed(error))))
-        .Body as Readable;
+      if (offset === found.sizeBytes) return Readable.from([]);
+      try {
+        const rest = await this.open(path, { Range: `bytes=${offset}-`, IfMatch: found.etag });
+        return rest.chunks;
+      } catch (error) {
+        throw this.failed(error);
+      }
     };
-    return resumed(found.Body as Readable, reopen, (error) => this.failed(error));
+    return resumed(found.chunks, reopen, (error) => this.failed(error));
+  }
+
+  private async open(path: string, range: Pick<GetObjectCommandInput, "Range" | "IfMatch"> = {}) {
+    const command = new GetObjectCommand({ ...this.locationOf(path), ...range });
+    const response = await this.connection.send({ kind: "read" }, (client, abortSignal) =>
+      client.send(command, { abortSignal }),
+    );
+    const chunks = downloadStream(response.Body as Readable, this.clock, TIMING.attemptMs);
+    return { chunks, sizeBytes: response.ContentLength, etag: response.ETag };
   }
 
   async *list(folder: string, after?: string): AsyncGenerator<string> {
     const query = { Bucket: this.bucket, Prefix: this.prefix + folder, StartAfter: after && this.prefix + after };
-    const pages: AsyncIterator<ListObjectsV2CommandOutput> = paginateListObjectsV2({ client: this.client }, query);
-    for (;;) {
-      const { done, value } = await pages.next().catch((error: unknown) => {
-        throw this.failed(error);
-      });
-      if (done) return;
-      for (const { Key } of value.Contents ?? []) yield (Key as string).slice(this.prefix.length);
-    }
+    let token: string | undefined;
+    do {
+      const command = new ListObjectsV2Command({ ...query, ContinuationToken: token });
+      const page = await this.connection
+        .send({ kind: "list" }, (client, abortSignal) => client.send(command, { abortSignal }))
+        .catch((error: unknown) => Promise.reject(this.failed(error)));
+      for (const { Key } of page.Contents ?? []) yield (Key as string).slice(this.prefix.length);
+      token = page.NextContinuationToken;
+    } while (token);
   }
 
   async delete(path: string): Promise<void> {
-    const attempt = () => this.client.send(new DeleteObjectCommand(this.locationOf(path)));
+    const command = new DeleteObjectCommand(this.locationOf(path));
     // Some providers allow one write a second to a key, and a short round deletes its lock sooner.
-    await this.find(() => this.patiently(attempt, (error) => statusOf(error) === TOO_MANY_REQUESTS));
+    const attempts = (error: unknown) => (hasStatus(error, TOO_MANY_REQUESTS) ? PATIENT_ATTEMPTS : TIMING.attempts);
+    await this.find(() =>
+      this.connection.send({ kind: "delete", attempts }, (client, abortSignal) =>
+        client.send(command, { abortSignal }),
+      ),
+    );
   }
 
   async exists(path: string): Promise<boolean> {
-    return (await this.find(() => this.client.send(new HeadObjectCommand(this.locationOf(path))))) !== null;
+    const command = new HeadObjectCommand(this.locationOf(path));
+    const found = await this.find(() =>
+      this.connection.send({ kind: "look" }, (client, abortSignal) => client.send(command, { abortSignal })),
+    );
+    return found !== null;
   }
 
   private locationOf(path: string) {
@@ -186,13 +199,16 @@ export class S3Target implements Target {
   }
 }
 
-function statusOf(error: unknown): number | undefined {
-  return (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+/** Buckets with retention require Content-MD5, and many servers know no other checksum. */
+function addContentMd5(input: Pick<PutObjectCommandInput, "Body" | "ContentMD5">): void {
+  input.ContentMD5 = hash("md5", input.Body as Uint8Array, "base64");
 }
 
-/** An error without a status comes from the network. */
-function isTemporary(error: unknown): boolean {
-  return [undefined, TOO_MANY_REQUESTS, 500, 502, 503, 504].includes(statusOf(error));
+/** A failed multipart upload loses all parts that it has sent, so it waits for a temporary fault to pass. */
+function multipartAttempts(error: unknown): number {
+  const isFromNetwork = statusOf(error) === undefined;
+  const isTemporary = isFromNetwork || hasStatus(error, TOO_MANY_REQUESTS, 500, 502, 503, 504);
+  return isTemporary ? PATIENT_ATTEMPTS : TIMING.attempts;
 }
 
 /**

@@ -1,14 +1,16 @@
 import { once } from "node:events";
 import { ClientRequest, createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
-import { PutObjectCommand } from "@aws-sdk/client-s3";
+import { PassThrough, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { AbortMultipartUploadCommand, PutObjectCommand, S3Client, UploadPartCommand } from "@aws-sdk/client-s3";
 import { S3Target } from "../../src/backup/s3-target.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { MIB } from "../../src/core/limits.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
-import { streamOf, stub } from "../support/fakes/stub.ts";
+import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 import { unwired } from "../support/fakes/unwired.ts";
 
 const PIECE_BYTES = 65_536;
@@ -28,15 +30,70 @@ beforeAll(async () => {
 beforeEach(() => {
   statusFor = () => 200;
   jest.replaceProperty(process, "env", { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "a" });
-  jest.spyOn(Math, "random").mockReturnValue(0); // the SDK then retries at once
 });
 afterEach(() => jest.restoreAllMocks());
 afterAll(() => server.close().closeAllConnections());
 
-const newTarget = () =>
-  new S3Target({ bucket: "backups", prefix: "", endpoint, region: "local", clock: { sleep: async () => undefined } });
+/** Returns a target that retries without a pause. */
+function newTarget(clock = new ManualClock()) {
+  jest.spyOn(clock, "sleep").mockResolvedValue();
+  return new S3Target({ bucket: "backups", prefix: "", endpoint, region: "local", clock });
+}
 
-test("a backup writes a large body in pieces, each of which restarts the socket's timeout", async () => {
+test("a backup tries a request five times", async () => {
+  statusFor = jest.fn(() => 503);
+  await expect(newTarget().exists("a")).rejects.toThrow("503");
+  expect(statusFor).toHaveBeenCalledTimes(5);
+});
+
+test("a backup gives up a hung part within six minutes, and removes the other parts", async () => {
+  const clock = new ManualClock();
+  const hang = jest.fn(async (signal: AbortSignal) => {
+    await once(signal, "abort");
+    throw new Error("aborted");
+  });
+  const answer = async (command: object, { abortSignal }: { abortSignal: AbortSignal }) =>
+    command instanceof UploadPartCommand && command.input.PartNumber === 1
+      ? hang(abortSignal)
+      : { UploadId: "1", ETag: "1" };
+  const send = jest.spyOn(S3Client.prototype, "send").mockImplementation(answer as never);
+
+  const upload = newTarget(clock).put("a", streamOf(Buffer.alloc(8 * MIB + 1)));
+  while (await isPending(upload)) await clock.advance(hang.mock.calls.length > 0 ? 10_000 : 0);
+
+  await expect(upload).rejects.toThrow("no response within");
+  expect(hang).toHaveBeenCalledTimes(3);
+  expect(clock.nowMs()).toBeLessThan(6 * 60_000);
+  expect(send.mock.lastCall?.[0]).toBeInstanceOf(AbortMultipartUploadCommand);
+});
+
+test("a restore continues a download that has been silent for a minute", async () => {
+  const clock = new ManualClock();
+  const stalled = new PassThrough();
+  stalled.write("ab");
+  const send = jest
+    .spyOn(S3Client.prototype, "send")
+    .mockResolvedValueOnce({ Body: stalled, ContentLength: 4, ETag: "1" } as never)
+    .mockResolvedValueOnce({ Body: Readable.from([Buffer.from("cd")]) } as never);
+
+  const download = text((await newTarget(clock).get("a"))!);
+  await clock.advance(0);
+  await clock.advance(59_999);
+  expect(await isPending(download)).toBe(true);
+  await clock.advance(1);
+
+  expect(await download).toBe("abcd");
+  expect(send.mock.lastCall?.[0].input).toMatchObject({ Range: "bytes=2-", IfMatch: "1" });
+});
+
+test("a backup repeats a request that was refused for clock skew", async () => {
+  jest
+    .spyOn(S3Client.prototype, "send")
+    .mockRejectedValueOnce({ $metadata: { httpStatusCode: 403, clockSkewCorrected: true } } as never);
+  expect(await newTarget().exists("a")).toBe(true);
+});
+
+test("a backup writes a large body in pieces, each of which restarts the timeout", async () => {
   const write = jest.spyOn(ClientRequest.prototype, "write");
   await newTarget().put("a", streamOf(Buffer.alloc(MIB)));
   expect(write.mock.calls.map(([chunk]) => chunk.length)).toEqual(Array(16).fill(PIECE_BYTES));

@@ -112,14 +112,14 @@ test.each([
   ]);
 });
 
-test("a request to a bucket has five attempts, with limits for connecting and for silence", async () => {
+test("the SDK adds no retries of its own to a request, and has five seconds to connect", async () => {
   const send = jest.spyOn(S3Client.prototype, "send");
   await expect(openTarget("s3://no-such-bucket", { endpoint: node.s3Url }).delete("a")).rejects.toThrow("NoSuchBucket");
   const { config } = send.mock.contexts[0] as S3Client;
   const handler = stub<{ httpHandlerConfigs(): object }>(config.requestHandler);
   expect([await config.maxAttempts(), config.forcePathStyle, handler.httpHandlerConfigs()]).toMatchObject([
-    5,
+    1,
     true,
-    { connectionTimeout: 5_000, socketTimeout: 60_000, httpAgent: { maxSockets: 256 } },
+    { connectionTimeout: 5_000, httpAgent: { maxSockets: 2_000 } },
   ]);
 });

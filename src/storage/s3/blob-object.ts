@@ -5,6 +5,7 @@ import type { Generation, StoredBlob, StoredFingerprints } from "../backend.ts";
 import type { S3Timing } from "./client.ts";
 import { BadAnswer, isRefusal, s3Failure, saysChanged } from "./errors.ts";
 import type { OpenedObject, S3Objects, S3Stat } from "./objects.ts";
+import { downloadStream } from "./transfers.ts";
 import type { S3Traffic } from "./usage.ts";
 
 export interface S3ReplicaOptions {
@@ -51,7 +52,8 @@ export class S3Replica implements StoredBlob {
       const isFirst = at === 0 && this.first !== undefined;
       try {
         body = await this.bodyFrom(at, end);
-        for await (const chunk of this.withTimeout(body)) {
+        for await (const chunk of downloadStream(body, clock, timing.attemptMs)) {
+          this.options.traffic.bytes_in += chunk.length;
           const wanted = chunk.subarray(0, end + 1 - at); // the first body may be longer than requested
           at += wanted.length;
           yield wanted;
@@ -87,18 +89,6 @@ export class S3Replica implements StoredBlob {
     }
     opened?.body.destroy();
     throw new CaskError("STORAGE_FAILED", `${this.options.name} has changed since it was opened`);
-  }
-
-  private async *withTimeout(body: Readable): AsyncGenerator<Buffer> {
-    const { clock, timing, traffic } = this.options;
-    const iterator = body[Symbol.asyncIterator]();
-    while (true) {
-      const cancel = clock.timer(timing.attemptMs, () => body.destroy(new Error("S3 sends no more bytes")));
-      const { done, value } = await iterator.next().finally(cancel);
-      if (done) return;
-      traffic.bytes_in += (value as Buffer).length;
-      yield value as Buffer;
-    }
   }
 
   private takeFirst(): Readable | undefined {

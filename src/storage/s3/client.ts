@@ -38,7 +38,12 @@ const S3_MIN_BYTES_PER_MS = 200;
 
 export interface S3ConnectionOptions {
   readonly place: S3Location;
-  readonly timing: S3Timing;
+  readonly timing: Pick<S3Timing, "attemptMs" | "changeMs" | "attempts" | "backoffMs">;
+  /** A request fails once this many of its attempts have timed out, even if it has attempts left. */
+  readonly timeoutsMax?: number;
+  readonly connectMs?: number;
+  /** Replaces the fixed region of `place`. */
+  readonly regionLookup?: Pick<S3ClientConfig, "region" | "followRegionRedirects">;
   readonly traffic: S3Traffic;
   readonly clock: Clock;
   readonly random: Random;
@@ -47,9 +52,10 @@ export interface S3ConnectionOptions {
 export interface SendOptions {
   readonly kind: S3RequestKind;
   readonly bodyBytes?: number;
-  readonly attempts?: number;
+  /** The number of attempts, which may depend on the latest error. */
+  readonly attempts?: number | ((error: unknown) => number);
   readonly attemptMs?: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Called if the outcome of an attempt is unknown and it may still take effect. */
   readonly onDoubt?: () => void;
 }
@@ -59,7 +65,9 @@ const SILENT = { trace: ignore, debug: ignore, info: ignore, warn: ignore, error
 const SOCKETS_MAX_COUNT = 2_000;
 const CONNECT_MS = 3_000;
 
-/** Each request has a timeout, a limited number of retries, and is counted. */
+class NoResponse extends Error {}
+
+/** The transport of the S3 backend and of backups. Each request has a timeout, a limited number of retries, and is counted. */
 export class S3Connection {
   /** The SDK's client is exposed only for its configuration. Requests must go through `send`. */
   readonly client: S3Client;
@@ -72,7 +80,7 @@ export class S3Connection {
 
   constructor(options: S3ConnectionOptions) {
     this.options = options;
-    this.client = new S3Client(clientConfig(options.place));
+    this.client = new S3Client(clientConfig(options));
     sendInPieces(this.client, (signal) => {
       this.lastSentMs = options.clock.nowMs();
       this.deadlines.get(signal)?.progress();
@@ -98,16 +106,20 @@ export class S3Connection {
 
   /** `attempt` sends one request. Rejects with the error of the last attempt. */
   async send<T>(options: SendOptions, attempt: (client: S3Client, signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { timing, traffic, clock, random } = this.options;
-    let attempts = options.attempts ?? timing.attempts;
+    const { timing, traffic, clock, random, timeoutsMax = Number.POSITIVE_INFINITY } = this.options;
+    const { attempts = timing.attempts } = options;
+    let attemptsMax = Number.POSITIVE_INFINITY;
+    let timeouts = 0;
     for (let count = 1; ; count++) {
       try {
         return await this.once(options, attempt);
       } catch (error) {
         if (mayStillHappen(error)) options.onDoubt?.();
-        if (error instanceof BadAnswer) attempts = Math.min(attempts, error.attemptsMax);
+        if (error instanceof BadAnswer) attemptsMax = Math.min(attemptsMax, error.attemptsMax);
+        if (error instanceof NoResponse) timeouts++;
         options.signal?.throwIfAborted();
-        if (count >= attempts || isRefusal(error)) {
+        const allowed = Math.min(attemptsMax, typeof attempts === "number" ? attempts : attempts(error));
+        if (count >= allowed || timeouts >= timeoutsMax || isRefusal(error)) {
           if (!isRefusal(error)) traffic.failures++;
           throw error;
         }
@@ -136,7 +148,7 @@ export class S3Connection {
     try {
       return await attempt(this.client, deadline.signal);
     } catch (error) {
-      if (deadline.signal.aborted) throw new Error(messageOf(deadline.signal.reason), { cause: error });
+      if (deadline.signal.aborted) throw new NoResponse(messageOf(deadline.signal.reason), { cause: error });
       throw error;
     } finally {
       this.deadlines.delete(deadline.signal);
@@ -151,14 +163,15 @@ export class S3Connection {
   }
 }
 
-function clientConfig({ region, endpoint, forcePathStyle, credentials }: S3Location): S3ClientConfig {
+function clientConfig({ place, connectMs = CONNECT_MS, regionLookup }: S3ConnectionOptions): S3ClientConfig {
+  const { region, endpoint, forcePathStyle, credentials } = place;
   const config: S3ClientConfig = {
     forcePathStyle,
     maxAttempts: 1, // `send` retries, with a timeout for each attempt
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     requestHandler: {
-      connectionTimeout: CONNECT_MS,
+      connectionTimeout: connectMs,
       httpAgent: { maxSockets: SOCKETS_MAX_COUNT, keepAlive: true },
       httpsAgent: { maxSockets: SOCKETS_MAX_COUNT, keepAlive: true },
     },
@@ -169,7 +182,7 @@ function clientConfig({ region, endpoint, forcePathStyle, credentials }: S3Locat
   // other servers accept any region
   const known = region ?? (endpoint === undefined ? undefined : "us-east-1");
   if (known !== undefined) config.region = known;
-  return config;
+  return { ...config, ...regionLookup };
 }
 
 function ignore(): void {

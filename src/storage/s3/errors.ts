@@ -22,8 +22,10 @@ export function saysChanged(error: unknown): boolean {
 
 /** True if a retry can't succeed. Everything that is no clear refusal is retried. */
 export function isRefusal(error: unknown): boolean {
-  const { name, $retryable: retryable } = fieldsOf(error);
+  const { name, $retryable: retryable, $metadata: metadata } = fieldsOf(error);
   if (error instanceof BadAnswer || retryable !== undefined) return false;
+  // The SDK has learned the server's time from this response, and signs the next attempt with it.
+  if (fieldsOf(metadata)["clockSkewCorrected"] === true) return false;
   if (name === "CredentialsProviderError") return true;
   const status = statusOf(error);
   if (status === undefined || status < 400 || status >= 500) return false;

@@ -1,23 +1,13 @@
-import { Readable } from "node:stream";
-import {
-  AbortMultipartUploadCommand,
-  CompleteMultipartUploadCommand,
-  ListMultipartUploadsCommand,
-  type S3Client,
-  UploadPartCommand,
-} from "@aws-sdk/client-s3";
-import { Upload } from "@aws-sdk/lib-storage";
+import { AbortMultipartUploadCommand, ListMultipartUploadsCommand } from "@aws-sdk/client-s3";
 import { Semaphore } from "../../core/async/semaphore.ts";
-import { CONNECTIONS_MAX_COUNT, MIB, S3_COMPLETE_MS, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { CONNECTIONS_MAX_COUNT, MIB, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import type { S3Connection } from "./client.ts";
 import { hasStatus } from "./errors.ts";
 import { PUT_TAG, type S3Objects } from "./objects.ts";
+import { uploadStream } from "./transfers.ts";
 
 const UPLOADS_MAX_COUNT = 6;
-
-/** Concurrent parts per blob. */
-const S3_PARTS_CONCURRENCY = 2;
 
 /** Parts per object, as limited by S3. */
 const S3_PARTS_MAX_COUNT = 10_000;
@@ -104,41 +94,12 @@ export class S3Uploads {
     }
   }
 
-  private async inParts(name: string, source: UploadSource, putTag: string): Promise<void> {
-    const failure = new AbortController();
-    const body = Readable.from(abortable(source.read(), failure.signal), { objectMode: false });
-    const upload = new Upload({
-      client: this.patientClient(failure),
-      params: { Bucket: this.connection.bucket, Key: name, Body: body, Metadata: { [PUT_TAG]: putTag } },
-      partSize: Math.max(S3_PART_BYTES, Math.ceil(source.sizeBytes / S3_PARTS_MAX_COUNT)),
-      queueSize: S3_PARTS_CONCURRENCY,
+  private inParts(name: string, source: UploadSource, putTag: string): Promise<void> {
+    return uploadStream(this.connection, {
+      object: { Key: name, Metadata: { [PUT_TAG]: putTag } },
+      chunks: source.read(),
+      partBytes: Math.max(S3_PART_BYTES, Math.ceil(source.sizeBytes / S3_PARTS_MAX_COUNT)),
     });
-    try {
-      await upload.done();
-    } finally {
-      body.destroy();
-    }
-  }
-
-  /** The client for lib-storage. After a failed part, the others are not read any more. */
-  private patientClient(failure: AbortController): S3Client {
-    const { connection } = this;
-    const send = async (command: Parameters<S3Client["send"]>[0]) => {
-      try {
-        return await connection.send(
-          {
-            kind: command instanceof AbortMultipartUploadCommand ? "delete" : "write",
-            bodyBytes: command instanceof UploadPartCommand ? (command.input.Body as Uint8Array).length : 0,
-            ...(command instanceof CompleteMultipartUploadCommand ? { attemptMs: S3_COMPLETE_MS } : {}),
-          },
-          (client, abortSignal) => client.send(command, { abortSignal }),
-        );
-      } catch (error) {
-        failure.abort(error);
-        throw error;
-      }
-    };
-    return { config: connection.client.config, send } as unknown as S3Client;
   }
 }
 
@@ -151,11 +112,4 @@ async function whole(source: UploadSource): Promise<Buffer> {
   }
   if (filled !== bytes.length) throw new Error(`${bytes.length - filled} bytes are missing in the stage`);
   return bytes;
-}
-
-async function* abortable(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  for await (const chunk of chunks) {
-    signal.throwIfAborted();
-    yield chunk;
-  }
 }
