@@ -11,23 +11,30 @@ export const SCHEMAS = toJsonSchemaDefs(RESPONSES, { target: "draft-2020-12" });
 
 type SchemaName = keyof typeof SCHEMAS;
 
-const json = (name: SchemaName) => ({ "application/json": { schema: { $ref: `#/components/schemas/${name}` } } });
+const reference = (name: SchemaName) => ({ $ref: `#/components/schemas/${name}` });
+const json = (name: SchemaName) => ({ "application/json": { schema: reference(name) } });
+/** For an operation whose query parameters choose among several responses. Clients take the first that fits. */
+const jsonVariants = (...names: SchemaName[]) => ({ "application/json": { schema: { anyOf: names.map(reference) } } });
 const bytes = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
-const upload = { requestBody: { required: true, content: { "*/*": bytes["application/octet-stream"] } } };
+/** A node accepts any type, but generators of clients skip an operation whose type is a wildcard. */
+const upload = { requestBody: { required: true, content: bytes } };
 const form = (properties: object) => ({
   requestBody: { content: { "application/x-www-form-urlencoded": { schema: { type: "object", properties } } } },
 });
 
-type Responses = Readonly<Record<number, string | { readonly description: string; readonly content: object }>>;
+type Responses = Readonly<Record<string, string | { readonly description: string; readonly content: object }>>;
 
-/** Each operation can also fail with an Error. */
-function operation(summary: string, responses: Responses, more: object = {}) {
-  const failed = { default: { description: "An error", content: json("Error") } };
-  const described = Object.entries(responses).map(([status, response]) => {
+/** Generated clients name their functions after `operationId`, so a released one must not change. */
+function operation(operationId: string, summary: string, responses: Responses, request: object = {}) {
+  const error = { description: "An error", content: json("Error") };
+  const described = Object.entries({ "4XX": error, "5XX": error, ...responses }).map(([status, response]) => {
     return [status, typeof response === "string" ? { description: response } : response];
   });
-  return { summary, responses: { ...Object.fromEntries(described), ...failed }, ...more };
+  return { operationId, summary, responses: Object.fromEntries(described), ...request };
 }
+
+/** The response to HEAD has no body. */
+const headErrors = { "4XX": "An error", "5XX": "An error" };
 
 const inPath = (name: string, schema: object = text) => ({ name, in: "path", required: true, schema });
 const inQuery = (name: string, description: string, schema: object = text) => ({
@@ -41,9 +48,12 @@ const inHeader = (name: string, description: string) => ({ name, in: "header", d
 const uploadId = inQuery("upload", "The id of a multipart upload");
 const flag = (name: string, description: string) => ({ ...inQuery(name, description), allowEmptyValue: true });
 
+const partList = { type: "object", properties: { parts: { type: "array", items: text } } };
+
 const object: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket"), inPath("name")],
   get: operation(
+    "getObject",
     "Fetch an object",
     {
       200: { description: "The object", content: bytes },
@@ -54,11 +64,12 @@ const object: Readonly<Record<string, object>> = {
       parameters: [inQuery("version_id", "An earlier version"), inQuery("as_of", "The object as it was at this time")],
     },
   ),
-  head: operation("Fetch the headers of an object", { 200: "The object exists" }),
+  head: operation("headObject", "Fetch the headers of an object", { 200: "The object exists", ...headErrors }),
   put: operation(
+    "putObject",
     "Store or replace an object",
     {
-      200: { description: "Replaced", content: json("StoredFile") },
+      200: { description: "Replaced, or a part is stored", content: jsonVariants("StoredFile", "StoredPart") },
       201: { description: "Created", content: json("StoredFile") },
     },
     {
@@ -73,14 +84,21 @@ const object: Readonly<Record<string, object>> = {
       ],
     },
   ),
-  delete: operation("Delete an object, or abort a multipart upload", { 204: "Deleted" }, { parameters: [uploadId] }),
+  delete: operation(
+    "deleteObject",
+    "Delete an object, or abort a multipart upload",
+    { 204: "Deleted" },
+    { parameters: [uploadId] },
+  ),
   post: operation(
+    "postObject",
     "Restore the newest deleted version, or begin or complete a multipart upload",
     {
-      200: { description: "Restored", content: json("StoredFile") },
-      201: { description: "Restored", content: json("StoredFile") },
+      200: { description: "Restored, begun or completed", content: jsonVariants("StoredFile", "BegunUpload") },
+      201: { description: "Restored, begun or completed", content: jsonVariants("StoredFile", "BegunUpload") },
     },
     {
+      requestBody: { content: { "application/json": { schema: partList } } },
       parameters: [
         flag("undelete", "Restore the object"),
         inQuery("restore", "Store the version with this `version_id` again"),
@@ -94,11 +112,12 @@ const object: Readonly<Record<string, object>> = {
 const bucket: Readonly<Record<string, object>> = {
   parameters: [inPath("bucket")],
   get: operation(
+    "listObjects",
     "List objects",
     {
       200: {
         description: "At most 1,000 objects and folders. Only `next: null` marks the end",
-        content: json("Files"),
+        content: jsonVariants("Versions", "Files", "OtherListing"),
       },
     },
     {
@@ -123,6 +142,7 @@ const bucket: Readonly<Record<string, object>> = {
     },
   ),
   post: operation(
+    "getArchive",
     "Fetch some objects as ZIP",
     { 200: "The archive" },
     {
@@ -131,6 +151,7 @@ const bucket: Readonly<Record<string, object>> = {
     },
   ),
   put: operation(
+    "putBucketSettings",
     "Change the settings of a bucket",
     { 200: "Changed" },
     { requestBody: { content: { "application/json": { schema: { type: "object" } } } } },
@@ -139,13 +160,14 @@ const bucket: Readonly<Record<string, object>> = {
 
 const blob: Readonly<Record<string, object>> = {
   parameters: [inPath("key", key)],
-  get: operation("Fetch a blob", {
+  get: operation("getBlob", "Fetch a blob", {
     200: { description: "The blob", content: bytes },
     206: { description: "A range of it", content: bytes },
     304: "Not modified",
   }),
-  head: operation("Fetch the headers of a blob", { 200: "The blob exists" }),
+  head: operation("headBlob", "Fetch the headers of a blob", { 200: "The blob exists", ...headErrors }),
   put: operation(
+    "putBlob",
     "Store bytes that have this hash",
     {
       200: { description: "Known already", content: json("StoredBlob") },
@@ -153,7 +175,12 @@ const blob: Readonly<Record<string, object>> = {
     },
     upload,
   ),
-  delete: operation("Delete a blob on all nodes, for legal requests", { 200: "Deleted" }),
+  delete: operation(
+    "deleteBlob",
+    "Delete a blob on all nodes, for legal requests",
+    { 200: "Deleted, or allowed again" },
+    { parameters: [flag("lift", "Allow a deleted blob again")] },
+  ),
 };
 
 const jsonResponse = {
@@ -163,11 +190,14 @@ const textResponse = { 200: { description: "What was done", content: { "text/pla
 const linesResponse = {
   200: { description: "One object on each line", content: { "application/x-ndjson": { schema: { type: "object" } } } },
 } as const;
+const oneBucket = inQuery("bucket", "Only this bucket");
+const place = inQuery("place", "Only this BUCKET or BUCKET/PREFIX");
 const secret = { secret: text };
 const placementChange = { ...secret, table: { type: "object", description: "`table` of an earlier response of GET" } };
 
 const blobList = {
   get: operation(
+    "listBlobs",
     "List the blobs that were stored by their hash",
     { 200: { description: "A page. Only `next: null` marks the end", content: json("BlobList") } },
     {
@@ -181,18 +211,28 @@ const blobList = {
 
 const backupPaths = {
   [openApiPath("backup")]: {
-    get: operation("List all objects and settings, or with `blobs` all blob hashes, for `cask backup`", linesResponse, {
-      parameters: [
-        { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
-        {
-          ...inQuery("versions", "Without a value: also list noncurrent versions and delete markers"),
-          allowEmptyValue: true,
-        },
-        { ...inQuery("position", "Without a value: begin with the position of this listing"), allowEmptyValue: true },
-        inQuery("since", "A position, as JSON: list only the object keys that have changed after it, or answer 410"),
-      ],
-    }),
-    post: operation("Restore an object or the settings of a bucket, for `cask restore`", jsonResponse, upload),
+    get: operation(
+      "listForBackup",
+      "List all objects and settings, or with `blobs` all blob hashes, for `cask backup`",
+      linesResponse,
+      {
+        parameters: [
+          { ...inQuery("blobs", "Without a value"), allowEmptyValue: true },
+          {
+            ...inQuery("versions", "Without a value: also list noncurrent versions and delete markers"),
+            allowEmptyValue: true,
+          },
+          { ...inQuery("position", "Without a value: begin with the position of this listing"), allowEmptyValue: true },
+          inQuery("since", "A position, as JSON: list only the object keys that have changed after it, or answer 410"),
+        ],
+      },
+    ),
+    post: operation(
+      "restoreFromBackup",
+      "Restore an object or the settings of a bucket, for `cask restore`",
+      jsonResponse,
+      upload,
+    ),
   },
   [openApiPath("backup-content")]: {
     parameters: [
@@ -200,26 +240,46 @@ const backupPaths = {
       inQuery("size", "Bytes before the footer", size),
       inQuery("blob", "All bytes", size),
     ],
-    get: operation("Fetch a part of an object, or without sizes a blob, for `cask backup`", {
+    get: operation("getBackupContent", "Fetch a part of an object, or without sizes a blob, for `cask backup`", {
       200: { description: "The bytes without the footer", content: bytes },
     }),
-    put: operation("Restore a blob by its hash, for `cask restore`", jsonResponse, upload),
+    put: operation("restoreBlob", "Restore a blob by its hash, for `cask restore`", jsonResponse, upload),
   },
-  [openApiPath("import")]: { post: operation("Carry out one step of `cask import`", jsonResponse, upload) },
-  [openApiPath("files-lost")]: { get: operation("List objects and blobs whose bytes no node has", linesResponse) },
+  [openApiPath("import")]: {
+    post: operation("importStep", "Carry out one step of `cask import`", jsonResponse, upload),
+  },
+  [openApiPath("files-lost")]: {
+    get: operation("listLost", "List objects and blobs whose bytes no node has", linesResponse),
+  },
   [openApiPath("blobs-missing")]: {
-    post: operation("Report saved blobs that no node lists, for `cask backup`", jsonResponse, upload),
+    post: operation(
+      "reportMissingBlobs",
+      "Report saved blobs that no node lists, for `cask backup`",
+      jsonResponse,
+      upload,
+    ),
   },
   [openApiPath("verify")]: {
-    get: operation("Read all versions and blobs, and list the damaged ones, for `cask verify`", linesResponse),
-    post: operation("Verify all versions, and recover blobs from quarantine", linesResponse),
+    parameters: [place],
+    get: operation(
+      "verify",
+      "Read all versions and blobs, and list the damaged ones, for `cask verify`",
+      linesResponse,
+    ),
+    post: operation("verifyAndRecover", "Verify all versions, and recover blobs from quarantine", linesResponse),
   },
   [openApiPath("encryption")]: {
-    post: operation("Give objects the newest master key, for `cask encrypt`", linesResponse),
+    parameters: [place],
+    post: operation("reencrypt", "Give objects the newest master key, for `cask encrypt`", linesResponse),
   },
   [openApiPath("backup-state")]: {
-    get: operation("Show the time and the volumes of the cluster, for `cask backup`", jsonResponse),
-    post: operation("Note that a backup runs or has ended, for `cask backup`", jsonResponse, upload),
+    get: operation("getBackupState", "Show the time and the volumes of the cluster, for `cask backup`", jsonResponse),
+    post: operation(
+      "reportBackupState",
+      "Note that a backup runs or has ended, for `cask backup`",
+      jsonResponse,
+      upload,
+    ),
   },
 };
 
@@ -237,18 +297,21 @@ const newKey = {
 };
 const keyPaths = {
   [openApiPath("keys")]: {
-    get: operation("List access keys, without their secrets", jsonResponse),
-    post: operation("Add an access key", { 201: "The key with its secret" }, form(newKey)),
+    get: operation("listAccessKeys", "List access keys, without their secrets", jsonResponse, {
+      parameters: [inQuery("name", "Show only this access key")],
+    }),
+    post: operation("addAccessKey", "Add an access key", { 201: "The key with its secret" }, form(newKey)),
   },
   [openApiPath("change-key")]: {
     post: operation(
+      "changeAccessKey",
       "Change the policies or the status of an access key",
       jsonResponse,
       form({ ...secret, name: text, change: { enum: ["attach", "detach", "enable", "disable"] }, policies: text }),
     ),
   },
   [openApiPath("key-can")]: {
-    get: operation("Show which statement decides a request", jsonResponse, {
+    get: operation("checkPermission", "Show which statement decides a request", jsonResponse, {
       parameters: [
         inQuery("name", "An access key"),
         inQuery("action", "Such as s3:GetObject"),
@@ -258,27 +321,56 @@ const keyPaths = {
     }),
   },
   [openApiPath("policies")]: {
-    get: operation("List the policies", jsonResponse),
-    post: operation("Add or replace a policy", jsonResponse, form({ ...secret, name: text, policy: text })),
+    get: operation("listPolicies", "List the policies", jsonResponse),
+    post: operation(
+      "putPolicy",
+      "Add or replace a policy",
+      jsonResponse,
+      form({ ...secret, name: text, policy: text }),
+    ),
   },
-  [openApiPath("remove-policy")]: { post: operation("Remove a policy", jsonResponse, form({ ...secret, name: text })) },
+  [openApiPath("remove-policy")]: {
+    post: operation("removePolicy", "Remove a policy", jsonResponse, form({ ...secret, name: text })),
+  },
   [openApiPath("remove-key")]: {
-    post: operation("Remove an access key", jsonResponse, form({ ...secret, name: text })),
+    post: operation("removeAccessKey", "Remove an access key", jsonResponse, form({ ...secret, name: text })),
   },
 };
 
 const operatorPaths = {
-  [openApiPath("status")]: { get: operation("Show the node and the cluster", jsonResponse) },
-  [openApiPath("metrics")]: { get: operation("Show metrics for Prometheus", textResponse) },
-  [openApiPath("healthz")]: { get: operation("Check that the process runs", textResponse) },
-  [openApiPath("readyz")]: { get: operation("Check that the node is ready for requests", textResponse) },
-  [openApiPath("join")]: { post: operation("Join another cluster", textResponse, form({ ...secret, url: text })) },
+  [openApiPath("status")]: {
+    get: operation(
+      "getStatus",
+      "Show the node and the cluster",
+      { 200: { description: "The state", content: json("Status") } },
+      {
+        parameters: [
+          flag("notices", "Also ask all nodes for their health"),
+          inQuery("waited_ms", "With `notices`: `recovering` ignores the uploads of this many milliseconds", size),
+        ],
+      },
+    ),
+  },
+  [openApiPath("metrics")]: { get: operation("getMetrics", "Show metrics for Prometheus", textResponse) },
+  [openApiPath("healthz")]: { get: operation("checkHealth", "Check that the process runs", textResponse) },
+  [openApiPath("readyz")]: {
+    get: operation("checkReadiness", "Check that the node is ready for requests", {
+      ...textResponse,
+      503: { ...textResponse[200], description: "Why it is not" },
+    }),
+  },
+  [openApiPath("join")]: {
+    post: operation("joinCluster", "Join another cluster", textResponse, form({ ...secret, url: text })),
+  },
   [openApiPath("forget")]: {
-    post: operation("Remove a dead node permanently", textResponse, form({ ...secret, uuid: text })),
+    post: operation("removeNode", "Remove a dead node permanently", textResponse, form({ ...secret, uuid: text })),
   },
   [openApiPath("webhooks")]: {
-    get: operation("Show the backlog and the last error of each webhook", { 200: "The targets and their queues" }),
+    get: operation("listWebhooks", "Show the backlog and the last error of each webhook", {
+      200: "The targets and their queues",
+    }),
     post: operation(
+      "operateWebhook",
       "Test a webhook, skip events, or replay them",
       { 200: "What was done" },
       form({
@@ -291,24 +383,41 @@ const operatorPaths = {
     ),
   },
   [openApiPath("drain")]: {
-    post: operation("Move all replicas to other nodes", textResponse, form({ ...secret, cancel: text })),
+    post: operation("drainNode", "Move all replicas to other nodes", textResponse, form({ ...secret, cancel: text })),
   },
   [openApiPath("retire")]: {
     post: operation(
+      "retireMachine",
       "Drain or remove all nodes of a machine",
       textResponse,
       form({ ...secret, machine: text, force: text }),
     ),
   },
   [openApiPath("placement")]: {
-    get: operation("Show which nodes have which part of the blobs, and what the next table would move", jsonResponse),
-    post: operation("Make the next placement table, or use a given one", textResponse, {
+    get: operation(
+      "getPlacement",
+      "Show which nodes have which part of the blobs, and what the next table would move",
+      jsonResponse,
+    ),
+    post: operation("changePlacement", "Make the next placement table, or use a given one", textResponse, {
       requestBody: { content: { "application/json": { schema: { type: "object", properties: placementChange } } } },
+    }),
+  },
+  [openApiPath("files-found")]: {
+    get: operation("listOrphans", "List objects whose metadata was lost", linesResponse, { parameters: [oneBucket] }),
+    post: operation(
+      "restoreOrphans",
+      "Restore objects whose metadata was lost",
+      linesResponse,
+      form({ ...secret, bucket: text }),
+    ),
+    delete: operation("discardOrphans", "Discard interrupted uploads", linesResponse, {
+      parameters: [{ ...inQuery("ids", "Ids from GET, separated by commas"), required: true }, oneBucket],
     }),
   },
   [openApiPath("workers")]: {
     parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
-    post: operation("Pause or resume background work", textResponse, form(secret)),
+    post: operation("switchWorker", "Pause or resume background work", textResponse, form(secret)),
   },
 };
 
@@ -326,6 +435,7 @@ export function openApi(version: string) {
     paths: {
       [openApiPath("root")]: {
         post: operation(
+          "storeBlob",
           "Store bytes under their hash",
           { 200: { description: "Stored", content: json("StoredBlob") } },
           upload,
@@ -334,15 +444,16 @@ export function openApi(version: string) {
       [openApiPath("file")]: blob,
       [openApiPath("copies")]: {
         parameters: [inPath("key", key)],
-        get: operation("List the replicas of a blob", jsonResponse),
+        get: operation("listReplicas", "List the replicas of a blob", jsonResponse),
       },
       [openApiPath("blobs")]: blobList,
       [openApiPath("buckets")]: {
-        get: operation("List buckets", {
+        get: operation("listBuckets", "List buckets", {
           200: { description: "All buckets that the request may read", content: json("Buckets") },
         }),
-        post: operation("Create a bucket", { 303: "It exists" }, form({ bucket: text })),
+        post: operation("createBucket", "Create a bucket", { 303: "It exists" }, form({ bucket: text })),
         delete: operation(
+          "purgeDeleted",
           "Remove the bytes of deleted objects from all nodes now",
           { 200: "The number of nodes that know it" },
           { parameters: [{ ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true }] },
@@ -352,18 +463,15 @@ export function openApi(version: string) {
       [openApiPath("files")]: object,
       [openApiPath("cache")]: {
         parameters: [inPath("name")],
-        get: operation("Fetch an entry of a build cache", { 200: { description: "The entry", content: bytes } }),
-        put: operation("Store an entry of a build cache", { 200: "Stored" }, upload),
-        delete: operation("Delete an entry of a build cache", { 204: "Deleted" }),
+        get: operation("getCacheEntry", "Fetch an entry of a build cache", {
+          200: { description: "The entry", content: bytes },
+        }),
+        put: operation("putCacheEntry", "Store an entry of a build cache", { 200: "Stored" }, upload),
+        delete: operation("deleteCacheEntry", "Delete an entry of a build cache", { 204: "Deleted" }),
       },
       ...operatorPaths,
       ...backupPaths,
       ...keyPaths,
-      [openApiPath("files-found")]: {
-        get: operation("List objects whose metadata was lost", textResponse),
-        post: operation("Restore objects whose metadata was lost", textResponse, form({ ...secret, bucket: text })),
-        delete: operation("Discard the interrupted uploads that the parameter ids names", textResponse),
-      },
     },
     components: {
       schemas: SCHEMAS,

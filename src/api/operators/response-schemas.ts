@@ -8,7 +8,44 @@ const time = v.pipe(text, v.isoTimestamp());
 const sha1 = v.pipe(text, v.regex(/^[0-9a-f]{40}$/));
 const key = v.pipe(text, v.regex(/^sha1:[0-9a-f]{40}$/));
 const files = v.array(v.strictObject({ name: text, size, sha1: text, modified: time, expires: v.exactOptional(time) }));
-const settings = { bucket: text, ttl: limit, max_bytes: limit, quota_bytes: limit };
+const version = v.looseObject({
+  name: text,
+  version_id: text,
+  since: time,
+  size: v.exactOptional(size),
+  deleted: v.exactOptional(v.boolean()),
+});
+const settings = { bucket: text, ttl: limit, max_bytes: limit, quota_bytes: limit, keep: limit };
+
+const node = {
+  uuid: text,
+  base_url: text,
+  version: text,
+  zone: v.nullable(text),
+  writeable: v.boolean(),
+  incomplete: v.boolean(),
+  free_bytes: v.nullable(v.number()),
+};
+
+const status = v.looseObject({
+  node: v.looseObject({ ...node, started: time, joined: v.boolean(), read_only_because: v.nullable(text) }),
+  members: v.array(v.looseObject({ ...node, state: text })),
+  replication: v.looseObject({ wanted: size, needed: size, max: size }),
+  workers: v.array(v.looseObject({ name: text, state: text, failures: size, lastError: v.nullable(text) })),
+  notices: v.exactOptional(v.array(v.looseObject({ level: text, text, nodes: v.array(text) }))),
+  recovering: v.exactOptional(v.array(text)),
+  machines: v.exactOptional(
+    v.array(
+      v.looseObject({
+        id: text,
+        nodes: v.array(text),
+        may_stop: v.boolean(),
+        may_lose_data: v.boolean(),
+        effect: text,
+      }),
+    ),
+  ),
+});
 
 /** What the routes for clients return. */
 export const RESPONSES = {
@@ -23,15 +60,36 @@ export const RESPONSES = {
     ),
   ),
   StoredFile: v.pipe(
-    v.strictObject({ bucket: text, name: text, size, sha1: v.union([sha1, v.literal("")]) }),
+    v.strictObject({ bucket: text, name: text, size, sha1: v.pipe(text, v.regex(/^([0-9a-f]{40})?$/)) }),
     v.description("`sha1` is empty for a multipart object."),
   ),
+  BegunUpload: v.strictObject({ upload: text }),
+  StoredPart: v.strictObject({ sha1 }),
   Files: v.pipe(
-    v.strictObject({ ...settings, files, folders: v.array(text), next: v.nullable(text) }),
+    v.strictObject({
+      ...settings,
+      files,
+      replaced: v.exactOptional(v.array(version)),
+      folders: v.array(text),
+      next: v.nullable(text),
+    }),
     v.description(
       "`next`: the value of `after` for the next page. `sha1` is empty after a multipart upload. A node that is out of date leaves out the settings.",
     ),
   ),
+  Versions: v.pipe(
+    v.looseObject({
+      bucket: text,
+      now: time,
+      files: v.array(version),
+      folders: v.array(text),
+      next: v.nullable(text),
+      next_version: v.exactOptional(text),
+    }),
+    v.description("The response to `versions` or `as_of`."),
+  ),
+  OtherListing: v.pipe(v.looseObject({}), v.description("The response to `events` or `share`.")),
+  Status: v.pipe(status, v.description("The main fields. `notices`, `recovering` and `machines` need `?notices`.")),
   Buckets: v.strictObject({ buckets: v.array(text) }),
   Error: v.object({ error: v.object({ code: v.picklist(Object.keys(STATUS_OF_CODE)), message: text }) }),
 };

@@ -6,9 +6,10 @@ import type { FileEntry, StoredBlob, StoredFile } from "../../../src/client/cask
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { ROUTES, routeAt } from "../../../src/protocol/routes.ts";
 
+const SECRET = "the secret of this test";
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode();
+  node = await startNode({ CASK_CLUSTER_SECRET: SECRET });
 });
 afterAll(() => node.stop());
 
@@ -53,17 +54,25 @@ function sorted(rows: readonly unknown[][]) {
 }
 
 interface Operation {
-  readonly responses: Record<string, { content?: Record<string, { schema: { $ref?: string } }> }>;
+  readonly operationId: string;
+  readonly responses: Record<
+    string,
+    { content?: Record<string, { schema: { $ref?: string; anyOf?: { $ref: string }[] } }> }
+  >;
 }
 
 test("responses have the described status and form", async () => {
   const ajv = new Ajv2020({ formats: { "date-time": true } });
-  const check = async (path: string, method: string, url: string, init: RequestInit = {}) => {
+  const check = async (path: string, method: string, url: string, init: RequestInit = {}, variant = "StoredFile") => {
     const response = await fetch(node.url + url, { method: method.toUpperCase(), ...init });
     const { responses } = (paths[path] as Record<string, object>)[method] as Operation;
-    const described = responses[response.ok ? response.status : "default"];
+    const described = responses[response.ok ? response.status : `${Math.floor(response.status / 100)}XX`];
     expect(described).toBeDefined();
-    const schema = described?.content?.["application/json"]?.schema.$ref;
+    const type = response.headers.get("content-type")?.split(";")[0];
+    if (described?.content) expect(Object.keys(described.content)).toContain(type);
+    const json = described?.content?.["application/json"]?.schema;
+    const schema = json?.anyOf ? `#/components/schemas/${variant}` : json?.$ref;
+    if (json?.anyOf) expect(json.anyOf).toContainEqual({ $ref: schema });
     const body = await response.text();
     if (schema === undefined) return;
     const name = schema.split("/").at(-1) as keyof typeof SCHEMAS;
@@ -77,11 +86,21 @@ test("responses have the described status and form", async () => {
   await check(file, "put", "/files/docs/a", { body: "1", headers: { "x-cask-expires": "1000" } });
   await check(file, "put", "/files/docs/a", { body: "2" });
   await check(file, "put", "/files/docs/b", { body: "2", headers: { "x-cask-expires": "1000" } });
-  await check("/files/{bucket}/", "get", "/files/docs/?delimiter=/&limit=1");
+  await check("/files/{bucket}/", "get", "/files/docs/?delimiter=/&limit=1", {}, "Files");
+  await check("/files/{bucket}/", "get", "/files/docs/?versions", {}, "Versions");
   await check("/files/", "get", "/files/");
   await check(file, "delete", "/files/docs/a");
   await check(file, "post", "/files/docs/a?undelete", { method: "POST" });
   await check(file, "get", "/files/docs/none");
+  await check("/status", "get", "/status");
+  await check("/status", "get", "/status?notices");
+  await check("/files-found", "get", "/files-found", { headers: { "x-cask-cluster-secret": SECRET } });
+});
+
+test("each operation has its own id", () => {
+  const operations = Object.values(paths).flatMap((item) => METHODS.flatMap((method) => item[method] ?? []));
+  const ids = operations.map((operation) => (operation as Operation).operationId);
+  expect(ids).toEqual([...new Set(ids)]);
 });
 
 test("the client library has the described types", async () => {
