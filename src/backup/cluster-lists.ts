@@ -92,8 +92,9 @@ export class ClusterLists {
   }
 
   /**
-   * Returns the hashes of all reachable blobs, including those of objects that are not deleted or overwritten.
-   * Calls `onUnverified` if nodes that do not respond may have more.
+   * Returns the hashes of the blobs that the nodes hold, both standalone blobs and the data of objects. The data of
+   * deleted and overwritten objects is left out. If the list may be incomplete because a node still does not respond at
+   * the last attempt, `onUnverified` gets the reason.
    */
   blobs(onUnverified?: (reason: string) => void): Promise<KeyTable> {
     return this.withRetries(async (isLastAttempt) => {

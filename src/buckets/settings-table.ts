@@ -28,7 +28,10 @@ interface Setting<Value> {
   readonly ifCorrupt: NoInfer<Value> | undefined;
 }
 
-/** Declares a setting that is missing unless it is set. New settings are of this kind, so that older releases can restore other buckets. */
+/**
+ * Declares a setting without a default, which a backup contains only for the buckets that use it. Declare every new
+ * setting this way: an older release, which does not know it, can then still restore all other buckets.
+ */
 export function optional<Value>(
   setting: Setting<Value> & {
     /** What happens to the bucket's present value when its settings are restored from a backup that has none. */

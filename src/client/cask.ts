@@ -311,7 +311,10 @@ export class Bucket {
     return watch(this.requests, this.path(""), options);
   }
 
-  /** Returns a cursor for `watch`. It yields every change that a list begun afterwards lacks. */
+  /**
+   * Returns the current position of the change feed. To mirror a bucket without missing a change, take a cursor, list
+   * the objects, and then pass the cursor to `watch`.
+   */
   cursor(options: ListOptions = {}): Promise<string> {
     return cursorOfNow(this.requests, this.path(""), options);
   }

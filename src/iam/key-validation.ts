@@ -44,7 +44,10 @@ export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
   return context + (isUser ? " user" : restriction);
 }
 
-/** Also covers policies and status, so that write access to a backup can't widen an access key's permissions. */
+/**
+ * The associated data with which an access key's secret is encrypted in a backup. It includes the key's policies and
+ * whether it is disabled, so that the secret fails to decrypt if somebody edits the backup to widen its permissions.
+ */
 export function contextInBackup(key: NewKey): string {
   return contextOf(key) + (hasState(key) ? JSON.stringify([key.policies, key.isDisabled]) : "");
 }

@@ -288,7 +288,8 @@ export class StoredKeys {
     if (parent) return { ...saved, account: { ...account, parentId: parent.id } };
     throw new CaskError(
       "BAD_REQUEST",
-      `its parent ${account.parent} is not the saved one: remove that user, and repeat this`,
+      `this service account belongs to the user ${account.parent} of the backup, which the cluster does not have. ` +
+        "If another user has that name, remove it, then restore again",
     );
   }
 

@@ -69,7 +69,7 @@ export class Inventory implements Backend {
   /** Keys that changed during the listing: their state is newer. */
   private touched: Set<Key> | undefined;
   private loading: Promise<void> | undefined;
-  private readonly looks = new Map<Key, Promise<void>>();
+  private readonly rechecks = new Map<Key, Promise<void>>();
 
   constructor({ inner, known = allListed(inner), pause = turn, ...hooks }: InventoryOptions) {
     this.hooks = hooks;
@@ -146,7 +146,7 @@ export class Inventory implements Backend {
 
   async get(key: Key): Promise<StoredBlob | null> {
     const blob = await this.inner.get(key);
-    this.compare(key, blob !== null);
+    this.recheckIfDifferent(key, blob !== null);
     return blob;
   }
 
@@ -156,7 +156,7 @@ export class Inventory implements Backend {
 
   async stat(key: Key): Promise<Stat | null> {
     const stat = await this.inner.stat(key);
-    this.compare(key, stat !== null);
+    this.recheckIfDifferent(key, stat !== null);
     return stat;
   }
 
@@ -204,7 +204,7 @@ export class Inventory implements Backend {
 
   async close(): Promise<void> {
     await this.inner.close();
-    await Promise.allSettled([...this.looks.values()]);
+    await Promise.allSettled([...this.rechecks.values()]);
   }
 
   /**
@@ -222,8 +222,8 @@ export class Inventory implements Backend {
         isCertain = !mustWait;
         return outcome;
       } finally {
-        if (isCertain) this.note(key, true);
-        else await this.ask(key);
+        if (isCertain) this.setPresence(key, true);
+        else await this.updateFromBackend(key);
       }
     });
   }
@@ -231,47 +231,49 @@ export class Inventory implements Backend {
   private remove(key: Key, act: () => Promise<boolean>): Promise<boolean> {
     return this.mutex.run(key, async () => {
       let removed = false;
-      let mayBeOurs = true;
+      let mayHaveDeleted = true;
       try {
         removed = await act();
-        mayBeOurs = false; // it reports itself whether it deleted the replica
+        mayHaveDeleted = false; // it reports itself whether it deleted the replica
         return removed;
       } finally {
         // Not deleted: the key is absent, has another replica, or its state is unknown.
-        if (removed) this.note(key, false);
-        else await this.ask(key, mayBeOurs);
+        if (removed) this.setPresence(key, false);
+        else await this.updateFromBackend(key, mayHaveDeleted);
       }
     });
   }
 
   /** A change of the key may be running, so it is checked again in the background. */
-  private compare(key: Key, isThere: boolean): void {
+  private recheckIfDifferent(key: Key, isThere: boolean): void {
     if (!this.ready || (this.table.has(key) === isThere && !this.uncertain.has(key))) return;
-    void this.look(key);
+    void this.recheck(key);
   }
 
-  /** Never rejects. */
-  private look(key: Key): Promise<void> {
-    const active = this.looks.get(key);
+  /** Updates a key from the backend once its running changes have ended. Never rejects. */
+  private recheck(key: Key): Promise<void> {
+    const active = this.rechecks.get(key);
     if (active) return active;
-    const look = this.mutex.run(key, () => this.ask(key)).finally(() => this.looks.delete(key));
-    this.looks.set(key, look);
-    return look;
+    const recheck = this.mutex.run(key, () => this.updateFromBackend(key)).finally(() => this.rechecks.delete(key));
+    this.rechecks.set(key, recheck);
+    return recheck;
   }
 
-  private async ask(key: Key, mayBeOurs = false): Promise<void> {
+  /** The caller must hold the key's mutex. A missing replica counts as vanished unless the caller may have deleted it. */
+  private async updateFromBackend(key: Key, mayHaveDeleted = false): Promise<void> {
     const wasHere = this.table.has(key);
     try {
       const isThere = (await this.inner.stat(key)) !== null;
-      this.note(key, isThere);
-      if (!isThere && wasHere && !mayBeOurs && this.vanished.size < VANISHED_KEYS_MAX_COUNT) this.vanished.add(key);
+      this.setPresence(key, isThere);
+      if (!isThere && wasHere && !mayHaveDeleted && this.vanished.size < VANISHED_KEYS_MAX_COUNT)
+        this.vanished.add(key);
     } catch (_unknown) {
-      this.note(key, false);
+      this.setPresence(key, false);
       this.uncertain.add(key);
     }
   }
 
-  private note(key: Key, isThere: boolean): void {
+  private setPresence(key: Key, isThere: boolean): void {
     this.uncertain.delete(key);
     this.vanished.delete(key);
     this.touched?.add(key);
@@ -302,7 +304,7 @@ export class Inventory implements Backend {
     }
     if (incomplete?.nothingRead) throw incomplete;
     for (; !expected.done; expected = await known.next()) await this.checkMissing(expected.value, touched);
-    for (const key of [...this.uncertain]) await this.look(key);
+    for (const key of [...this.uncertain]) await this.recheck(key);
     signal?.throwIfAborted();
     // waiting for unreadable replicas would block all other repair
     this.ready = true;
@@ -311,7 +313,7 @@ export class Inventory implements Backend {
 
   /** The key is gone, was added after that part was listed, or is unreadable. */
   private async checkMissing(key: Key, touched: ReadonlySet<Key>): Promise<void> {
-    if (!touched.has(key)) await this.look(key);
+    if (!touched.has(key)) await this.recheck(key);
   }
 
   private assertReady(): void {

@@ -2,7 +2,7 @@ import { IdleTimeout, SystemClock } from "../../src/core/async/clock.ts";
 import { abortable, withTimeout } from "../../src/core/async/deadlines.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
-describe("StallTimer", () => {
+describe("IdleTimeout", () => {
   const stalled = () => new Error("stalled");
   const make = (parent?: AbortSignal) => {
     const clock = new ManualClock();
@@ -103,7 +103,7 @@ describe("SystemClock", () => {
   });
 });
 
-test("untilAborted settles with the work or rejects with the abort", async () => {
+test("abortable settles with the work or rejects with the abort", async () => {
   const controller = new AbortController();
   expect(await abortable(Promise.resolve(1), undefined)).toBe(1);
   expect(await abortable(Promise.resolve(2), controller.signal)).toBe(2);
@@ -114,7 +114,7 @@ test("untilAborted settles with the work or rejects with the abort", async () =>
   await expect(abortable(new Promise(() => undefined), controller.signal)).rejects.toThrow("gone");
 });
 
-test("inTime settles with the work or rejects after the time limit, and leaves no timer", async () => {
+test("withTimeout settles with the work or rejects after the time limit, and leaves no timer", async () => {
   const clock = new ManualClock();
   const late = () => new Error("late");
   expect(await withTimeout(clock, 100, Promise.resolve(1), late)).toBe(1);

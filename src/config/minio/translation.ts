@@ -2,6 +2,7 @@ import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import { ANONYMOUS, SECRET_MIN_CHARS } from "../../core/access-key.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import { MIB } from "../../core/limits.ts";
 import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
@@ -31,57 +32,40 @@ interface TranslationInput {
   readonly warn: (text: string) => void;
 }
 
-/** What MinIO's flags and variables mean. A row counts only if its setting is not set. */
+/**
+ * Derives cask's settings from MinIO's flags and variables. A setting that the operator has set wins over its row, and
+ * a row that returns undefined leaves the default.
+ */
 const TABLE: { readonly [name in Name]?: (start: TranslationInput) => string | undefined } = {
   CASK_ADMIN_KEY: adminKey,
   CASK_DISK_BACKEND_ROOT: ({ folder }) => dataFolderIn(folder),
   CASK_S3_API_PORT: ({ s3 }) => s3.port,
   CASK_S3_API_HOST: ({ env, s3 }) => env["CASK_HOST"] || (s3.host ?? allInterfaces()),
   CASK_PORT: ({ pages }) => pages.port,
-  CASK_HOST: ({ minio, pages }) => (minio.isOff("MINIO_BROWSER") ? "127.0.0.1" : (pages.host ?? allInterfaces())),
-  CASK_CONSOLE_URL: ({ minio }) =>
-    minio.isOff("MINIO_BROWSER") || minio.isOff("MINIO_BROWSER_REDIRECT")
-      ? "off"
-      : minio.get("MINIO_BROWSER_REDIRECT_URL"),
+  CASK_HOST: consoleHost,
+  CASK_CONSOLE_URL: consoleUrl,
   CASK_SSL_CERT: (start) => (isSet(start.env, "CASK_SSL_CERTIFICATE") ? undefined : tlsFile(start, "public.crt")),
   CASK_SSL_KEY: (start) => tlsFile(start, "private.key"),
   CASK_SSL_CERTS_DIR: (start) => (isSet(start.env, "CASK_SSL_KEY") ? undefined : tlsFile(start, ".")),
   CASK_SSL_CA: authoritiesFolder,
-  CASK_ALLOWED_HOSTS: ({ minio }) =>
-    [DEFAULTS.CASK_ALLOWED_HOSTS, ...listIn(minio.get("MINIO_DOMAIN"))].join().replaceAll(/:\d+/g, ""),
+  CASK_ALLOWED_HOSTS: allowedHosts,
   CASK_S3_API_ORIGINS: ({ minio }) => minio.get("MINIO_API_CORS_ALLOW_ORIGIN") ?? DEFAULTS.CASK_S3_API_ORIGINS,
   CASK_S3_API_REGION: ({ minio }) => minio.get("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME"),
-  CASK_PUBLIC_METRICS: ({ minio }) =>
-    /^public$/i.test(minio.get("MINIO_PROMETHEUS_AUTH_TYPE") ?? "") ? "all" : DEFAULTS.CASK_PUBLIC_METRICS,
-  CASK_BUCKETS: ({ minio }) =>
-    defaultBuckets(minio)
-      .map((entry) => entry.split(":")[0])
-      .join(),
-  CASK_INITIAL_BUCKETS: ({ env, folder, warn }) => (isSet(env, "CASK_BUCKETS") ? "" : bucketsIn(folder, warn).join()),
-  CASK_INITIAL_PUBLIC_FOLDERS: ({ minio, env }) =>
-    (isSet(env, "CASK_PUBLIC_FOLDERS") ? [] : defaultBuckets(minio))
-      .filter((entry) => /:(?!(none|private|)$)/.test(entry))
-      .join(),
+  CASK_PUBLIC_METRICS: publicMetrics,
+  CASK_BUCKETS: declaredBuckets,
+  CASK_INITIAL_BUCKETS: initialBuckets,
+  CASK_INITIAL_PUBLIC_FOLDERS: initialPublicFolders,
   CASK_OPENID_URL: ({ minio }) => openId(minio, "CONFIG_URL"),
   CASK_OPENID_AUDIENCE: ({ minio }) => openId(minio, "CLIENT_ID"),
-  CASK_OPENID_ACCEPT_AZP: ({ minio, env }) =>
-    isSet(env, "CASK_OPENID_AUDIENCE") ? undefined : openId(minio, "CLIENT_ID") && "true",
+  CASK_OPENID_ACCEPT_AZP: acceptsAuthorizedParty,
   CASK_OPENID_CLAIM: ({ minio }) => openId(minio, "CLAIM_NAME"),
   CASK_ENCRYPTION_KEYS: ({ minio }) => minio.secret("MINIO_KMS_SECRET_KEY"),
-  CASK_ENCRYPT_ALL: ({ minio }) =>
-    minio.get("MINIO_KMS_AUTO_ENCRYPTION") && String(!minio.isOff("MINIO_KMS_AUTO_ENCRYPTION")),
+  CASK_ENCRYPT_ALL: encryptsAll,
   CASK_WEBHOOKS: ({ minio }) => webhooksIn(minio),
   CASK_LOG_LEVEL: ({ flags }) => (flags.quiet ? "warn" : undefined),
   CASK_MINIO_COMPAT: () => DEFAULTS.CASK_MINIO_COMPAT,
   CASK_HISTORY_GIVES_WAY: () => DEFAULTS.CASK_HISTORY_GIVES_WAY,
-  // With the usual 1 GiB, a small volume would be read-only from the start. Compaction needs some room to free any.
-  CASK_KEEP_FREE: ({ env, folder }) =>
-    String(
-      Math.min(
-        2 ** 30,
-        Math.max(2 ** 24, Math.floor(diskOf(env["CASK_DISK_BACKEND_ROOT"]?.trim() || folder).sizeBytes / 20)),
-      ),
-    ),
+  CASK_KEEP_FREE: keepFree,
   CASK_GOSSIP_PORT: gossipPort,
 };
 
@@ -113,6 +97,65 @@ const ACCEPTED_OIDC_VARIABLES =
 
 const OF_AUDIT_TARGET =
   /^(MINIO_AUDIT_(?:WEBHOOK|KAFKA))_(?:ENDPOINT|AUTH_TOKEN|CLIENT_(?:CERT|KEY)|QUEUE_(?:DIR|SIZE)|BROKERS|TOPIC)(_.+)?$/;
+
+/** The main port can't be turned off, so MINIO_BROWSER=off confines it to this machine. */
+function consoleHost({ minio, pages }: TranslationInput): string {
+  if (minio.isOff("MINIO_BROWSER")) return "127.0.0.1";
+  return pages.host ?? allInterfaces();
+}
+
+function consoleUrl({ minio }: TranslationInput): string | undefined {
+  if (minio.isOff("MINIO_BROWSER") || minio.isOff("MINIO_BROWSER_REDIRECT")) return "off";
+  return minio.get("MINIO_BROWSER_REDIRECT_URL");
+}
+
+function allowedHosts({ minio }: TranslationInput): string {
+  const domainsWithoutPorts = listIn(minio.get("MINIO_DOMAIN")).map((domain) => domain.replaceAll(/:\d+/g, ""));
+  return [DEFAULTS.CASK_ALLOWED_HOSTS, ...domainsWithoutPorts].join();
+}
+
+function publicMetrics({ minio }: TranslationInput): string {
+  const isPublic = minio.get("MINIO_PROMETHEUS_AUTH_TYPE")?.toLowerCase() === "public";
+  return isPublic ? "all" : DEFAULTS.CASK_PUBLIC_METRICS;
+}
+
+/** Each default bucket is given as `NAME` or `NAME:POLICY`. */
+function declaredBuckets({ minio }: TranslationInput): string {
+  const names = defaultBuckets(minio).map((entry) => entry.split(":")[0]);
+  return names.join();
+}
+
+function initialBuckets({ env, folder, warn }: TranslationInput): string {
+  if (isSet(env, "CASK_BUCKETS")) return "";
+  return bucketsIn(folder, warn).join();
+}
+
+function initialPublicFolders({ env, minio }: TranslationInput): string {
+  if (isSet(env, "CASK_PUBLIC_FOLDERS")) return "";
+  const hasPublicPolicy = (entry: string) => /:(?!(none|private|)$)/.test(entry);
+  return defaultBuckets(minio).filter(hasPublicPolicy).join();
+}
+
+/** MinIO accepts its client id in a token's `azp` claim as well as in `aud`. */
+function acceptsAuthorizedParty({ env, minio }: TranslationInput): string | undefined {
+  if (isSet(env, "CASK_OPENID_AUDIENCE")) return undefined;
+  return openId(minio, "CLIENT_ID") ? "true" : undefined;
+}
+
+function encryptsAll({ minio }: TranslationInput): string | undefined {
+  if (!minio.get("MINIO_KMS_AUTO_ENCRYPTION")) return undefined;
+  return minio.isOff("MINIO_KMS_AUTO_ENCRYPTION") ? "false" : "true";
+}
+
+/**
+ * Reserves 5 % of the drive, because the usual 1 GiB would make a small one read-only from the start. The lower bound
+ * leaves compaction the room that it needs to free more.
+ */
+function keepFree({ env, folder }: TranslationInput): string {
+  const drive = diskOf(env["CASK_DISK_BACKEND_ROOT"]?.trim() || folder);
+  const shareBytes = Math.floor(drive.sizeBytes / 20);
+  return String(Math.min(1_024 * MIB, Math.max(16 * MIB, shareBytes)));
+}
 
 function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);

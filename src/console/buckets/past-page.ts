@@ -48,31 +48,58 @@ const MARKS = {
 
 /** A folder as it was at a time, and what has changed since. */
 export function pastPage(page: PastPage): Html {
-  const { bucket, folder, atMs, isPresent, keptSinceMs, entries, after, problem, mayWrite, hasSettings } = page;
+  const { bucket, folder, atMs, isPresent, keptSinceMs, moments, problem, hasSettings } = page;
   const at = new Date(atMs).toISOString();
   const chosen = { as_of: isPresent ? "" : at };
-  const warning = (text: Html | string) => html`<p class="notice" data-level="warn">${text}</p>`;
-  const header = html`<tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr>`;
-  const table = html`<table class="cards"><thead>${header}</thead>
-<tbody>${entries.map((entry) => row(entry, folder, chosen))}</tbody></table>`;
-  const timeField = html`<input type="datetime-local" name="as_of" step="1" value="${at.slice(0, 19)}" required autocomplete="off">`;
-  const wasEmpty = after === undefined && entries.every(({ change }) => change === "added");
+  const isBeforeHistory = !isPresent && atMs < keptSinceMs;
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
 ${bucketTabs(bucket, folder, "History", hasSettings)}
-${page.moments.length > 0 && momentSection(page)}
+${moments.length > 0 && momentSection(page)}
 <section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
-<form class="line" action="${pathTo("bucket", bucket)}"><input type="hidden" name="prefix" value="${folder}">
-<label><span>This folder as it was at (<span id="zone">UTC</span>)</span> ${timeField}</label>
-<button class="primary">Show</button>${mayWrite && !isPresent && html`<button type="button" class="script" id="roll-back">Roll back…</button>`}
-</form>
-${!isPresent && atMs < keptSinceMs && warning(html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`)}
+${timeForm(page)}
+${isBeforeHistory && forgottenWarning(keptSinceMs)}
 ${problem && warning(problem)}
-<div id="files">${wasEmpty && html`<p class="empty">There were no objects here at that time.</p>`}
-${entries.length > 0 ? table : !wasEmpty && html`<p class="empty">${NONE_SO_FAR}</p>`}
-${after !== undefined && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>
+${listing(page, chosen)}
 </section>
 ${MESSAGE}`;
+}
+
+function timeForm({ bucket, folder, atMs, isPresent, mayWrite }: PastPage): Html {
+  const toTheSecond = new Date(atMs).toISOString().slice(0, 19);
+  const timeField = html`<input type="datetime-local" name="as_of" step="1" value="${toTheSecond}" required autocomplete="off">`;
+  const mayRollBack = mayWrite && !isPresent;
+  const rollBackButton = html`<button type="button" class="script" id="roll-back">Roll back…</button>`;
+  return html`<form class="line" action="${pathTo("bucket", bucket)}"><input type="hidden" name="prefix" value="${folder}">
+<label><span>This folder as it was at (<span id="zone">UTC</span>)</span> ${timeField}</label>
+<button class="primary">Show</button>${mayRollBack && rollBackButton}
+</form>`;
+}
+
+function forgottenWarning(keptSinceMs: number): Html {
+  return warning(
+    html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`,
+  );
+}
+
+function warning(text: Html | string): Html {
+  return html`<p class="notice" data-level="warn">${text}</p>`;
+}
+
+function listing({ folder, entries, after }: PastPage, chosen: Record<string, string>): Html {
+  const hasNextPage = after !== undefined;
+  // Objects that were added later are listed too, so a folder that was empty may have entries.
+  const wasEmpty = !hasNextPage && entries.every(({ change }) => change === "added");
+  const noneSoFar = hasNextPage && html`<p class="empty">${NONE_SO_FAR}</p>`;
+  return html`<div id="files">${wasEmpty && html`<p class="empty">There were no objects here at that time.</p>`}
+${entries.length > 0 ? entryTable(entries, folder, chosen) : noneSoFar}
+${hasNextPage && html`<p><a href="${query({ prefix: folder, ...chosen, after })}">Next page</a></p>`}</div>`;
+}
+
+function entryTable(entries: readonly PastEntry[], folder: string, chosen: Record<string, string>): Html {
+  const header = html`<tr><th>Name</th><th class="number">Size</th><th>Modified</th><th><span class="hidden">Actions</span></th></tr>`;
+  return html`<table class="cards"><thead>${header}</thead>
+<tbody>${entries.map((entry) => row(entry, folder, chosen))}</tbody></table>`;
 }
 
 function momentSection({ moments, folder, isPresent, atMs: shownMs }: PastPage): Html {

@@ -150,7 +150,8 @@ export class Exchange {
     this.link(uuid).askedMs ??= this.options.clock.nowMs();
     try {
       const peer = this.options.view().node(uuid)?.peer.member;
-      if (!peer || this.hasLeft) throw new CaskError("PEER_FAILED", `node ${uuid} was removed, or this one stops`);
+      if (!peer) throw new CaskError("PEER_FAILED", `node ${uuid} is no longer a member of the cluster`);
+      if (this.hasLeft) throw new CaskError("PEER_FAILED", "this node is shutting down: use another one");
       return await request(peer);
     } catch (error) {
       this.link(uuid).failure = messageOf(error);

@@ -122,7 +122,7 @@ export class MetadataStore {
     this.records = new Records(this, options.log, () => hooks.onCorruptRecord());
     this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
     this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
-    table.onDamaged = () => this.repairFile("it is damaged");
+    table.onDamaged = () => this.repairFile("is damaged");
     this.walIndex = walIndex;
     if (walIndex) {
       walIndex.readers = {
@@ -210,7 +210,7 @@ export class MetadataStore {
    * Replaces the database file while the node is running. A corrupt one is refilled from peers. A deleted one is still
    * open, and is copied back.
    */
-  private repairFile(why: string): void {
+  private repairFile(problem: "is damaged" | "was deleted"): void {
     const { path, random, log } = this.options;
     const view = this.clock.view();
     const hasOthers = view?.isLearner || (view?.nodes.length ?? 0) > 1;
@@ -218,7 +218,10 @@ export class MetadataStore {
     const { walIndex } = this;
     if (this.repairing || !walIndex || !(isDeleted || hasOthers)) return;
     const repair = async () => {
-      log.error({}, `recreates the metadata database, because ${why}: ${path}`);
+      const remedy = isDeleted
+        ? "restoring it from the file that is still open. Find out what deleted it"
+        : "fetching a new copy from the other nodes. Check this drive for errors";
+      log.error({}, `the metadata database ${path} ${problem}; ${remedy}`);
       const { table } = this;
       await this.writer.close();
       walIndex.close();
@@ -292,8 +295,8 @@ export class MetadataStore {
       if (isShared) this.notifyWatchers();
       return result as ReturnType<MetadataTable[K]>;
     } catch (error) {
-      if (hasCode(error, "CORRUPT")) this.repairFile("it is damaged");
-      else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("it was deleted");
+      if (hasCode(error, "CORRUPT")) this.repairFile("is damaged");
+      else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("was deleted");
       throw error;
     } finally {
       if (!isOfUploads) this.known = {};

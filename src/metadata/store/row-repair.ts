@@ -41,20 +41,30 @@ export function page(
 
 /** Whether a peer's live version is missing or corrupt here, or can't be found by its object key. */
 export function isDamaged(db: SqliteFile, theirs: VersionRecord): boolean {
-  const { id, bucket, name, details } = theirs;
-  const other = columnsOf(theirs);
-  const row = rowOf(db, id);
-  if (row?.state === GONE && kindOfSize(row.size) !== "abortedUpload") return false;
-  // The peer's row is live, but the local one is not. That counts as damage only if the peer's row has a valid
-  // checksum, which proves that the version was published.
-  if (row && STATES[row.state] !== "live") return hasChecksum(details) && isIntact(other);
-  const isSame = Object.entries(other).every(([column, value]) => row?.[column as keyof CheckedColumns] === value);
-  const index =
-    row?.state === NONCURRENT
-      ? `kept WHERE state = ${NONCURRENT} AND bucket = ? AND name = ?`
-      : `live WHERE ${LIVE_OF_KEY}`;
-  if (isSame) return db.get(`SELECT 1 FROM versions INDEXED BY ${index}`, bucket, name) === undefined;
-  return (!row || !isIntact(row)) && isIntact(other);
+  const peerRow = columnsOf(theirs);
+  const ownRow = rowOf(db, theirs.id);
+  if (!ownRow) return isIntact(peerRow);
+
+  // The peer has yet to learn that the version was deleted or overwritten.
+  if (ownRow.state === GONE && kindOfSize(ownRow.size) !== "abortedUpload") return false;
+
+  // Here the upload is pending or aborted. Only a valid checksum in the peer's row proves that it was published.
+  if (STATES[ownRow.state] !== "live") return hasChecksum(theirs.details) && isIntact(peerRow);
+
+  const areEqual = Object.entries(peerRow).every(([column, value]) => ownRow[column as keyof CheckedColumns] === value);
+  if (areEqual) return !isIndexed(db, theirs, ownRow.state);
+
+  // The rows differ, so their checksums tell which one is damaged.
+  return !isIntact(ownRow) && isIntact(peerRow);
+}
+
+/** Whether the index that lookups use for rows in this state has the object key. */
+function isIndexed(db: SqliteFile, { bucket, name }: ObjectLocation, state: number): boolean {
+  const sql =
+    state === NONCURRENT
+      ? `SELECT 1 FROM versions INDEXED BY kept WHERE state = ${NONCURRENT} AND bucket = ? AND name = ?`
+      : `SELECT 1 FROM versions INDEXED BY live WHERE ${LIVE_OF_KEY}`;
+  return db.get(sql, bucket, name) !== undefined;
 }
 
 /** Replaces damaged versions by those of a peer. */

@@ -26,9 +26,10 @@ export class DeletionSweep {
   private readonly options: DeletionSweepOptions;
   /** What remains of the running sweep. */
   private ranges: KeyRange[] = [];
-  private mustBegin = true;
+  /** True after a start, and after a replica could not be removed. */
+  private needsSweep = true;
   private followsFullCopy = false;
-  private wholeAnswersCount = 0;
+  private seenFullCopyCount = 0;
   private interruptedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeletionSweepOptions) {
@@ -54,19 +55,23 @@ export class DeletionSweep {
     this.followsFullCopy = false;
   }
 
+  /** A full copy of the metadata restarts even a running sweep, because it may add deletions that the sweep has passed. */
   private beginIfNeeded(): void {
-    const { table, wholeAnswersCount } = this.options.metastore;
-    const hasNewCopy = wholeAnswersCount !== this.wholeAnswersCount;
-    const isDue = this.mustBegin && this.ranges.length === 0;
-    if (!hasNewCopy && !isDue) return;
+    const { table, wholeAnswersCount: fullCopyCount } = this.options.metastore;
+    const hasNewFullCopy = fullCopyCount !== this.seenFullCopyCount;
+    const isRunning = this.ranges.length > 0;
+    const mustBegin = hasNewFullCopy || (this.needsSweep && !isRunning);
+    if (!mustBegin) return;
+
+    // Go from the saved position to the last hash, then wrap around.
     const position = table.recall<Key>(POSITION) ?? FIRST_KEY;
     this.ranges = [
       { from: position, to: undefined },
       { from: FIRST_KEY, to: position },
     ];
-    this.mustBegin = false;
-    this.followsFullCopy = hasNewCopy;
-    this.wholeAnswersCount = wholeAnswersCount;
+    this.needsSweep = false;
+    this.followsFullCopy = hasNewFullCopy;
+    this.seenFullCopyCount = fullCopyCount;
   }
 
   /** Handles the first deleted blob of a range. Returns where to continue, or undefined if the range is done. */
@@ -76,7 +81,7 @@ export class DeletionSweep {
     if (deleted === undefined || !isInRange(deleted, range)) return undefined;
     const replica = nextReplica(deleted);
     if (replica !== deleted) return replica;
-    if (!(await tryRemove(deleted))) this.mustBegin = true;
+    if (!(await tryRemove(deleted))) this.needsSweep = true;
     return keyAfter(deleted);
   }
 

@@ -31,7 +31,7 @@ interface Asked {
   readonly encode: (name: string) => string;
   readonly isEncoded: boolean;
   /** Further elements of each object. */
-  readonly more: ((object: ObjectVersion) => XmlElements) | null;
+  readonly extraElements: ((object: ObjectVersion) => XmlElements) | null;
 }
 
 export const listObjects: Answer = async (exchange) => {
@@ -77,17 +77,18 @@ export const listVersions: Answer = async (exchange) => {
   // A marker inside a common prefix skips all of that prefix.
   const isWithin = id !== "" && startAfter(marker, query) === `${marker}\0`;
   const below = isWithin ? { name: marker, id } : undefined;
-  const versions = (some: ListQuery) => context.objects.history.list(bucket, { ...some, below });
-  const all = async (some: ListQuery) => {
-    const listing = await versions(some); // this also brings the bucket settings up to date
+  const listHistory = (pageQuery: ListQuery) => context.objects.history.list(bucket, { ...pageQuery, below });
+  const listPermittedVersions = async (pageQuery: ListQuery) => {
+    const listing = await listHistory(pageQuery); // this also brings the bucket settings up to date
     if (!context.objects.buckets.hasVersioning(bucket)) return listing;
     // Permission to list a bucket anonymously does not extend to noncurrent versions.
     const question = { action: exchange.action, bucket, ...NEVER_PUBLIC };
     checkAccess(exchange, question);
     const visible = context.access.listFilter(exchange, question);
-    return visible.isAll ? listing : visible.list(versions, some);
+    return visible.isAll ? listing : visible.list(listHistory, pageQuery);
   };
-  const { asked, common, files, next, last } = await list(exchange, isWithin ? marker : startAfter(marker, query), all);
+  const from = isWithin ? marker : startAfter(marker, query);
+  const { asked, common, files, next, last } = await list(exchange, from, listPermittedVersions);
   const lastVersion = files.at(-1);
   const entries = files.map((object) => {
     const named = { VersionId: versionIdOf(object), IsLatest: object.isLatest, Owner: ownerOf(exchange) };
@@ -110,20 +111,26 @@ function listCurrent(exchange: S3Exchange, from: string) {
   return list(exchange, from, (query) => exchange.context.objects.list(exchange.request.bucket, query));
 }
 
-/** `all` lists without regard to the caller's permissions. */
+/** Reads one page with `readPage`, and leaves out what the caller may not list. */
 async function list<Entry extends Version>(
   exchange: S3Exchange,
   from: string,
-  all: (query: ListQuery) => Promise<Listing<Entry>>,
+  readPage: (query: ListQuery) => Promise<Listing<Entry>>,
 ) {
   await mustExist(exchange);
   const { context, request } = exchange;
   const asked = parse(exchange);
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
-  const none = { files: [], folders: [], next: null, last: "" };
-  const part = { prefix, delimiter, from, limit: maxKeys, signal: listingSignal(exchange.response, context.clock) };
+  const emptyPage = { files: [], folders: [], next: null, last: "" };
+  const pageQuery = {
+    prefix,
+    delimiter,
+    from,
+    limit: maxKeys,
+    signal: listingSignal(exchange.response, context.clock),
+  };
   const visible = context.access.listFilter(exchange, { action: exchange.action, bucket: request.bucket });
-  const listing = maxKeys === 0 ? none : await visible.list(all, part);
+  const listing = maxKeys === 0 ? emptyPage : await visible.list(readPage, pageQuery);
   const common = {
     Name: request.bucket,
     Prefix: encode(prefix),
@@ -146,7 +153,7 @@ function parse(exchange: S3Exchange): Asked {
     maxKeys: Math.min(maxKeys, KEYS_MAX_COUNT),
     encode: isEncoded ? urlEncoded : (name) => name,
     isEncoded,
-    more: asksForMetadata(exchange) ? (object) => metadataElements(exchange, object) : null,
+    extraElements: asksForMetadata(exchange) ? (object) => metadataElements(exchange, object) : null,
   };
 }
 
@@ -154,7 +161,7 @@ function parse(exchange: S3Exchange): Asked {
 function rendered(
   name: string,
   files: readonly ObjectVersion[],
-  { encode, more }: Asked,
+  { encode, extraElements }: Asked,
   common: XmlElements,
 ): RenderedXml {
   const begin = `<${name}><Key>`;
@@ -163,7 +170,7 @@ function rendered(
   for (const object of files) {
     text += `${begin}${escaped(encode(object.name))}</Key><LastModified>${formatDate(object)}</LastModified>`;
     text += `<ETag>&quot;${escaped(etagOf(object))}&quot;</ETag><Size>${object.sizeBytes}</Size><StorageClass>${storageClassOf(object)}</StorageClass>`;
-    if (more) text += children(more(object));
+    if (extraElements) text += children(extraElements(object));
     text += object.details.checksums ? children(algorithmElements(object)) + end : end;
   }
   return new RenderedXml(text);

@@ -17,7 +17,7 @@ export class StageMemory {
   private writer: BufferWriter | undefined;
   private sealed: Buffer = NOTHING;
   private sizeBytes = 0;
-  /** This much is taken from the budget. */
+  /** The bytes that this upload has reserved in `budget`, including those that it has not filled yet. */
   private capacity = 0;
 
   /** The buffers of `pool` must have WHOLE_BLOB_MAX_BYTES. */

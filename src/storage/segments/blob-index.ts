@@ -16,7 +16,10 @@ export const INDEXED_SEGMENT_MAX_ID: number = SEGMENT_VALUES - 1;
 export class BlobIndex implements KeySet {
   private readonly table = new KeyTable(PLACE_BYTES);
   private readonly encoded = Buffer.alloc(PLACE_BYTES);
-  /** In segments, but hidden from the inventory. */
+  /**
+   * Blobs that have a record in a segment, but that the inventory has dropped because it is unsure of them. Their
+   * location is kept for reads, while `has`, `count` and `keysIn` leave them out.
+   */
   private readonly uncounted = new Set<Key>();
 
   get count(): number {

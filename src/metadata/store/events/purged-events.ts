@@ -99,8 +99,11 @@ export function hasPurgedEvents(db: SqliteFile, bucket: string, cursor: Vector, 
   return select(db, sql, bucket, isAfterHorizon ? bucket : ANY_BUCKET).some(([, stamp, timeMs]) => {
     const { series, number } = parseStamp(stamp);
     const reached = passed[series] ?? 0;
-    // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
-    return number > reached && timeMs >= (fromMs ?? 0) && seenOf(db, series) > reached;
+    const isAheadOfCursor = number > reached && timeMs >= (fromMs ?? 0);
+    if (!isAheadOfCursor) return false;
+    // A cursor advances only as far as this node's version vector. A row that was rebuilt after a loss of metadata may
+    // have a stamp beyond that, which would otherwise count as a missed event for ever.
+    return seenOf(db, series) > reached;
   });
 }
 
