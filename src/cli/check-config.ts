@@ -25,6 +25,7 @@ interface Row {
   readonly name: string;
   readonly value: string;
   readonly source: string;
+  readonly inWords: string | undefined;
 }
 
 /** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
@@ -86,15 +87,16 @@ function rowsOf(
     if (!env[name]?.trim()) return "default";
     return given[name] === env[name] ? labels.operator : origins[name] || labels.command;
   };
-  return config.shown.map(({ name, value }) => ({
+  return config.shown.map(({ name, value, inWords }) => ({
     name,
     value: value.replace(/ \(default\)$/, ""),
     source: sourceOf(name),
+    inWords,
   }));
 }
 
 function report(rows: readonly Row[], way: string): string {
   if (rows.length === 0) return "valid: all settings have their defaults";
-  const settings = table(rows.map(({ name, value, source }) => [name, value, `(${source})`]));
+  const settings = table(rows.map(({ name, value, source, inWords = "" }) => [name, value, `(${source})`, inWords]));
   return `${settings}\n${way === "node" ? "valid" : `valid for \`cask ${way}\``}`;
 }

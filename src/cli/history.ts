@@ -11,7 +11,7 @@ import { placeIn } from "./transfers.ts";
 export async function resolvePointInTime(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
   const { bucket, name } = placeIn(place);
   const { now, keptSince } = await cask.bucket(bucket).times(name);
-  const at = timeIn(text, now.getTime());
+  const at = timeIn(text, now.getTime(), terminal);
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
     terminal.note(
@@ -56,7 +56,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
     throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the bucket and key`);
   }
   const { now } = await files.times(prefix);
-  const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
+  const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime(), terminal);
   const isFile = prefix !== "" && !prefix.endsWith("/");
   const search = { prefix, until, isFile, onSearched: terminal.searchProgress("changes") };
   const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, search);

@@ -1,5 +1,6 @@
 import { CaskError } from "../core/errors.ts";
-import { parseDuration } from "../core/quantities.ts";
+import { monthsWarning, parseDuration } from "../core/quantities.ts";
+import type { Terminal } from "./terminal.ts";
 
 /** A snapshot is named by its time in UTC, with dashes in place of the colons. */
 const SNAPSHOT_TIME = /t(\d\d)-(\d\d)-(\d\d(?:\.\d+)?z)$/;
@@ -32,7 +33,7 @@ function msIn(text: string, nowMs: number): number {
 }
 
 /** Reads the forms that docs/history.md lists. Without a zone, a time is local. */
-export function timeIn(text: string, nowMs: number): Date {
+export function timeIn(text: string, nowMs: number, terminal: Pick<Terminal, "note">): Date {
   const ms = msIn(text.trim().toLowerCase(), nowMs);
   if (!(ms >= 0)) {
     throw new CaskError(
@@ -41,6 +42,9 @@ export function timeIn(text: string, nowMs: number): Date {
     );
   }
   if (ms > nowMs + 60_000) throw new CaskError("BAD_REQUEST", `${localTime(new Date(ms))} is in the future`);
+  const duration = /^(.*) ago$/i.exec(text.trim())?.[1];
+  const warning = duration && monthsWarning(duration);
+  if (warning) terminal.note(`warning: ${duration} ${warning}`);
   return new Date(ms);
 }
 

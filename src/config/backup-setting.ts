@@ -1,10 +1,12 @@
 import { resolve } from "node:path";
 import { CaskError } from "../core/errors.ts";
+import { formatCount, formatDuration } from "../core/format.ts";
 import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
 import { checkSpelling } from "./backup-target.ts";
 
 const DEFAULTS = { every: "1m", keep: "7d,4w,12m", rate: "50" };
 const OPTION_NAMES = ["endpoint", ...Object.keys(DEFAULTS)];
+const KEEP_UNITS: Readonly<Record<string, string>> = { h: "hour", d: "day", w: "week", m: "month", y: "year" };
 const EVERY_MIN_MS = 1_000;
 const EVERY_MAX_MS = 86_400_000;
 
@@ -52,6 +54,12 @@ export function readBackupSetting(text: string): BackupSetting {
     keep: parseKeep(options.get("keep") ?? DEFAULTS.keep, "keep="),
     bytesPerSecond: readRate(options.get("rate") ?? DEFAULTS.rate),
   };
+}
+
+/** Spells out `every=` and `keep=`, because `m` means minutes in the first and months in the second. */
+export function scheduleInWords({ everyMs, keep }: BackupSetting): string {
+  const periods = keep.map(({ count, unit }) => formatCount(count, KEEP_UNITS[unit] as string));
+  return `every ${formatDuration(everyMs)}; keeps ${periods.join(", ")}`;
 }
 
 /** Names a target in the status. All spellings of one target get the same label, and it contains no credentials. */

@@ -31,6 +31,14 @@ export interface GivenSettings {
   readonly warnings: readonly string[];
 }
 
+interface ShownSetting {
+  readonly name: string;
+  readonly meaning: string;
+  readonly value: string;
+  /** What cask has made of a duration or a schedule that the operator has set. */
+  readonly inWords?: string | undefined;
+}
+
 const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 
 /** Each sync occupies a thread, so libuv's four are too few for concurrent uploads. Sixteen slow downloads down. */
@@ -114,10 +122,10 @@ function complete(values: Values, env: Environment) {
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
     isScrubConfigured: Boolean(env["CASK_SCRUB_RATE"]?.trim() || env["CASK_AAE_INTERVAL"]?.trim()),
     /** The settings as people get to see them. Secrets appear as "set". */
-    shown: Object.entries(ROWS).map(([name, { shown, secret, desc: meaning }]) => {
+    shown: Object.entries(ROWS).map(([name, { shown, secret, inWords, desc: meaning }]): ShownSetting => {
       const value = env[name]?.trim() ? env[name] : undefined;
       if (value === undefined) return { name, meaning, value: `${shown} (default)` };
-      return { name, meaning, value: secret ? "set" : value };
+      return { name, meaning, value: secret ? "set" : value, inWords: inWords?.(value) };
     }),
   };
 }

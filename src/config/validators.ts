@@ -3,13 +3,14 @@ import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-ad
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
+import { formatDuration } from "../core/format.ts";
 import { inNetworks } from "../core/networks.ts";
-import { isBitRate, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
+import { isBitRate, monthsWarning, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { authoritiesIn } from "./authorities.ts";
-import { readBackupSetting } from "./backup-setting.ts";
+import { readBackupSetting, scheduleInWords } from "./backup-setting.ts";
 import { readPublicFolder } from "./public-folders.ts";
 
 /** What docs/settings.md says of a setting. */
@@ -21,6 +22,10 @@ export interface Setting {
   readonly shown: string;
   /** Never shown or logged. */
   readonly secret?: true;
+  /** Spells out a valid value whose units could be misread. */
+  readonly inWords?: (text: string) => string;
+  /** Returns a warning, to follow `NAME=VALUE`, if a valid value may not mean what the operator intends. */
+  readonly warningFor?: (text: string) => string | null;
 }
 
 interface Row extends Omit<Setting, "shown"> {
@@ -32,11 +37,20 @@ interface Row extends Omit<Setting, "shown"> {
 }
 
 /** Makes a validator for envalid. `read` throws an Error that says what is expected. */
-function validator<T extends NonNullable<unknown>>(read: (text: string) => T) {
+function validator<T extends NonNullable<unknown>>(
+  read: (text: string) => T,
+  explanations: Pick<Setting, "inWords" | "warningFor"> = {},
+) {
   function describe(row: Row & { readonly default: string }): RequiredValidatorSpec<T> & Setting;
   function describe(row: Row & { readonly default?: undefined }): OptionalValidatorSpec<T> & Setting;
   function describe({ default: text, shown = text || "none", ...row }: Row): unknown {
-    return { ...makeExactValidator(read)(), ...row, default: text === undefined ? text : read(text), shown };
+    return {
+      ...makeExactValidator(read)(),
+      ...explanations,
+      ...row,
+      default: text === undefined ? text : read(text),
+      shown,
+    };
   }
   return describe;
 }
@@ -45,7 +59,7 @@ export const text = validator((value) => value);
 export const url = validator(readBaseUrl);
 export const neighbors = validator(readNeighbors);
 export const webhooks = validator(readWebhooks);
-export const backup = validator(readBackupSetting);
+export const backup = validator(readBackupSetting, { inWords: (value) => scheduleInWords(readBackupSetting(value)) });
 export const hostPort = validator(readHostPort);
 
 export const whole = (min: number, max: number) => validator(readWhole(min, max));
@@ -87,19 +101,20 @@ export const replicasOrAll = validator((text) =>
 const TIMER_MAX_SECONDS = 1_000_000;
 const YEAR_SECONDS = 365 * 86_400;
 
-function readSeconds(min: number, max: number, shownMax: string) {
-  return (text: string) => {
+function duration(min: number, max: number, shownMax: string) {
+  const read = (text: string) => {
     const ms = parseDuration(text.toLowerCase(), "s");
     if (ms >= min * 1_000 && ms <= max * 1_000) return ms;
     throw new Error(`expected seconds, or a time such as 10m or 1h30m, from ${min} seconds to ${shownMax}`);
   };
+  return validator(read, { inWords: (value) => formatDuration(read(value)), warningFor: monthsWarning });
 }
 
 /** For timers: "90", "0.5", "10m", "1.5h", "1h30m". Returns milliseconds. */
-export const seconds = (min: number) => validator(readSeconds(min, TIMER_MAX_SECONDS, "11 days"));
+export const seconds = (min: number) => duration(min, TIMER_MAX_SECONDS, "11 days");
 
 /** Like `seconds`, for times that are only compared with a clock. */
-export const period = validator(readSeconds(0, 100 * YEAR_SECONDS, "100 years"));
+export const period = duration(0, 100 * YEAR_SECONDS, "100 years");
 
 function readBytes(min: number, max: number, parse = parseSize) {
   return (text: string) => {

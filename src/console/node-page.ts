@@ -22,8 +22,8 @@ ${gossipRows(gossip)}
 <table class="cards settings">
 <thead><tr><th>Variable</th><th>Value</th><th>Meaning</th></tr></thead>
 <tbody>${settings.map(
-    ({ name, value, meaning }) =>
-      html`<tr><th scope="row" class="mono">${name}</th><td class="mono">${value}</td><td>${withCode(meaning)}</td></tr>`,
+    ({ name, value, inWords, meaning }) =>
+      html`<tr><th scope="row" class="mono">${name}</th><td class="mono">${value}${inWords && ` (${inWords})`}</td><td>${withCode(meaning)}</td></tr>`,
   )}</tbody>
 </table>
 </section>`;

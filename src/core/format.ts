@@ -44,3 +44,16 @@ export function formatSeconds(seconds: number | null): string {
   if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
   return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} d`;
 }
+
+const DURATION_UNITS = { day: 86_400_000, hour: 3_600_000, minute: 60_000, second: 1_000, millisecond: 1 };
+
+/** An exact duration in words: "6 minutes", "1 hour 30 minutes". */
+export function formatDuration(ms: number): string {
+  const terms: string[] = [];
+  let restMs = ms;
+  for (const [unit, unitMs] of Object.entries(DURATION_UNITS)) {
+    if (restMs >= unitMs) terms.push(formatCount(Math.floor(restMs / unitMs), unit));
+    restMs %= unitMs;
+  }
+  return terms.join(" ") || "0 seconds";
+}

@@ -155,7 +155,12 @@ export interface PageContext extends BaseContext {
   readonly cluster: Cluster;
   readonly version: string;
   /** The node's settings, as `/config/` shows them. Secrets appear as "set". */
-  readonly settings: ReadonlyArray<{ readonly name: string; readonly value: string; readonly meaning: string }>;
+  readonly settings: ReadonlyArray<{
+    readonly name: string;
+    readonly value: string;
+    readonly inWords?: string | undefined;
+    readonly meaning: string;
+  }>;
 }
 
 /** `/files/` and its pages, the build caches, and Cockatiel's API. */

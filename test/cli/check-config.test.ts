@@ -35,7 +35,7 @@ test("shows a server's settings with their sources, and writes nothing to its dr
       "CASK_ADMIN_KEY set (MINIO_ROOT_USER, MINIO_ROOT_PASSWORD)",
       "CASK_S3_API_PORT 7000 (--address)",
       "CASK_WRITE_QUORUM 2 (cask server)",
-      "CASK_FILES_KEEP 1d (file)",
+      "CASK_FILES_KEEP 1d (file) 1 day",
     ]),
   );
   expect(output).not.toMatch(/warning|everybody|a-long-password/);
