@@ -1,8 +1,9 @@
 /** Shared by `test/fixtures/write-release-data.ts` and the test that opens its result. */
+import { hash } from "node:crypto";
 import { SSE_C } from "../metadata/saved-folder.ts";
 import type { PackedFolder } from "../storage/packed-folder.ts";
 import { keyOf, record } from "../takeover/sample.ts";
-import type { Server } from "../takeover/server.ts";
+import { ROOT, type Server } from "../takeover/server.ts";
 
 /** Stored as JSON, compressed with Brotli. */
 export interface ReleasedData {
@@ -15,6 +16,9 @@ export interface ReleasedData {
   /** What `observe` returned for the released server. */
   readonly observed: Record<string, unknown>;
 }
+
+/** Stored by its hash. From 0.7.0 on. */
+export const STANDALONE_BLOB = "a blob without an object";
 
 export const SSE_C_PATH = "/native/sse-c";
 
@@ -29,5 +33,8 @@ export async function observe(server: Server): Promise<Record<string, unknown>> 
   for (const line of ["GET /native/small", "GET /docs/SHA1"]) {
     observed[`scoped ${line}`] = (await server.send(line, "", {}, keyOf("scoped"))).status;
   }
+  const headers = { authorization: `Bearer ${ROOT.secret}` };
+  const blob = await fetch(`${server.consoleUrl}/file/sha1:${hash("sha1", STANDALONE_BLOB)}/`, { headers });
+  observed["standalone blob"] = await blob.text();
   return JSON.parse(JSON.stringify(observed));
 }
