@@ -1,5 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 
 /** A client that sends more requests than this without reading the responses is disconnected. */
 const PIPELINED_MAX_COUNT = 1_000;
@@ -11,6 +12,7 @@ export class PipelinedRequests {
   private readonly handler: RequestListener;
   /** Requests that wait for the current response of their connection. */
   private readonly waiting = new WeakMap<Socket, Request[]>();
+  private readonly current = new WeakMap<Duplex, ServerResponse>();
 
   constructor(handler: RequestListener) {
     this.handler = handler;
@@ -30,12 +32,20 @@ export class PipelinedRequests {
     return Boolean(this.waiting.get(socket)?.length);
   }
 
+  /** Whether anything else that is written to the connection now would become part of a response's body. */
+  isInsideResponse(socket: Duplex): boolean {
+    const response = this.current.get(socket);
+    return response?.headersSent === true && !response.writableEnded;
+  }
+
   private begin(socket: Socket, [request, response]: Request): void {
+    this.current.set(socket, response);
     response.once("close", () => this.next(socket));
     this.handler(request, response);
   }
 
   private next(socket: Socket): void {
+    this.current.delete(socket);
     const next = socket.writable ? this.waiting.get(socket)?.shift() : undefined;
     if (next) this.begin(socket, next);
     else this.waiting.delete(socket);

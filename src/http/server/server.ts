@@ -86,7 +86,10 @@ export class HttpServer {
     this.server.maxConnections = connectionsMax();
     // A client may close its sending side as soon as it has sent the request.
     Object.assign(this.server, { httpAllowHalfOpen: true });
-    this.server.on("clientError", (error: NodeJS.ErrnoException, socket) => this.refuse(error, socket));
+    this.server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
+      if (turns.isInsideResponse(socket)) socket.destroy();
+      else this.refuse(error, socket);
+    });
     // With TLS, there are two sockets; requests arrive on the inner one.
     for (const event of ["connection", "secureConnection"]) {
       this.server.on(event, (socket: Socket) => {

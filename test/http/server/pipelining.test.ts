@@ -70,3 +70,17 @@ test("a thousand requests may wait for the current response", () => {
   arrive();
   expect(socket.destroy).toHaveBeenCalled();
 });
+
+test("the refusal of a malformed request never becomes part of the body before it", async () => {
+  const client = await RawClient.at(server.port);
+  let received = "";
+  client.socket.on("data", (chunk) => {
+    received += chunk;
+  });
+  await server.sendPiece(client, get("/1"));
+  await untilHandled(1);
+  responses[0]?.writeHead(200, { "content-length": 20 }).write("half of it");
+  client.send("no request\r\n\r\n");
+  await client.closed;
+  expect(received).toMatch(/\r\n\r\nhalf of it$/);
+});
