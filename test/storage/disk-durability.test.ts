@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import type { Generation } from "../../src/storage/backend.ts";
-import { EARLY_SYNC_BYTES, SYNC_EVERY_BYTES } from "../../src/storage/fs/staged-file.ts";
+import { SYNC_EVERY_BYTES } from "../../src/storage/fs/staged-file.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { type DiskUnderTest, openDisk } from "../support/storage/disk-under-test.ts";
 import { bytesOf, fetchBlob, listKeys, storeBlob } from "../support/storage/store-blob.ts";
@@ -73,7 +73,7 @@ describe("a blob becomes visible when it is complete and durable", () => {
   test("with a short last sync, because a long staged write is synced while it grows", async () => {
     const stage = await disk.backend.stage();
     const syncs: number[] = [];
-    for (const bytes of [EARLY_SYNC_BYTES - 1, 1, 1, SYNC_EVERY_BYTES]) {
+    for (const bytes of [SYNC_EVERY_BYTES - 1, 1, 1, SYNC_EVERY_BYTES]) {
       await stage.write(Buffer.alloc(bytes));
       syncs.push(disk.watched.names().filter((name) => name === "datasync").length);
     }

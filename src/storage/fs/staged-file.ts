@@ -15,10 +15,7 @@ import { readRange } from "./read-range.ts";
 import { StageMemory } from "./stage-memory.ts";
 import { storageFailure } from "./storage-error.ts";
 
-/** With this much unsynced, a stage starts a sync unless one is running. The disk then works while more bytes arrive. */
-export const EARLY_SYNC_BYTES = 4 * MIB;
-
-/** With this much, it waits for the running sync, so that the final one is short. */
+/** A long upload is synced in steps of this size, so that the final sync is short and not taken for a hanging disk. */
 export const SYNC_EVERY_BYTES = 16 * MIB;
 
 const STAGE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
@@ -216,7 +213,7 @@ export class DiskStage implements Stage, StagedBytes {
     const handle = this.open();
     await writeAll(handle, chunk, this.size);
     this.unsyncedBytes += chunk.length;
-    if (this.unsyncedBytes < (this.syncing ? SYNC_EVERY_BYTES : EARLY_SYNC_BYTES)) return;
+    if (this.unsyncedBytes < SYNC_EVERY_BYTES) return;
     this.unsyncedBytes = 0;
     await this.syncing;
     this.syncing = handle

@@ -8,7 +8,7 @@ import { FRAME_PAYLOAD_MAX_BYTES } from "../../../src/peer/frames.ts";
 import { encryptedSize, SEGMENT_BYTES } from "../../../src/replica/cipher.ts";
 import { BLOCK_BYTES, FINGERPRINTED_BLOB_MIN_BYTES } from "../../../src/replica/fingerprints.ts";
 import { POOLED_STAGE_MIN_BYTES } from "../../../src/storage/fs/stage-memory.ts";
-import { EARLY_SYNC_BYTES, SYNC_EVERY_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import { SYNC_EVERY_BYTES } from "../../../src/storage/fs/staged-file.ts";
 import type { Choices } from "./choices.ts";
 import type { Span } from "./content.ts";
 
@@ -48,7 +48,7 @@ const FREQUENT_THRESHOLDS = distinct([
 const RARE_THRESHOLDS = distinct([
   2 * limits.READ_LARGE_CHUNK_BYTES,
   2 * limits.UPLOAD_BUFFER_BYTES,
-  EARLY_SYNC_BYTES,
+  4 * MIB, // what a socket buffers
   limits.SPACE_CHECK_EVERY_BYTES,
 ]);
 
