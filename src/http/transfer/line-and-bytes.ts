@@ -1,4 +1,6 @@
 import { CaskError } from "../../core/errors.ts";
+import { inBuffers, poolFor } from "../../replica/upload-buffers.ts";
+import { isSmall } from "../../replica/verify.ts";
 
 /** The first line has room for the key, headers and part list of any object. */
 const LINE_MAX_BYTES = 2 ** 20;
@@ -10,6 +12,7 @@ export class LineAndBytes {
   private readonly chunks: AsyncIterator<Uint8Array>;
   private rest: Uint8Array = new Uint8Array();
 
+  /** Nobody else may use the chunks, because they are freed once they are copied. */
   constructor(chunks: AsyncIterable<Uint8Array>) {
     this.chunks = chunks[Symbol.asyncIterator]();
   }
@@ -31,8 +34,13 @@ export class LineAndBytes {
     return Buffer.concat(read).toString("utf8");
   }
 
-  /** Returns the next bytes. Throws BAD_REQUEST if there are fewer. */
-  async *take(bytes: number): AsyncGenerator<Uint8Array> {
+  /** Returns the next bytes, which may be in pooled buffers. Throws BAD_REQUEST if there are fewer. */
+  take(bytes: number): AsyncGenerator<Uint8Array> {
+    const pieces = this.pieces(bytes);
+    return isSmall(bytes) ? pieces : inBuffers(pieces, { chunksAreOwn: true, pool: poolFor(bytes) });
+  }
+
+  private async *pieces(bytes: number): AsyncGenerator<Uint8Array> {
     for (let left = bytes; left > 0; ) {
       if (!(await this.fill())) throw new CaskError("BAD_REQUEST", `the body ended ${left} bytes early`);
       const chunk = this.rest.subarray(0, left);
