@@ -53,7 +53,8 @@ async function deploymentIdOf(connection: SourceConnection): Promise<string | un
   try {
     return infoIn((await connection.read({ path: `${ADMIN_API}/info` })).body).deploymentID;
   } catch (error) {
-    if (error instanceof SourceError) return undefined;
+    // After a passing failure, the address would make this run look like one from another source.
+    if (error instanceof SourceError && !error.isTemporary) return undefined;
     throw error;
   }
 }

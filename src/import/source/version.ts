@@ -149,6 +149,6 @@ function headersIn(headers: IncomingHttpHeaders): ObjectHeaders {
 function explain(error: unknown): never {
   if (hasStatus(error, 404, 405)) throw new ChangedMeanwhile();
   if (hasStatus(error, 400))
-    throw new Error(`${error.message}. An object with a customer-provided key (SSE-C) can't be imported`);
+    throw new Error(`${error.message}. If it has a customer-provided key (SSE-C), it can't be imported`);
   throw error;
 }
