@@ -2,43 +2,67 @@ import type { BlobBody } from "../peer/peer.ts";
 
 type Sender = Pick<BlobBody, "chunks" | "close">;
 
-/**
- * If the node that sends a large replica fails, another one sends the rest. `start`: the position of
- * the first byte. `openRest`: opens the blob from a position, at any node.
- */
-export function continuedBody(
-  body: BlobBody,
+/** Opens the blob from a position, at any node. */
+export type OpenRest = (from: number, error: unknown) => Promise<Sender>;
+
+/** If the node that sends a large replica fails, another one sends the rest. `start`: the position of the first byte. */
+export function continuedBody(body: BlobBody, start: number, openRest: OpenRest): BlobBody {
+  const failover = new Failover(body, openRest);
+  return {
+    ...body,
+    // Before the first byte, the caller tries the other nodes itself.
+    chunks: failover.chunks(start, { hasProgressed: false }),
+    close: () => failover.close(),
+    // If several nodes have sent it, the hash does not show whose replica is corrupt.
+    hashed: async (result) => (failover.sender === body ? body.hashed(result) : undefined),
+  };
+}
+
+/** The same for verified chunks from the middle of a download. */
+export async function* continuedRead(
+  chunks: AsyncIterable<Uint8Array>,
   start: number,
-  openRest: (from: number, error: unknown) => Promise<Sender>,
-): BlobBody {
-  let sender: Sender = body;
-  let isClosed = false;
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    for (let from = start; ; ) {
-      let position = from;
+  openRest: OpenRest,
+): AsyncGenerator<Uint8Array> {
+  const failover = new Failover({ chunks, close: () => undefined }, openRest);
+  try {
+    yield* failover.chunks(start, { hasProgressed: true });
+  } finally {
+    failover.close();
+  }
+}
+
+class Failover {
+  sender: Sender;
+  private readonly openRest: OpenRest;
+  private isClosed = false;
+
+  constructor(sender: Sender, openRest: OpenRest) {
+    this.sender = sender;
+    this.openRest = openRest;
+  }
+
+  /** A sender is replaced only if the download has progressed with it, so the attempts come to an end. */
+  async *chunks(start: number, { hasProgressed }: { hasProgressed: boolean }): AsyncGenerator<Uint8Array> {
+    for (let position = start; ; hasProgressed = false) {
       try {
-        for await (const chunk of sender.chunks) {
+        for await (const chunk of this.sender.chunks) {
           position += chunk.length;
+          hasProgressed ||= chunk.length > 0;
           yield chunk;
         }
         return;
       } catch (error) {
-        sender.close();
-        if (isClosed || position === from) throw error;
-        sender = await openRest(position, error).catch(() => Promise.reject(error));
-        if (isClosed) sender.close();
-        from = position;
+        this.sender.close();
+        if (this.isClosed || !hasProgressed) throw error;
+        this.sender = await this.openRest(position, error).catch(() => Promise.reject(error));
+        if (this.isClosed) this.sender.close();
       }
     }
   }
-  return {
-    ...body,
-    chunks: chunks(),
-    close() {
-      isClosed = true;
-      sender.close();
-    },
-    // If several nodes have sent it, the hash does not show whose replica is corrupt.
-    hashed: async (result) => (sender === body ? body.hashed(result) : undefined),
-  };
+
+  close(): void {
+    this.isClosed = true;
+    this.sender.close();
+  }
 }

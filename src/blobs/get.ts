@@ -7,6 +7,7 @@ import { type Key, keyOfBytes } from "../core/key.ts";
 import { GET_HEDGE_MS, KIB } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { BlobBody, ByteRange } from "../peer/peer.ts";
+import { FileChunks } from "../replica/file-chunks.ts";
 import {
   closeOpened,
   type Opened,
@@ -17,7 +18,7 @@ import {
 } from "../replica/opened.ts";
 import { isSmall, readVerified } from "../replica/verify.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
-import { continuedBody } from "./continued-body.ts";
+import { continuedBody, continuedRead, type OpenRest } from "./continued-body.ts";
 import { askEverybody, judge, type LookupAnswer, type SearchResult } from "./search.ts";
 import type { UnknownMembers } from "./unknown-members.ts";
 import { getVerifiedRange } from "./verified-range.ts";
@@ -116,22 +117,31 @@ export class Get {
     }
     const attempt: Attempt = async (node, attemptSignal) => {
       const body = await getVerifiedRange(node.peer, key, range, attemptSignal);
-      return body && openStream(this.continued(body, key, range), key);
+      return body && this.streamOf(body, key, range);
     };
     const opened = await this.fromAny(key, attempt, signal);
     this.options.onFetched(key);
     return opened;
   }
 
-  private continued(body: BlobBody, key: Key, { start, end }: ByteRange): BlobBody {
-    return continuedBody(body, start, async (from, error) => {
+  /** If the holder of `body` fails on the way, another node sends the rest. */
+  private async streamOf(body: BlobBody, key: Key, range: ByteRange): Promise<OpenedStream> {
+    const stream = await openStream(continuedBody(body, range.start, this.restOpener(key, range)), key);
+    const { file } = body;
+    if (!file) return stream;
+    const read = (part: ByteRange) => continuedRead(file.read(part), part.start, this.restOpener(key, part));
+    return { ...stream, chunks: new FileChunks(stream.chunks, { file, range, read, closeStream: stream.close }) };
+  }
+
+  private restOpener(key: Key, { end }: ByteRange): OpenRest {
+    return async (from, error) => {
       if (hasCode(error, "CORRUPT")) this.options.log.warn({ key, err: error }, "could not read the rest of a replica");
       const attempt: Attempt = async (node, signal) => {
         const rest = await getVerifiedRange(node.peer, key, { start: from, end }, signal);
         return rest && openStream(rest, key);
       };
       return (await this.fromAny(key, attempt, undefined)) as OpenedStream;
-    });
+    };
   }
 
   async size(key: Key, signal?: AbortSignal): Promise<number> {
@@ -266,9 +276,7 @@ export class Get {
     const view = this.options.view();
     const isRemote = node.uuid !== view.self;
     if (isRemote && view.isOwner(key)) this.options.onFetched(key, true);
-    if (!isSmall(body.sizeBytes)) {
-      return openStream(this.continued(body, key, { start: 0, end: body.sizeBytes - 1 }), key);
-    }
+    if (!isSmall(body.sizeBytes)) return this.streamOf(body, key, { start: 0, end: body.sizeBytes - 1 });
     const chunks = isRemote ? reporting(body.chunks, onProgress) : body.chunks;
     const bytes = await readVerified({ ...body, chunks }, key);
     this.options.cache.put(key, bytes);

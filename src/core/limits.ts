@@ -14,6 +14,8 @@ export const WHOLE_BLOB_MAX_BYTES = MIB + 64 * KIB;
 export const CACHED_UPLOAD_MAX_BYTES = 64 * KIB;
 /** Size of one disk read. Each slow reader of a large blob holds one such buffer. */
 export const READ_CHUNK_BYTES = 64 * KIB;
+/** A large blob is verified in blocks of this size, after a first one of READ_CHUNK_BYTES. Part of the stored format. */
+export const READ_BLOCK_BYTES = 256 * KIB;
 /** Readers of large blobs use buffers of this size while their total is within the memory budget. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
 /** Large uploads are collected in a pool of buffers of this size. */

@@ -14,6 +14,7 @@ export const BACKGROUND_PROGRAMS = [
   "backup/continuous/main",
   "core/hashing/thread-entry",
   "core/threads/read-thread-entry",
+  "http/transfer/send-thread-entry",
   "metadata/store/writer/thread-entry",
   "placement/table-thread-entry",
   "protocol/argon-thread-entry",

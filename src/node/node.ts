@@ -21,6 +21,7 @@ import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
 import { HttpServer } from "../http/server/server.ts";
+import { SEND_THREADS } from "../http/transfer/send-threads.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { s3Handler } from "../s3/handler.ts";
 import { withS3Answers } from "../s3/main-port.ts";
@@ -115,6 +116,7 @@ export async function withParts<T>(
   const all = { ...dependencies, clock, random, machine, rates, wiring };
   setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
+  SEND_THREADS.maxThreads = Math.min(memorySizes().sendThreadCount, availableParallelism());
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") await loadClusterModules();
   const opened = await openBackend(config, {

@@ -10,6 +10,7 @@ import {
   SEGMENT_BYTES,
   segmentsOf,
 } from "../replica/cipher.ts";
+import { JoinedChunks } from "../replica/file-chunks.ts";
 import { bytesOf, chunksOf, closeOpened, firstBytes, type Opened } from "../replica/opened.ts";
 import { joinedPieces } from "../replica/upload-buffers.ts";
 
@@ -123,10 +124,10 @@ async function joined(
 ): Promise<Opened> {
   const [first, ...rest] = partRanges;
   let current = first && (await open(first));
-  async function* chunks() {
+  async function* parts() {
     for (const partRange of [null, ...rest]) {
       if (partRange) current = await open(partRange);
-      if (current) yield* chunksOf(current);
+      if (current) yield chunksOf(current);
       close();
     }
   }
@@ -135,7 +136,7 @@ async function joined(
     current = undefined;
   };
   const sizeBytes = partRanges.reduce((sum, { range }) => sum + range.end - range.start + 1, 0);
-  return { kind: "stream", sizeBytes, chunks: chunks(), close };
+  return { kind: "stream", sizeBytes, chunks: new JoinedChunks(parts()), close };
 }
 
 function withoutFooter(opened: Opened, { key, sizeBytes, blobBytes }: ObjectPart): Opened {

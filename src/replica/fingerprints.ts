@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import { FINGERPRINT_BYTES, Fingerprinter, fingerprintOfParts } from "../core/hashing/fingerprinter.ts";
 import type { Key } from "../core/key.ts";
-import { KIB, MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
+import { KIB, MIB, READ_BLOCK_BYTES, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import { inOwnMemory } from "../core/memory/buffer-pool.ts";
 import type { Generation } from "../storage/backend.ts";
@@ -50,7 +50,7 @@ export interface Block {
 }
 
 /** Smaller blocks make a range cheaper, and a whole file dearer. Stored fingerprints may have the former size. */
-export const BLOCK_BYTES = 256 * KIB;
+export const BLOCK_BYTES = READ_BLOCK_BYTES;
 export const FORMER_BLOCK_BYTES = MIB;
 
 /** Blocks end where the reads of a large file end, so that each is complete in one buffer. */

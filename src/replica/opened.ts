@@ -4,6 +4,7 @@ import type { Key } from "../core/key.ts";
 import { assertNotReleased, releaseBuffer, retainBuffer } from "../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../core/memory/buffer-writer.ts";
 import type { BlobBody } from "../peer/peer.ts";
+import { FileChunks } from "./file-chunks.ts";
 import { verifiedChunks } from "./verify.ts";
 
 export interface OpenedWhole {
@@ -62,9 +63,12 @@ export function closeOpened(result: Opened): void {
  * Reads either kind as a stream. The reader releases each chunk, and `opened` must be closed as well. Neither depends on
  * the other, so a chunk stays valid if `opened` is closed first.
  */
-export async function* chunksOf(opened: Opened): AsyncGenerator<Uint8Array> {
-  if (opened.kind === "whole") yield retainBuffer(opened.bytes);
-  else yield* opened.chunks;
+export function chunksOf(opened: Opened): AsyncIterable<Uint8Array> {
+  return opened.kind === "whole" ? asOneChunk(opened) : opened.chunks;
+}
+
+async function* asOneChunk({ bytes }: OpenedWhole): AsyncGenerator<Uint8Array> {
+  yield retainBuffer(bytes);
 }
 
 /** Reads everything into a buffer that need not be released. */
@@ -106,10 +110,14 @@ export function* piecesOf(chunk: Uint8Array, maxBytes: number): Generator<Uint8A
   }
 }
 
-/** Cuts off what follows the first bytes. All bytes are still verified. */
+/** Cuts off what follows the first bytes, which are still verified. */
 export function firstBytes(opened: Opened, sizeBytes: number): Opened {
   if (opened.kind === "whole") return { ...opened, sizeBytes, bytes: opened.bytes.subarray(0, sizeBytes) };
-  return { ...opened, sizeBytes, chunks: contentChunks(opened.chunks, sizeBytes) };
+  const chunks = contentChunks(opened.chunks, sizeBytes);
+  if (!(opened.chunks instanceof FileChunks)) return { ...opened, sizeBytes, chunks };
+  const { extent } = opened.chunks;
+  const range = { start: extent.range.start, end: extent.range.start + sizeBytes - 1 };
+  return { ...opened, sizeBytes, chunks: new FileChunks(chunks, { ...extent, range }) };
 }
 
 /** Holds the last chunk back until the stream ends, because the hash is verified only then. */

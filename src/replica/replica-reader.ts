@@ -109,10 +109,14 @@ export class ReplicaReader {
       throw new CaskError("CORRUPT", `the replica of ${key} on node ${uuid} has changed since it was verified`);
     };
     const read = (start: number, end: number) => inTimeChunks(blob.chunks(start, end));
+    const { sizeBytes, borrow } = blob;
+    const chunksIn = (part: ByteRange) =>
+      matchingChunks({ sizeBytes, known, range: part, read, onCorrupt, budget: this.budget });
     return {
-      sizeBytes: blob.sizeBytes,
+      sizeBytes,
       isVerified: true,
-      chunks: matchingChunks({ sizeBytes: blob.sizeBytes, known, range, read, onCorrupt, budget: this.budget }),
+      chunks: chunksIn(range),
+      file: borrow && { sizeBytes, fingerprints: known, borrow, read: chunksIn },
       close: () => this.close(blob),
       hashed: async () => undefined,
     };

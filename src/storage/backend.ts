@@ -23,6 +23,8 @@ export interface StoredBlob extends Stat {
   chunks(start?: number, end?: number): AsyncIterable<Uint8Array>;
   /** The replica's fingerprints, if the volume stores them. */
   readonly fingerprints?: StoredFingerprints;
+  /** Only if the replica is a whole file. It stays open, and `chunks` usable, until `use` has ended. */
+  readonly borrow?: <T>(use: (fd: number) => Promise<T>) => Promise<T>;
   close(): Promise<void>;
 }
 

@@ -87,6 +87,8 @@ export function sizesFor(budgetBytes: number, indexBytes = 0) {
 
     /** The main thread can't keep more than four busy. With none, it hashes everything itself. */
     hashThreadCount: budgetBytes >= HASH_THREAD_MIN_BYTES ? between(1, 4) : 0,
+    /** Each takes about 30 MiB with its buffers. With none, the main thread sends all downloads. */
+    sendThreadCount: budgetBytes - indexBytes >= AMPLE_BYTES ? 4 : 0,
     hasReadThread: budgetBytes >= READ_THREAD_MIN_BYTES,
     /** How far the heap may grow beyond its live size before a full collection. */
     heapGrowthPercent: between(20, 200),

@@ -13,11 +13,26 @@ export function answerEach<Question, Answer>(answer: (question: Question) => Ans
   parentPort?.postMessage("");
 }
 
-/** A thread that answers questions in order. It starts when it is first needed, and only once. */
+/** The first message of a thread that numbers its answers. */
+const IN_ANY_ORDER = "in any order";
+
+/** Like `answerEach`, but a question does not wait for the answers to earlier ones. */
+export function answerConcurrently<Question, Answer>(answer: (question: Question) => Promise<Answer>): void {
+  let askedCount = 0;
+  parentPort?.on("message", async (question: Question) => {
+    const number = askedCount++;
+    parentPort?.postMessage([number, await answer(question)]);
+  });
+  parentPort?.postMessage(IN_ANY_ORDER);
+}
+
+/** A thread that answers questions. It starts when it is first needed, and only once. */
 export class Thread<Question, Answer> {
   private readonly program: URL;
   private readonly data: unknown;
-  private readonly asked: PromiseWithResolvers<Answer>[] = [];
+  /** The open questions, by their numbers. */
+  private readonly asked = new Map<number, PromiseWithResolvers<Answer>>();
+  private askedCount = 0;
   private worker: Worker | undefined;
   private hasStarted = false;
   private ended: Error | undefined;
@@ -46,7 +61,7 @@ export class Thread<Question, Answer> {
     this.worker?.postMessage(question); // throws if the question can't be cloned
     this.worker?.ref(); // open questions keep the process alive, the thread itself does not
     const answer = Promise.withResolvers<Answer>();
-    this.asked.push(answer);
+    this.asked.set(this.askedCount++, answer);
     return answer.promise;
   }
 
@@ -68,11 +83,19 @@ export class Thread<Question, Answer> {
   }
 
   private listen(worker: Worker): void {
-    worker.on("message", (answer: Answer) => {
-      // The "online" event is not reliable: it also fires if the program can't be loaded.
-      if (this.hasStarted) this.asked.shift()?.resolve(answer);
-      this.hasStarted = true;
-      if (this.asked.length === 0 && !this.ended) worker.unref();
+    let isNumbered = false;
+    let answeredCount = 0;
+    worker.on("message", (message) => {
+      if (this.hasStarted) {
+        const [number, answer]: [number, Answer] = isNumbered ? message : [answeredCount++, message];
+        this.asked.get(number)?.resolve(answer);
+        this.asked.delete(number);
+      } else {
+        // The "online" event is not reliable: it also fires if the program can't be loaded.
+        this.hasStarted = true;
+        isNumbered = message === IN_ANY_ORDER;
+      }
+      if (this.asked.size === 0 && !this.ended) worker.unref();
     });
     // All answers are delivered before "exit", but not before "error".
     let cause = new Error("the thread has ended");
@@ -85,6 +108,7 @@ export class Thread<Question, Answer> {
 
   private end(cause: Error): void {
     this.ended ??= cause;
-    for (const { reject } of this.asked.splice(0)) reject(this.ended);
+    for (const { reject } of this.asked.values()) reject(this.ended);
+    this.asked.clear();
   }
 }

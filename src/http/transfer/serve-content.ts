@@ -7,7 +7,7 @@ import type { ByteRange } from "../../peer/peer.ts";
 import type { Opened } from "../../replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
 import { needsContent, type Validators } from "./preconditions.ts";
-import { drainedOrClosed } from "./responses.ts";
+import { writeBody } from "./write-body.ts";
 
 /** What a response sends: a blob or an object. */
 export interface Content {
@@ -150,13 +150,8 @@ export async function send(res: ServerResponse, { opened, status, headers, stall
   try {
     if (res.destroyed) return;
     res.writeHead(status, headers);
-    for await (const chunk of opened.chunks) {
-      if (res.destroyed) return releaseBuffer(chunk);
-      assertNotReleased(chunk);
-      // The buffer may be reused only after the operating system has the bytes.
-      if (!res.write(chunk, (error) => error || releaseBuffer(chunk))) await drainedOrClosed(res);
-    }
-    res.end();
+    await writeBody(res, opened.chunks);
+    if (!res.destroyed) res.end();
   } catch (error) {
     res.destroy(); // an incomplete body is the only way to report the error now
     throw error;

@@ -6,6 +6,7 @@ import type { Generation, Stat, StoredBlob } from "../backend.ts";
 import type { FileSystem } from "../fs/file-system.ts";
 import type { Layout } from "../fs/layout.ts";
 import { readRange } from "../fs/read-range.ts";
+import { SharedFile } from "../fs/shared-file.ts";
 import { isAbsent, isUnreadable, storageFailure } from "../fs/storage-error.ts";
 
 /** O_NONBLOCK: do not hang on a named pipe. O_NOFOLLOW: do not serve links, which listings skip. */
@@ -44,10 +45,12 @@ export async function openBlobFile({ files, layout, readBudget }: BlobFileOption
     const handle = await files.open(path, READ_FLAGS);
     try {
       const place = located(await handle.stat({ bigint: true }), path, isLegacy);
+      const file = new SharedFile(handle);
       return {
         ...place,
         chunks: (start = 0, end = place.sizeBytes - 1) => readRange({ handle, start, end, path, readBudget }),
-        close: () => handle.close(),
+        borrow: (use) => file.borrow(use),
+        close: () => file.close(),
       };
     } catch (error) {
       await handle.close();

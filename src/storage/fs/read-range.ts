@@ -1,6 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 import { CaskError } from "../../core/errors.ts";
-import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { READ_BLOCK_BYTES, READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
@@ -28,7 +28,10 @@ interface Chunk {
   readonly release: () => void;
 }
 
-/** After a small first read, each large one runs while the caller uses the previous one. */
+/**
+ * The first read is one block, which is all that a response needs to begin. After it, each large read runs while the caller
+ * uses the previous one.
+ */
 export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint8Array> {
   const { start, end } = options;
   const length = end + 1 - start;
@@ -41,10 +44,11 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
       ahead = null;
       try {
         const bytes = await chunk.bytes;
+        const isFirst = at === start;
         at += chunk.sizeBytes;
         // Read ahead only while half of the budget is free, so that other readers still get their first large buffer.
         const isRoomy = 2 * options.readBudget.freeBytes >= options.readBudget.maxBytes;
-        if (chunk.isLarge && at <= end && isRoomy) ahead = beginLarge(options, at);
+        if (chunk.isLarge && !isFirst && at <= end && isRoomy) ahead = beginLarge(options, at);
         yield bytes;
       } finally {
         chunk.release();
@@ -67,11 +71,11 @@ function readWhole(options: ReadRangeOptions, start: number, length: number): Pr
   return readChunk(options, start, length, length > READ_CHUNK_BYTES ? LARGE_BUFFERS : null);
 }
 
-/** Returns null for the first read, and if the budget is used up. */
+/** Returns null at the start of the file, and if the budget is used up. */
 function beginLarge(options: ReadRangeOptions, at: number): Chunk | null {
   const { start, end, readBudget } = options;
-  if (at === start || !readBudget.tryTake(READ_LARGE_CHUNK_BYTES)) return null;
-  const sizeBytes = Math.min(READ_LARGE_CHUNK_BYTES, end + 1 - at);
+  if (at === 0 || !readBudget.tryTake(READ_LARGE_CHUNK_BYTES)) return null;
+  const sizeBytes = Math.min(at === start ? READ_BLOCK_BYTES : READ_LARGE_CHUNK_BYTES, end + 1 - at);
   const release = () => readBudget.give(READ_LARGE_CHUNK_BYTES);
   return { sizeBytes, isLarge: true, bytes: begin(options, at, sizeBytes, LARGE_BUFFERS), release };
 }

@@ -1,0 +1,35 @@
+import type { FileHandle } from "node:fs/promises";
+import { CaskError } from "../../core/errors.ts";
+
+/**
+ * An open file whose descriptor can be borrowed. Node.js delays the closing of a handle for its own reads, but does not
+ * know of those that another thread makes with the bare number. By then, that number could name another file.
+ */
+export class SharedFile {
+  private readonly handle: FileHandle;
+  private readonly uses = new Set<Promise<unknown>>();
+  private isClosed = false;
+
+  constructor(handle: FileHandle) {
+    this.handle = handle;
+  }
+
+  /** The file stays open until `use` has ended, even if `close` is called meanwhile. */
+  async borrow<T>(use: (fd: number) => Promise<T>): Promise<T> {
+    if (this.isClosed) throw new CaskError("INTERNAL", "a file was borrowed after it was closed");
+    const returned = Promise.withResolvers<void>();
+    this.uses.add(returned.promise);
+    try {
+      return await use(this.handle.fd);
+    } finally {
+      this.uses.delete(returned.promise);
+      returned.resolve();
+    }
+  }
+
+  async close(): Promise<void> {
+    while (this.uses.size > 0) await Promise.all(this.uses);
+    this.isClosed = true;
+    await this.handle.close();
+  }
+}
