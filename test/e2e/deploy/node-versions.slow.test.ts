@@ -10,9 +10,11 @@ import { join, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
+import { TESTED_NODE_MAJORS } from "../../../src/http/transfer/send-threads.ts";
 import { firstOrAll } from "../../support/long-run.ts";
 import { INHERITED, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { sourceFiles } from "../../support/rules/source-files.ts";
+import { stressDownloads } from "../../support/send-threads/stress.ts";
 import { Server } from "../../support/takeover/server.ts";
 
 jest.setTimeout(120_000);
@@ -76,6 +78,13 @@ for (const version of new Set(firstOrAll(2, [oldest, newest, lowestPin]))) {
       } finally {
         await cluster.stop();
       }
+    });
+
+    test("large downloads have the right bytes, and threads send them only on a listed version", async () => {
+      const result = await stressDownloads({ downloadCount: 500, seed: 2, killEvery: 200, program: program as string });
+      expect(result.faults).toEqual([]);
+      const isListed = process.platform === "linux" && TESTED_NODE_MAJORS.includes(Number.parseInt(version, 10));
+      expect(result.sentBytes > 0).toBe(isListed);
     });
 
     test("`cask put` streams a file, and announces the whole size of one above 4 GiB", async () => {
