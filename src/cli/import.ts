@@ -53,8 +53,8 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
   };
   let stopProgress = clock.timer(PROGRESS_EVERY_MS, showProgress);
   letYoungGenerationGrowTo(SEMI_SPACE_BYTES);
-  // By default, V8 lets garbage grow to three times the live heap.
-  setFlagsFromString("--heap-growing-percent=70");
+  // V8 counts buffers as growth. With less room, full collections would take half of the time for large objects.
+  setFlagsFromString("--heap-growing-percent=300");
   try {
     const client = new DestinationClient(cask.requests);
     await importAll({ connection, cask: client, buckets, isDryRun, deletes, clock, rate, totals, problems, print });

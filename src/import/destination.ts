@@ -1,6 +1,7 @@
 import { plainFetch } from "../backup/streams/plain-fetch.ts";
 import type { NodeRequest, NodeRequests } from "../client/node-requests.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import type { RestoredObject } from "../objects/restore.ts";
 import type { AnswerTo, ImportRequest, ListPosition, RequestOf, StoredVersion } from "../protocol/import.ts";
 import { pathTo } from "../protocol/routes.ts";
 
@@ -31,10 +32,15 @@ export class DestinationClient {
   }
 
   /** `read` is called for each attempt. If it fails, this rejects with its error, and cask stores nothing. */
-  async putObject(request: RequestOf<"putObject">, read: () => AsyncIterable<Uint8Array>): Promise<void> {
+  async putObject(
+    request: RequestOf<"putObject"> & { file: RestoredObject },
+    read: () => AsyncIterable<Uint8Array>,
+  ): Promise<void> {
     let failure: CaskError | null = null;
+    const line = lineOf(request);
+    const length = request.file.partBytes.reduce((sum, bytes) => sum + bytes, line.length);
     async function* body() {
-      yield lineOf(request);
+      yield line;
       try {
         yield* read();
       } catch (error) {
@@ -43,7 +49,8 @@ export class DestinationClient {
       }
     }
     const aborted = () => new CaskError("PRECONDITION_FAILED", "its upload was aborted in cask: repeat the import");
-    await this.send({ body, readError: () => failure }, aborted).catch((error: unknown) => {
+    const headers = { "content-length": String(length) };
+    await this.send({ headers, body, readError: () => failure }, aborted).catch((error: unknown) => {
       throw failure?.cause ?? error;
     });
   }
@@ -59,12 +66,12 @@ export class DestinationClient {
   }
 
   private async send<Answer>(request: NodeRequest, ifNotFound: () => CaskError): Promise<Answer> {
-    const headers = { "content-type": "application/octet-stream" };
+    const headers = { "content-type": "application/octet-stream", ...request.headers };
     const response = await this.requests.send(pathTo("import"), {
       method: "POST",
-      headers,
       fetch: plainFetch,
       ...request,
+      headers,
     });
     if (!response) throw ifNotFound();
     return JSON.parse(await response.text());

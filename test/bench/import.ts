@@ -13,12 +13,16 @@ import { noise } from "../support/takeover/sample.ts";
 import { CASK, MINIO, ROOT, Server } from "../support/takeover/server.ts";
 
 /**
- * `npm run campaign bench-import [-- --count 100000 --kib 4]`: times a first and a second `cask import` beside
+ * `npm run campaign bench-import [-- --count 100000 --kib 4 --rounds 1]`: times a first and a second `cask import` beside
  * `rclone sync`, with their peak memory. It needs `minio` and `rclone` in the PATH, and Linux.
  */
 
 const { values } = parseArgs({
-  options: { count: { type: "string", default: "100000" }, kib: { type: "string", default: "4" } },
+  options: {
+    count: { type: "string", default: "100000" },
+    kib: { type: "string", default: "4" },
+    rounds: { type: "string", default: "1" },
+  },
 });
 const folders = new TemporaryFolders(tmpdir());
 const top = await folders.make();
@@ -58,10 +62,11 @@ try {
     "cask import": (cask: Server) => startImport(minio, cask, "--delete").child,
     "rclone sync": (cask: Server) => startRclone(minio, cask),
   };
-  const results: Record<string, object> = {};
-  for (const [name, start] of Object.entries(tools)) {
+  const results: object[] = [];
+  const turns = Array.from({ length: Number(values.rounds) }, () => Object.entries(tools)).flat();
+  for (const [name, start] of turns) {
     const cask = await Server.start(CASK, join(top, "cask"));
-    for (const run of ["first", "second"]) results[`${name}, ${run} run`] = await measure(start(cask));
+    for (const run of ["first", "second"]) results.push({ name, run, ...(await measure(start(cask))) });
     await cask.stop();
     await rm(join(top, "cask"), { recursive: true });
   }

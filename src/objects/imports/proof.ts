@@ -1,5 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
+import { HASH_POOL } from "../../core/hashing/hash-pool.ts";
 import { hasherOf } from "../../core/hashing/hashers.ts";
+import { alsoReadBy } from "../../replica/upload-buffers.ts";
 import { observed } from "../new-object.ts";
 import type { BodyReader } from "../restore.ts";
 
@@ -17,9 +19,14 @@ export function provenBy({ algorithm, digest, isOfParts }: Proof, body: BodyRead
   const ofObject = hasherOf(algorithm);
   return {
     async *take(bytes) {
-      const hasher = isOfParts ? hasherOf(algorithm) : ofObject;
-      yield* observed(body.take(bytes), [hasher]);
-      if (isOfParts) ofObject.update(await hasher.digest());
+      if (!isOfParts) return yield* observed(body.take(bytes), [ofObject]);
+      const ofPart = HASH_POOL.open(algorithm, bytes);
+      try {
+        yield* alsoReadBy((chunk) => ofPart.update(chunk), body.take(bytes));
+        ofObject.update(Buffer.from(await ofPart.digest(), "hex"));
+      } finally {
+        ofPart.close();
+      }
     },
     async end() {
       await body.end();

@@ -34,6 +34,7 @@ const TESTS_OF_INTERNALS = [
   "test/http/server/server.test.ts",
   "test/http/server/pipelining.test.ts",
   "test/http/transfer/fast-path.test.ts",
+  "test/http/transfer/socket-loan.test.ts",
   "test/core/buffer-pool.test.ts",
 ];
 
