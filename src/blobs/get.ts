@@ -126,14 +126,15 @@ export class Get {
 
   /** If the holder of `body` fails on the way, another node sends the rest. */
   private async streamOf(body: BlobBody, key: Key, range: ByteRange): Promise<OpenedStream> {
-    const stream = await openStream(continuedBody(body, range.start, this.restOpener(key, range)), key);
+    const stream = await openStream(continuedBody(body, range.start, this.restOpener(key, range.end)), key);
     const { file } = body;
     if (!file) return stream;
-    const read = (part: ByteRange) => continuedRead(file.read(part), part.start, this.restOpener(key, part));
+    const read = (part: ByteRange, failoverEnd: number) =>
+      continuedRead(file.read(part), part.start, this.restOpener(key, failoverEnd));
     return { ...stream, chunks: new FileChunks(stream.chunks, { file, range, read, closeStream: stream.close }) };
   }
 
-  private restOpener(key: Key, { end }: ByteRange): OpenRest {
+  private restOpener(key: Key, end: number): OpenRest {
     return async (from, error) => {
       if (hasCode(error, "CORRUPT")) this.options.log.warn({ key, err: error }, "could not read the rest of a replica");
       const attempt: Attempt = async (node, signal) => {

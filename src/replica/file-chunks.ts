@@ -10,8 +10,11 @@ type Chunks = AsyncIterable<Uint8Array>;
 export interface FileExtent {
   readonly file: Omit<ReplicaFile, "read">;
   readonly range: ByteRange;
-  /** Reads a part of the range on this thread, while the file is borrowed. If that fails, another node sends it. */
-  read(range: ByteRange): Chunks;
+  /**
+   * Reads a part of the range on this thread, while the file is borrowed. If that fails, another node sends all bytes up to
+   * and including `failoverEnd`, so that the download does not return to a failing disk for each further part.
+   */
+  read(part: ByteRange, failoverEnd: number): Chunks;
   /** Ends the stream, for a reader that has borrowed the file instead. */
   closeStream(): void;
 }

@@ -12,7 +12,7 @@ const IN_THREADS_MIN_BYTES = MIB + 128 * KIB;
 /** A file is sent in steps of at most this size, each either by a thread or by the main thread. */
 const STEP_BYTES = 16 * MIB;
 
-/** A thread that gets less out in one step has met a slow client or a fault. The main thread is better at both. */
+/** A thread that gets less out in one step has met a slow client, which the main thread serves at less cost. */
 const WORTHWHILE_BYTES = 512 * KIB;
 
 /** Writes a stream to a response whose headers are set. Returns early if the client has left. */
@@ -29,13 +29,20 @@ export async function writeBody(res: ServerResponse, chunks: AsyncIterable<Uint8
   }
 }
 
-async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+/** Returns how many bytes it has written. */
+async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array>): Promise<number> {
+  let writtenBytes = 0;
   for await (const chunk of chunks) {
-    if (res.destroyed) return releaseBuffer(chunk);
+    if (res.destroyed) {
+      releaseBuffer(chunk);
+      break;
+    }
+    writtenBytes += chunk.length;
     assertNotReleased(chunk);
     // The buffer may be reused only after the operating system has the bytes.
     if (!res.write(chunk, (error) => error || releaseBuffer(chunk))) await drainedOrClosed(res);
   }
+  return writtenBytes;
 }
 
 /** A thread writes bare bytes, so it can serve only a response that Node.js would not frame or drop. */
@@ -46,7 +53,7 @@ function suitsThreads({ socket, chunkedEncoding, req }: ServerResponse, { range 
 
 /**
  * Threads handle no errors: they only stop. The main thread then takes the next step in the usual way, which reports a
- * corrupt block or a failing disk, and fetches the bytes from another node.
+ * corrupt block or a failing disk, and fetches the rest of the extent from another node.
  */
 async function writeExtent(res: ServerResponse, extent: FileExtent): Promise<void> {
   const { file, range } = extent;
@@ -56,15 +63,15 @@ async function writeExtent(res: ServerResponse, extent: FileExtent): Promise<voi
   res.flushHeaders();
   for (let at = range.start; at <= range.end && !res.destroyed; ) {
     await flushed(socket);
-    const { sentBytes, nextBytes } = await SEND_THREADS.send(socket, file, stepFrom(at));
+    const step = stepFrom(at);
+    const { sentBytes, nextBytes } = await SEND_THREADS.send(socket, file, step);
     // Node.js has not seen that progress, and would take the client for a stalled one.
     if (sentBytes > 0) socket.setTimeout(socket.timeout ?? 0);
     if (nextBytes && !res.destroyed) res.write(nextBytes);
     at += sentBytes + (nextBytes?.length ?? 0);
-    if (sentBytes >= WORTHWHILE_BYTES || at > range.end || res.destroyed) continue;
-    const step = stepFrom(at);
-    await writeChunks(res, extent.read(step));
-    at = step.end + 1;
+    if (at > range.end || res.destroyed) return;
+    const hasFailed = nextBytes === null && at <= step.end;
+    if (hasFailed || sentBytes < WORTHWHILE_BYTES) at += await writeChunks(res, extent.read(stepFrom(at), range.end));
   }
 }
 
