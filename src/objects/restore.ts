@@ -5,7 +5,7 @@ import { etagOf, type Lock, type ObjectDetails, type ObjectVersion } from "../me
 import { encodeDetails, markerOf } from "../metadata/store/codec.ts";
 import { importedFieldsOf } from "../metadata/store/recovery-codec.ts";
 import type { Placement } from "../metadata/store/versions/placing.ts";
-import { copiesOf } from "../replica/opened.ts";
+import { discardChunks } from "../replica/opened.ts";
 import type { MultipartUploads } from "./multipart/multipart-uploads.ts";
 import { type ContentObserver, observed } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
@@ -77,7 +77,7 @@ export async function restoreVersion(
   const { objects, signal, placer = objects.history.restored } = options;
   const reserved = await placer.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
   if (!reserved) {
-    for (const sizeBytes of object.partBytes) for await (const _chunk of copiesOf(body.take(sizeBytes)));
+    for (const sizeBytes of object.partBytes) await discardChunks(body.take(sizeBytes));
     return body.end();
   }
   if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });

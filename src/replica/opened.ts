@@ -101,6 +101,11 @@ export async function* copiesOf(chunks: Iterable<Uint8Array> | AsyncIterable<Uin
   }
 }
 
+/** Reads a stream to its end, and releases its chunks. */
+export async function discardChunks(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  for await (const chunk of chunks) releaseBuffer(chunk);
+}
+
 /** Divides a chunk. Each piece is released on its own. */
 export function* piecesOf(chunk: Uint8Array, maxBytes: number): Generator<Uint8Array> {
   try {

@@ -10,7 +10,7 @@ import {
 } from "../../metadata/object-version.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { encodeFooter } from "../../replica/footer.ts";
-import { closeOpened } from "../../replica/opened.ts";
+import { closeOpened, discardChunks } from "../../replica/opened.ts";
 import { footerFieldsOf, observed } from "../new-object.ts";
 import type { Reencryption } from "../reencrypt.ts";
 import type { Uses } from "../services.ts";
@@ -21,7 +21,7 @@ export interface LostDataOptions extends Uses<"metastore" | "replicator" | "keyr
   readonly get: Pick<Get, "openRange">;
 }
 
-/** Returns the next bytes of the object. */
+/** Returns the next bytes of the object, which may be in pooled buffers. */
 type Take = (bytes: number) => AsyncIterable<Uint8Array>;
 
 /** How the saved bytes are encrypted. */
@@ -50,7 +50,7 @@ export class LostData {
     for (const part of former) {
       const chunks = check.observe(take(storedSize(version, part)));
       const isThere = former.length > 1 && (await this.isReadable(part, signal));
-      if (isThere) for await (const _chunk of chunks);
+      if (isThere) await discardChunks(chunks);
       parts.push(isThere ? part : await this.store(version, part, chunks, signal));
     }
     check.verify();
