@@ -106,7 +106,7 @@ export class BucketRequests {
   async set(bucket: string, asked: Partial<BucketSettings>, how?: SetOptions): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {
-      const changes = withRule(buckets.settings(bucket), asked);
+      const changes = reconcileTtlWithRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
       if (changes.versioning || changes.objectLock)
         replicator.assertAllHave("versioning", "delete noncurrent versions");
@@ -117,15 +117,17 @@ export class BucketRequests {
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       if (changes.createdMs && !buckets.exists(bucket)) await buckets.deleted.addIfVanished(bucket);
       await buckets.set(bucket, changes, how);
-      // An open proposal's writes precede the new rules and send no notifications, so they must finish first.
+      // A conditional write that is still undecided counts as older than the new rules, and sends no notification. Wait for
+      // it, so that every write that takes effect after the response does send one.
       if (changes.eventRules) await this.options.events.decided();
     };
     await replicator.write({ needs: "current", store });
   }
 
   /**
-   * Gives a bucket the restrictions of a deleted one of its name, before the first object returns from that. Calls
-   * `checkChange` if that changes an existing bucket.
+   * Must be called before objects of a deleted bucket are restored under the same bucket name. Applies the access restrictions
+   * of the deleted bucket, so that the objects don't become readable to more clients than before. If that changes an existing
+   * bucket, `checkChange` is called first, and may throw to refuse it.
    */
   async inherit(bucket: string, deleted: DeletedBucket, checkChange: () => void): Promise<void> {
     const { replicator, buckets } = this.options;
@@ -180,11 +182,15 @@ function checkHistory(bucket: string, former: BucketSettings, changes: Partial<B
 }
 
 /** If the bucket's TTL comes from a lifecycle rule, a new TTL replaces that rule's expiration. */
-function withRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
+function reconcileTtlWithRule(former: BucketSettings, changes: Partial<BucketSettings>): Partial<BucketSettings> {
   const [rule] = former.lifecycle?.rules ?? [];
-  const ofRule = former.ttlSeconds === null ? effectiveTtl(former) : null;
-  if (!rule || ofRule === null || changes.ttlSeconds === undefined || "lifecycle" in changes) return changes;
-  if (changes.ttlSeconds === ofRule) return { ...changes, ttlSeconds: null };
-  const hasMore = rule.oldDays !== undefined || rule.uploadDays !== undefined;
-  return { ...changes, lifecycle: hasMore ? { rules: [{ ...rule, days: undefined }] } : undefined };
+  const ruleTtlSeconds = former.ttlSeconds === null ? effectiveTtl(former) : null;
+  if (!rule || ruleTtlSeconds === null) return changes;
+  if (changes.ttlSeconds === undefined || "lifecycle" in changes) return changes;
+
+  // The client has sent back the TTL that it was shown, so the rule stays its source.
+  if (changes.ttlSeconds === ruleTtlSeconds) return { ...changes, ttlSeconds: null };
+
+  const hasOtherActions = rule.oldDays !== undefined || rule.uploadDays !== undefined;
+  return { ...changes, lifecycle: hasOtherActions ? { rules: [{ ...rule, days: undefined }] } : undefined };
 }

@@ -11,7 +11,7 @@ import { BESIDE_POLICY, POLICY, type SettingsRecord } from "./settings-records.t
 
 /** A node that missed the change of a policy uses the former one for at most this time, if others respond. */
 const TRUSTED_MS = 1_000;
-const ASKED_MAX_COUNT = 1_000;
+const CACHED_MAX_COUNT = 1_000;
 const BUCKET_MAX_CHARS = 255;
 const READINGS_MAX_COUNT = 3;
 
@@ -28,16 +28,21 @@ interface Outcome {
   readonly ofPeer: { readonly statements: readonly Statement[]; readonly ignoresAcls: boolean } | null;
 }
 
-interface Asked extends Outcome {
+/** The latest outcome for a bucket. */
+interface CacheEntry extends Outcome {
   /** Until then, new requests need not ask again. */
   readonly untilMs: number;
-  pending?: Promise<Asked> | undefined;
+  /** The running question whose answer will replace this entry. */
+  pending?: Promise<CacheEntry> | undefined;
 }
 
-/** Keeps bucket policies fresh. A node that is behind serves objects via peers, so it takes their policies too. */
+/**
+ * Supplies the statements of bucket policies for authorization, and keeps them fresh. A node whose metadata is behind looks
+ * objects up at its peers, so it must also ask them for the policies that protect those objects.
+ */
 export class BucketStatements {
   private readonly options: BucketStatementsOptions;
-  private readonly asked = new Map<string, Asked>();
+  private readonly cache = new Map<string, CacheEntry>();
 
   constructor(options: BucketStatementsOptions) {
     this.options = options;
@@ -49,14 +54,14 @@ export class BucketStatements {
   }
 
   private isConfirmed(bucket: string): boolean {
-    const asked = this.asked.get(bucket);
-    return asked?.result === "confirmed" && this.options.clock.nowMs() < asked.untilMs + WAIT_MAX_MS;
+    const cached = this.cache.get(bucket);
+    return cached?.result === "confirmed" && this.options.clock.nowMs() < cached.untilMs + WAIT_MAX_MS;
   }
 
   statements(bucket: string): readonly Statement[] {
     const { buckets, replicator } = this.options;
     const own = buckets.statements(bucket);
-    const ofPeer = this.asked.get(bucket)?.ofPeer;
+    const ofPeer = this.cache.get(bucket)?.ofPeer;
     if (!ofPeer) return own;
     if (this.isConfirmed(bucket) && !replicator.provides("localSettings")) return ofPeer.statements;
     // Either may be the newer one, so the restrictions of both apply.
@@ -81,12 +86,14 @@ export class BucketStatements {
   refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
     const { clock, replicator } = this.options;
-    const asked = this.asked.get(bucket) ?? { result: "failed", untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
-    const isEnough = ({ result }: Asked) => result !== "failed" || (mayBeStale && replicator.provides("completeCopy"));
-    // No writer waits for a node that is behind, so such a node asks for each request.
-    const isTrusted = asked.result === "failed" || (replicator.provides("localSettings") && !asked.ofPeer);
-    if (clock.nowMs() < asked.untilMs && isTrusted && isEnough(asked)) return undefined;
-    return this.answerFor(bucket, asked).then((answer) => {
+    const cached = this.cache.get(bucket) ?? { result: "failed", untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
+    const isEnough = ({ result }: CacheEntry) =>
+      result !== "failed" || (mayBeStale && replicator.provides("completeCopy"));
+    // A policy change does not wait for a node that is behind, so such a node asks again for each request. Only a failure
+    // is reused even then, because asking again at once would fail too.
+    const isReusable = cached.result === "failed" || (replicator.provides("localSettings") && !cached.ofPeer);
+    if (clock.nowMs() < cached.untilMs && isReusable && isEnough(cached)) return undefined;
+    return this.answerFor(bucket, cached).then((answer) => {
       if (isEnough(answer)) return;
       throw new CaskError(
         "DONT_KNOW",
@@ -95,33 +102,39 @@ export class BucketStatements {
     });
   }
 
-  /** Requests share a question. But a peer may have answered the running one before this request began. */
-  private async answerFor(bucket: string, asked: Asked): Promise<Asked> {
-    if (!asked.pending) return this.ask(bucket, asked);
-    const answer = await asked.pending;
+  /**
+   * Concurrent requests share one question. But a peer may have answered the running one before this request began, and the
+   * policy may have changed in between. So after an answer from a peer, the request waits for the next question.
+   */
+  private async answerFor(bucket: string, cached: CacheEntry): Promise<CacheEntry> {
+    if (!cached.pending) return this.ask(bucket, cached);
+    const answer = await cached.pending;
     if (answer.result !== "confirmed" || !answer.ofPeer) return answer;
     return answer.pending ?? this.ask(bucket, answer);
   }
 
-  private ask(bucket: string, asked: Asked): Promise<Asked> {
+  private ask(bucket: string, cached: CacheEntry): Promise<CacheEntry> {
     const { clock, log } = this.options;
     const remember = (outcome: Outcome) => {
       const answer = { ...outcome, untilMs: clock.nowMs() + TRUSTED_MS };
-      this.asked.set(bucket, answer);
+      this.cache.set(bucket, answer);
       return answer;
     };
-    asked.pending = this.fetch(bucket, asked.ofPeer).then(remember, (error: unknown) => {
+    cached.pending = this.fetch(bucket, cached.ofPeer).then(remember, (error: unknown) => {
       log.debug({ err: error }, `the policy of a bucket may be out of date: ${messageOf(error)}`);
-      return remember({ result: "failed", ofPeer: asked.ofPeer });
+      return remember({ result: "failed", ofPeer: cached.ofPeer });
     });
-    if (this.asked.size >= ASKED_MAX_COUNT) {
-      for (const [name, { ofPeer, pending }] of this.asked) {
-        const isRestricted = ofPeer?.ignoresAcls || ofPeer?.statements.some(({ denies }) => denies);
-        if (!isRestricted && !pending) this.asked.delete(name);
-      }
+    if (this.cache.size >= CACHED_MAX_COUNT) this.evictUnrestricted();
+    this.cache.set(bucket, cached);
+    return cached.pending;
+  }
+
+  /** Restrictions that a peer has reported must stay, because the local settings may lack them. */
+  private evictUnrestricted(): void {
+    for (const [bucket, { ofPeer, pending }] of this.cache) {
+      const isRestricted = ofPeer?.ignoresAcls || ofPeer?.statements.some(({ denies }) => denies);
+      if (!isRestricted && !pending) this.cache.delete(bucket);
     }
-    this.asked.set(bucket, asked);
-    return asked.pending;
   }
 
   /**

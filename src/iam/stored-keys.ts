@@ -156,15 +156,18 @@ export class StoredKeys {
 
   /** Throws DONT_KNOW if the access key is corrupt. */
   named(name: string): AccessKey | null {
-    const key = this.isCertain && this.known.byName.get(name);
-    if (!key) this.assertIntact(name);
-    return key || null;
+    const key = this.isCertain ? this.known.byName.get(name) : undefined;
+    if (key) return key;
+    this.assertIntact(name);
+    return null;
   }
 
   /** Throws DONT_KNOW if the access key with this name is corrupt. Without a name, throws if any is. */
   assertIntact(name?: string): void {
     this.refresh();
-    for (const row of this.known.rows) if (row.name === (name ?? row.name)) intact(row);
+    for (const row of this.known.rows) {
+      if (name === undefined || row.name === name) intact(row);
+    }
   }
 
   /** Identifies an access key that `named` has found. It changes if the key is added again or gets a new secret. */
@@ -181,8 +184,10 @@ export class StoredKeys {
   }
 
   /**
-   * The HMAC keys of an access key's login cookies and share links: the first signs, and all verify. Older releases sign
-   * with the bare secret. That identifies a key unless users share it, or the name has had another key.
+   * The HMAC keys of an access key's login cookies and share links: the first signs, and all verify.
+   *
+   * Older releases sign with the bare secret, so it stays valid. But users may share a secret, so they sign with one that is
+   * bound to their name. Once a name has had another secret, only the bound one counts, so that revoked cookies stay revoked.
    */
   signingKeysOf({ name, secret, isUser }: AccessKey): readonly [string, ...string[]] {
     const row = this.known.valid.get(name);
@@ -195,7 +200,8 @@ export class StoredKeys {
   /** Finds an access key by its secret. Without a name, the secret is a bearer token. */
   withSecret(secret: string, name?: string): AccessKey | null {
     const isMeant = (key: AccessKey) => (name === undefined ? !key.isUser : key.name === name);
-    return (this.hasAny && this.isCertain && this.known.bySecret.get(hash("sha256", secret))?.find(isMeant)) || null;
+    if (!this.hasAny || !this.isCertain) return null;
+    return this.known.bySecret.get(hash("sha256", secret))?.find(isMeant) ?? null;
   }
 
   /** Whether the secret was valid in the last snapshot. That may be stale, so never authenticate with it. */
@@ -244,7 +250,9 @@ export class StoredKeys {
       // A restore gives the parent a new id.
       const saved =
         parent && row.account ? { ...row, account: { ...row.account, parentId: `${parent.createdMs}` } } : row;
-      const key = this.seals.decrypt(row.sealed, contextInBackup(saved)) === null && this.open(row);
+      const isSealedForBackup = this.seals.decrypt(row.sealed, contextInBackup(saved)) !== null;
+      if (isSealedForBackup) return row;
+      const key = this.open(row);
       return key ? { ...saved, sealed: this.seals.encrypt(key.secret, contextInBackup(saved)) } : row;
     });
   }
@@ -258,27 +266,23 @@ export class StoredKeys {
   async add(key: NewKey, secret?: string): Promise<AccessKey> {
     const { random, metastore } = this.options;
     const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
-    await this.store(made, metastore.clock.wallMs(), !key.policies && !key.isUser);
+    await this.store(made, { createdMs: metastore.clock.wallMs(), needsPermissions: !key.policies && !key.isUser });
     return made;
   }
 
   /** Like `add`, for a key from a backup. */
   async restore(row: SealedKey): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
-    if (secret !== null)
-      return this.store(
-        {
-          ...withoutSecret(await this.withPresentParent(row)),
-          secret,
-          ...(row.revokedMs && { revokedMs: row.revokedMs }),
-        },
-        row.createdMs,
-        false,
-      );
-    const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
-    throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
+    if (secret === null) {
+      const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
+      throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
+    }
+    const fields = withoutSecret(await this.withPresentParent(row));
+    const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
+    return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
   }
 
+  /** A backup identifies the parent of a service account by its creation time. This replaces that with its present id. */
   private async withPresentParent(saved: SealedKey): Promise<SealedKey> {
     const { account } = saved;
     if (!account?.parentId) return saved;
@@ -298,9 +302,10 @@ export class StoredKeys {
     const { view, clock } = this.options;
     const isCurrent = await this.renewLease();
     const row = this.rows.all().find((each) => each.name === name);
-    if (row)
-      await this.rows.remove(row, this.options.metastore.clock.wallMs()); // even if too few nodes respond: the key may be stolen
-    else if (this.isConfigured(name)) {
+    if (row) {
+      // The key may be stolen, so it is removed here even if too few nodes respond.
+      await this.rows.remove(row, this.options.metastore.clock.wallMs());
+    } else if (this.isConfigured(name)) {
       throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
     }
     for (const child of this.rows.all().filter(({ account }) => account?.parent === name))
@@ -317,16 +322,25 @@ export class StoredKeys {
       const all = rows.all();
       const former = all.find((row) => row.name === name);
       if (former?.account) throw new CaskError("BAD_REQUEST", `${name} is a service account: choose another name`);
-      if (former && this.open(intact(former))?.secret === secret && !this.isConfigured(name)) {
+
+      const keepsSecret = former !== undefined && this.open(intact(former))?.secret === secret;
+      if (keepsSecret && !this.isConfigured(name)) {
         if (isDisabled) await this.hideFromOlderNodes(former);
-        return isDisabled === Boolean(former.isDisabled) ? undefined : rows.setDisabled(former.id, isDisabled);
+        if (isDisabled !== Boolean(former.isDisabled)) await rows.setDisabled(former.id, isDisabled);
+        return;
       }
+
       const base: NewKey = former ?? { name, right: "read", buckets: [] };
       const key = withoutSecret({ ...base, isUser: true, isDisabled: isDisabled || undefined });
       checkKey(key, false);
       checkSecret(secret, key);
       const nowMs = this.options.metastore.clock.wallMs();
-      if (!former || this.isConfigured(name)) return void (await this.addRow({ ...key, secret }, nowMs, all));
+      if (!former || this.isConfigured(name)) {
+        await this.addRow({ ...key, secret }, nowMs, all); // refuses the name of a configured key
+        return;
+      }
+
+      // Disable first and enable last, so that no step in between accepts a secret that should not work.
       if (isDisabled) await rows.setDisabled(former.id, true);
       await this.update(former, former.isUser ? {} : { isUser: true }, secret);
       if (former.isDisabled && !isDisabled) await rows.setDisabled(former.id, false);
@@ -413,8 +427,7 @@ export class StoredKeys {
 
   private async store(
     key: AccessKey & Pick<SealedKey, "revokedMs">,
-    createdMs: number,
-    needsPermissions: boolean,
+    { createdMs, needsPermissions }: { readonly createdMs: number; readonly needsPermissions: boolean },
   ): Promise<void> {
     this.checkSettings();
     checkKey(key, needsPermissions);
@@ -430,8 +443,10 @@ export class StoredKeys {
 
   /** Refuses a secret that is in use: its owner could use both keys, and a bearer token would be ambiguous. */
   private checkUnused({ secret, isUser }: AccessKey, rows: readonly SealedKey[]): void {
+    // A user's secret is no bearer token, so other access keys may have it too.
     const keys = isUser ? [] : [...this.configured, ...rows.flatMap((row) => this.open(row) ?? [])];
-    if (!keys.some((key) => key.secret === secret && !key.isUser) && !this.secrets.includes(secret)) return;
+    const isTokenInUse = keys.some((key) => key.secret === secret && !key.isUser);
+    if (!isTokenInUse && !this.secrets.includes(secret)) return;
     throw new CaskError("BAD_REQUEST", "another key or the cluster has this secret: choose another one");
   }
 

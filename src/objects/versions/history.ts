@@ -48,7 +48,7 @@ export class History {
     this.expiry = new Expiry(options.buckets, options.metastore.clock);
   }
 
-  /** Returns a version that S3 lists, or null. The id may be `null`, and the version a delete marker. */
+  /** Returns a version that S3 lists, or null. It may be a delete marker. The id "null" names S3's null version. */
   find({ bucket, name, id }: VersionAddress): Promise<Version | null> {
     const { metastore, buckets, keyring } = this.options;
     return this.read({ bucket, name }, () => {
@@ -82,8 +82,9 @@ export class History {
   async findAt(bucket: string, name: string, atMs: number, signal?: AbortSignal): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const query = { ...onlyKey(name), limit: 1, withParts: true, signal };
-    const step = (rest: ListQuery) => metastore.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) });
-    const [found] = (await this.read({ bucket, name }, () => inSteps(metastore, step, query))).files;
+    const step = (rest: ListQuery) => metastore.table.listAt(bucket, { ...rest, ...this.pointInTime(bucket, atMs) });
+    const listing = await this.read({ bucket, name }, () => inSteps(metastore, step, query));
+    const [found] = listing.files;
     if (found?.isUncertain) {
       throw new CaskError(
         "DONT_KNOW",
@@ -127,7 +128,7 @@ export class History {
 
   listAt(bucket: string, query: ListQuery, atMs: number): Promise<Listing<EarlierObject>> {
     return this.page(bucket, query, (rest) =>
-      this.options.metastore.table.listAt(bucket, { ...rest, ...this.at(bucket, atMs) }),
+      this.options.metastore.table.listAt(bucket, { ...rest, ...this.pointInTime(bucket, atMs) }),
     );
   }
 
@@ -139,7 +140,7 @@ export class History {
     const listing = await this.page(bucket, query, (rest) => {
       metastore.clock.assertAgreedEverywhere(); // the decider dates the changes of a rollback
       const { ttlSeconds } = buckets.rule(bucket);
-      return metastore.table.listChanges(bucket, { ...rest, ...this.at(bucket, atMs), isExpired, ttlSeconds });
+      return metastore.table.listChanges(bucket, { ...rest, ...this.pointInTime(bucket, atMs), isExpired, ttlSeconds });
     });
     const files: ChangedObject[] = [];
     for await (const changed of metastore.pacer(query.signal).each(listing.files))
@@ -147,6 +148,7 @@ export class History {
     return { ...listing, files };
   }
 
+  /** The row of an encrypted object does not show the ETag that clients know, so this decrypts it. */
   private withPlainEtag(changed: ChangedObject): ChangedObject {
     const { metastore, keyring } = this.options;
     const current = keyring.isEmpty ? null : metastore.table.find(changed.bucket, changed.name);
@@ -166,8 +168,11 @@ export class History {
   keptSinceMs(bucket: string, nowMs = this.options.metastore.clock.wallMs()): number {
     const { metastore, buckets } = this.options;
     const { sinceMs = 0 } = buckets.history(bucket).keep ?? {};
-    const knownMs = Math.max(metastore.table.knownSinceMs(bucket, nowMs), sinceMs > nowMs ? 0 : sinceMs);
-    return Math.min(nowMs, Math.max(nowMs - this.keepMs(bucket), knownMs));
+    // A longer keep period does not bring back what was collected before it was set. A future time is from a wrong clock.
+    const bySettingMs = sinceMs > nowMs ? 0 : sinceMs;
+    const byMetadataMs = metastore.table.knownSinceMs(bucket, nowMs);
+    const byPeriodMs = nowMs - this.keepMs(bucket);
+    return Math.min(nowMs, Math.max(bySettingMs, byMetadataMs, byPeriodMs));
   }
 
   /** Returns the setting for a new keep period. Like garbage collection, it ignores clocks that are ahead. */
@@ -220,7 +225,7 @@ export class History {
     if (ofVersion.kind === "destroy") await this.options.sidecars?.remove(id);
   }
 
-  private at(bucket: string, atMs: number) {
+  private pointInTime(bucket: string, atMs: number) {
     const isKept = atMs >= this.keptSinceMs(bucket);
     return { atMs, nowMs: this.options.metastore.clock.wallMs(), isKept };
   }
@@ -229,7 +234,8 @@ export class History {
     return this.read({ bucket, prefix: query.prefix ?? "" }, async () => {
       const { metastore } = this.options;
       let listing = await inSteps(metastore, step, query);
-      // A step may have ended with the page, although the remaining keys have nothing to list.
+      // A full page may name a next key although none of the remaining keys has anything to list. Look one entry ahead,
+      // so that the last page is not marked as truncated.
       if (listing.next !== null && listing.next !== listing.last && !listing.isShort) {
         const { files, folders, isShort } = await inSteps(metastore, step, { ...query, from: listing.next, limit: 1 });
         if (files.length + folders.length === 0 && !isShort) listing = { ...listing, next: null };
