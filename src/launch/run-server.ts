@@ -32,7 +32,7 @@ interface DriveAssignment {
 
 /** By default, each node would size its heap as if it had the machine to itself. Serving S3 makes the most garbage. */
 function smallHeapFlags(isServing: boolean, { heapGrowthPercent, isScarce }: MemorySizes): string[] {
-  const growth = Math.min(heapGrowthPercent, isServing ? 100 : 30);
+  const growth = isServing ? heapGrowthPercent : Math.min(heapGrowthPercent, 30);
   const size =
     isScarce && !isServing ? ["--optimize-for-size", "--max-semi-space-size=1"] : ["--max-semi-space-size=4"];
   return [...size, `--heap-growing-percent=${growth}`, "--v8-pool-size=1"];

@@ -1,7 +1,9 @@
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { KIB, MIB } from "../../core/limits.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { assertNotReleased, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { FRAME_PAYLOAD_MAX_BYTES } from "../../peer/frames.ts";
 import { FileChunks, type FileExtent, JoinedChunks } from "../../replica/file-chunks.ts";
 import { drainedOrClosed } from "./responses.ts";
 import { SEND_THREADS } from "./send-threads.ts";
@@ -25,12 +27,17 @@ export async function writeBody(res: ServerResponse, chunks: AsyncIterable<Uint8
   } else if (chunks instanceof FileChunks && suitsThreads(res, chunks.extent)) {
     await chunks.extent.file.borrow(() => writeExtent(res, chunks.extent));
   } else {
-    await writeChunks(res, chunks);
+    // A frame from another node arrives in several small chunks.
+    const gathers = !(chunks instanceof FileChunks) && memorySizes().isAmple;
+    await writeChunks(res, chunks, gathers ? FRAME_PAYLOAD_MAX_BYTES : 0);
   }
 }
 
-/** Returns how many bytes it has written. */
-async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array>): Promise<number> {
+/**
+ * Returns how many bytes it has written. Node.js sends the chunks of one tick in one system call, and may collect
+ * `gatheredBytes` for it.
+ */
+async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array>, gatheredBytes = 0): Promise<number> {
   let writtenBytes = 0;
   for await (const chunk of chunks) {
     if (res.destroyed) {
@@ -40,7 +47,9 @@ async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array
     writtenBytes += chunk.length;
     assertNotReleased(chunk);
     // The buffer may be reused only after the operating system has the bytes.
-    if (!res.write(chunk, (error) => error || releaseBuffer(chunk))) await drainedOrClosed(res);
+    const hasRoom = res.write(chunk, (error) => error || releaseBuffer(chunk));
+    const isGathering = res.socket?.writable === true && res.writableLength < gatheredBytes;
+    if (!hasRoom && !isGathering) await drainedOrClosed(res);
   }
   return writtenBytes;
 }
