@@ -16,9 +16,15 @@ const STALL_MS = 1_000;
 /** What a client does in the middle of a response. With `garbage`, it sends a malformed request. */
 type Manner = "reads" | "resets" | "closes" | "halfCloses" | "garbage" | "pauses" | "stalls";
 
-const MANNERS = Object.entries({ reads: 40, resets: 30, closes: 8, halfCloses: 8, garbage: 8, pauses: 5, stalls: 1 }).flatMap(
-  ([manner, percent]) => new Array<Manner>(percent).fill(manner as Manner),
-);
+const MANNERS = Object.entries({
+  reads: 40,
+  resets: 30,
+  closes: 8,
+  halfCloses: 8,
+  garbage: 8,
+  pauses: 5,
+  stalls: 1,
+}).flatMap(([manner, percent]) => new Array<Manner>(percent).fill(manner as Manner));
 
 export interface StressOptions extends ThreadFaults {
   readonly downloadCount: number;
@@ -113,7 +119,10 @@ class Stress {
   private async download(): Promise<void> {
     const manner = MANNERS[this.below(MANNERS.length)] as Manner;
     const requests = Array.from({ length: manner === "stalls" ? 10 : 1 + this.below(3) }, () => this.request());
-    const responses = new Responses(requests.map(({ body }) => body), manner === "garbage");
+    const responses = new Responses(
+      requests.map(({ body }) => body),
+      manner === "garbage",
+    );
     const socket = connect(Number(new URL(this.node.url).port), "127.0.0.1");
     const pause = (ms: number) => socket.pause() && sleep(ms).then(() => socket.resume());
     const acts: Record<Manner, () => unknown> = {
