@@ -39,7 +39,7 @@ const HEADERS_MAX_BYTES = 8_192;
 /** Limits the distinct refusals that are logged, because clients control their text. */
 const LOGGED_MAX_COUNT = 1_000;
 
-/** The API of Amazon S3, as far as docs/s3.md lists it. */
+/** The API of Amazon S3, as far as docs/s3-reference.md lists it. */
 export function s3Handler(context: S3Context): RequestListener {
   const process = context.random.hex(4);
   const logRefusal = refusalLog(context);

@@ -11,7 +11,7 @@ export const TOKEN = "x-amz-security-token";
 export const ACL = ["x-amz-acl", "x-amz-grant-*"];
 export const CHECKSUMS = ["x-amz-checksum-*", "x-amz-trailer", "x-amz-decoded-content-length"];
 
-/** S3 defines these headers, and cask ignores them: it has nothing that they could change. docs/s3.md lists them. */
+/** S3 defines these headers, and cask ignores them: they could change nothing. docs/s3-reference.md lists them. */
 export const HINTS: readonly string[] = [
   "x-amz-mfa",
   "x-amz-object-annotation-directive",

@@ -317,6 +317,17 @@ describe("notices", () => {
     expect(adviceWith("aBC")).not.toContain("cask remove");
   });
 
+  test("promises to rebuild a dead member's replicas only if a node can take them", () => {
+    const dead = member({ uuid: "c", base_url: "http://c", state: "dead" });
+    const adviceWith = (wanted: number) => {
+      const status = statusOf({ members: [member(), dead], replication: { ...statusOf({}).replication, wanted } });
+      return clusterNotices(status, { mayLoseData: false }).find(({ text }) => text.includes("has not responded"))
+        ?.text;
+    };
+    expect(adviceWith(2)).toContain("rebuilt on other nodes");
+    expect(adviceWith(3)).not.toContain("rebuilt");
+  });
+
   test("names each dead member", () => {
     const dead = ["http://10.0.0.1", "http://10.0.0.2"].map((base_url) => member({ base_url, state: "dead" }));
     const texts = noticesOf(statusOf({ members: [member(), ...dead] })).map(({ text }) => text);

@@ -44,9 +44,14 @@ function aboutZones({ node, members, replication }: Status): Notice[] {
   ];
 }
 
-function aboutWriters({ node, members, replication }: Status): Notice[] {
+function countWriters({ node, members }: Status): number {
   const live = [node, ...members.filter((member) => member.state === "alive")];
-  const writers = live.filter(({ writeable }) => writeable).length;
+  return live.filter(({ writeable }) => writeable).length;
+}
+
+function aboutWriters(status: Status): Notice[] {
+  const { replication } = status;
+  const writers = countWriters(status);
   if (writers >= replication.wanted) return [];
   if (writers === 0) return [notice("bad", "few_writers", "No node accepts uploads.")];
   const nodes = writers === 1 ? "1 node accepts" : `${writers} nodes accept`;
@@ -55,10 +60,14 @@ function aboutWriters({ node, members, replication }: Status): Notice[] {
   return [notice(fails ? "bad" : "warn", "few_writers", `Only ${nodes} uploads, and ${effect}.`)];
 }
 
-function aboutMembers({ node, members, disagreements, access_keys, refused }: Status, risk: Risk): Notice[] {
+function aboutMembers(status: Status, risk: Risk): Notice[] {
+  const { node, members, replication, disagreements, access_keys, refused } = status;
+  const hasSpareNode = countWriters(status) >= replication.wanted;
   const urls = new Set([node.base_url, ...members.filter(({ state }) => state === "alive").map((m) => m.base_url)]);
   const dead = members.filter(({ state }) => state === "dead");
-  const gone = dead.map((member) => (urls.has(member.base_url) ? replacedMember(member) : deadMember(member, risk)));
+  const gone = dead.map((member) =>
+    urls.has(member.base_url) ? replacedMember(member) : deadMember(member, risk, hasSpareNode),
+  );
   const differing = disagreements.map((text) =>
     notice("warn", "settings_differ", `${text}.`, "Until this is fixed, no surplus replica is deleted."),
   );
@@ -80,7 +89,11 @@ function replacedMember({ uuid, base_url }: MemberStatus): Notice {
   return notice("warn", "node_replaced", summary, remedy);
 }
 
-function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus, { mayLoseData }: Risk): Notice {
+function deadMember(
+  { uuid, base_url, state_since_seconds }: MemberStatus,
+  { mayLoseData }: Risk,
+  hasSpareNode: boolean,
+): Notice {
   const summary = `${hasName(uuid) ? `${uuid} at ` : ""}${base_url} has not responded for ${formatSeconds(state_since_seconds)}.`;
   if (mayLoseData) {
     const warning =
@@ -89,9 +102,9 @@ function deadMember({ uuid, base_url, state_since_seconds }: MemberStatus, { may
     return notice("bad", "node_down", summary, warning);
   }
   const remedy =
-    "Start it again, with an empty drive if its own has failed; " +
-    "after CASK_REPAIR_GRACE its replicas are rebuilt on other nodes. " +
-    `If it will never return, remove it: "cask remove ${uuid}". ` +
+    "Start it again, with an empty drive if its own has failed. " +
+    (hasSpareNode ? "After CASK_REPAIR_GRACE, its replicas are rebuilt on other nodes. " : "") +
+    `If it will never return, remove it: "cask remove ${uuid}", or "cask retire" for a whole machine. ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
   return notice("bad", "node_down", summary, remedy);
 }
