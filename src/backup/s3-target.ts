@@ -73,6 +73,7 @@ export class S3Target implements Target {
       timing: TIMING,
       timeoutsMax: TIMEOUTS_MAX_COUNT,
       connectMs: CONNECT_MS,
+      allowsSlowResponses: true,
       traffic: new S3Traffic(),
       clock,
       random: new SystemRandom(),

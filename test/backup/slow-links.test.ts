@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { ClientRequest, createServer, type IncomingMessage } from "node:http";
+import { ClientRequest, createServer, IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { PassThrough, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
@@ -16,11 +16,12 @@ import { unwired } from "../support/fakes/unwired.ts";
 const PIECE_BYTES = 65_536;
 
 let statusFor: (request: IncomingMessage) => number;
+let sendBody: (request: IncomingMessage, response: ServerResponse) => unknown;
 let endpoint: string;
 const server = createServer((request, response) => {
   request.resume().on("end", () => {
     response.writeHead(statusFor(request), { etag: '"1"' });
-    response.end(request.method === "POST" ? "<Result><UploadId>1</UploadId></Result>" : "");
+    sendBody(request, response);
   });
 });
 beforeAll(async () => {
@@ -29,10 +30,35 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   statusFor = () => 200;
+  sendBody = sendAtOnce;
   jest.replaceProperty(process, "env", { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "a" });
 });
 afterEach(() => jest.restoreAllMocks());
 afterAll(() => server.close().closeAllConnections());
+
+function sendAtOnce(request: IncomingMessage, response: ServerResponse): void {
+  response.end(request.method === "POST" ? "<Result><UploadId>1</UploadId></Result>" : "");
+}
+
+/** Lets the responses to these requests send 20 spaces, each followed by a pause, before their XML. */
+function trickle(requestLine: RegExp, clock: ManualClock, pauseMs: number): void {
+  let received = Promise.withResolvers<void>();
+  const { emit } = IncomingMessage.prototype;
+  jest.spyOn(IncomingMessage.prototype, "emit").mockImplementation(function (this: IncomingMessage, ...args) {
+    if (args[0] === "data") received.resolve();
+    return emit.apply(this, args);
+  });
+  sendBody = async (request, response) => {
+    if (!requestLine.test(`${request.method} ${request.url}`)) return sendAtOnce(request, response);
+    for (let count = 0; count < 20; count++) {
+      received = Promise.withResolvers();
+      response.write(" ");
+      await received.promise;
+      await clock.advance(pauseMs);
+    }
+    response.end("<Result><Contents><Key>a</Key></Contents></Result>");
+  };
+}
 
 /** Returns a target that retries without a pause. */
 function newTarget(clock = new ManualClock()) {
@@ -65,6 +91,25 @@ test("a backup gives up a hung part within six minutes, and removes the other pa
   expect(hang).toHaveBeenCalledTimes(3);
   expect(clock.nowMs()).toBeLessThan(6 * 60_000);
   expect(send.mock.lastCall?.[0]).toBeInstanceOf(AbortMultipartUploadCommand);
+});
+
+test("a backup waits for a multipart completion as long as the server sends spaces", async () => {
+  const clock = new ManualClock();
+  trickle(/^POST .*uploadId=/, clock, 50_000);
+  await newTarget(clock).put("a", streamOf(Buffer.alloc(8 * MIB + 1)));
+  expect(clock.nowMs()).toBeGreaterThan(15 * 60_000);
+});
+
+test("a backup gives up no listing that advances", async () => {
+  const clock = new ManualClock();
+  trickle(/^GET /, clock, 50_000);
+  expect(await Readable.from(newTarget(clock).list("")).toArray()).toEqual(["a"]);
+});
+
+test("a backup gives up a listing that stalls for a minute", async () => {
+  const clock = new ManualClock();
+  trickle(/^GET /, clock, 60_000);
+  await expect(Readable.from(newTarget(clock).list("")).toArray()).rejects.toThrow("no response within");
 });
 
 test("a restore continues a download that has been silent for a minute", async () => {

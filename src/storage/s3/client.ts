@@ -1,3 +1,4 @@
+import type { Readable } from "node:stream";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
 import { messageOf } from "../../core/errors.ts";
@@ -42,6 +43,8 @@ export interface S3ConnectionOptions {
   /** A request fails once this many of its attempts have timed out, even if it has attempts left. */
   readonly timeoutsMax?: number;
   readonly connectMs?: number;
+  /** Whether each chunk of a response restarts the timeout, such as the spaces that S3 sends during a long completion. */
+  readonly allowsSlowResponses?: boolean;
   /** Replaces the fixed region of `place`. */
   readonly regionLookup?: Pick<S3ClientConfig, "region" | "followRegionRedirects">;
   readonly traffic: S3Traffic;
@@ -85,6 +88,7 @@ export class S3Connection {
       this.lastSentMs = options.clock.nowMs();
       this.deadlines.get(signal)?.progress();
     });
+    if (options.allowsSlowResponses) watchResponses(this.client, (signal) => this.deadlines.get(signal)?.progress());
     this.client.middlewareStack.add(
       (next) => async (args) => {
         const result = await next(args);
@@ -161,6 +165,20 @@ export class S3Connection {
     const toldMs = Date.parse(headers?.["date"] ?? "");
     if (Number.isFinite(toldMs)) this.serverAheadMs = toldMs - this.options.clock.wallMs();
   }
+}
+
+/** `onProgress` gets the abort signal of a request whenever the SDK reads a chunk of its response. */
+function watchResponses(client: S3Client, onProgress: (signal: object) => void): void {
+  const handler = client.config.requestHandler;
+  const handle = handler.handle.bind(handler);
+  handler.handle = async (request: Parameters<typeof handle>[0], options?: { readonly abortSignal?: object }) => {
+    const result = await handle(request, options);
+    const body: Readable = result.response.body;
+    const signal = options?.abortSignal;
+    // An earlier listener would start the flow, and the reader would miss chunks.
+    if (signal) body.once("resume", () => body.on("data", () => onProgress(signal)));
+    return result;
+  };
 }
 
 function clientConfig({ place, connectMs = CONNECT_MS, regionLookup }: S3ConnectionOptions): S3ClientConfig {
