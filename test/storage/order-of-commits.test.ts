@@ -317,7 +317,7 @@ describe("a staged upload", () => {
     };
   }
 
-  test("starts a sync after 4 MiB, and waits for it only after 16 MiB more", async () => {
+  test("starts a sync after 16 MiB, and waits for it only after 16 MiB more", async () => {
     const sync = Promise.withResolvers<void>();
     const handle = {
       write: async (_: Buffer, _at: number, bytesWritten: number) => ({ bytesWritten }),
@@ -336,7 +336,7 @@ describe("a staged upload", () => {
     );
     const syncsAfter = (bytes: number) =>
       stage.write(Buffer.alloc(bytes)).then(() => handle.datasync.mock.calls.length);
-    expect(await syncsAfter(2 ** 22 - 1)).toBe(0);
+    expect(await syncsAfter(2 ** 24 - 1)).toBe(0);
     expect(await syncsAfter(1)).toBe(1);
     expect(await syncsAfter(2 ** 24 - 1)).toBe(1);
     const waiting = syncsAfter(1);
@@ -349,7 +349,7 @@ describe("a staged upload", () => {
     const { steps, stage, write } = stageOf(true);
     const calls: string[] = [];
     for (let i = 0; i < 4; i++) calls.push(await write(8_388_607), await write(1));
-    const round = "write datasync, diskSpace write, write datasync, diskSpace write";
+    const round = "write, diskSpace write, write, diskSpace write datasync";
     expect(calls.join(", ")).toBe(`open ${round}, ${round}`);
     expect(steps.args["open"]).toEqual([expect.stringMatching(/^\/data\/stage\/\w{32}$/), expect.any(Number), 0o644]);
     steps.answer("diskSpace", { freeBytes: 67_108_863, totalBytes: 2 ** 40 });
