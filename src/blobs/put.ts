@@ -81,9 +81,10 @@ export class Put {
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
     if (upload.sizeBytes !== undefined && upload.sizeBytes > maxBytes) throw tooLarge(maxBytes, upload.sizeBytes);
     await admitUpload(upload, this.options);
+    const staging = { backend, syncsEarly: upload.isCopy === true };
     const read = () => {
-      if (encode) return receiveUpload({ ...encode(maxBytes), backend, maxBytes: Number.POSITIVE_INFINITY });
-      return receiveUpload({ ...upload, backend, maxBytes });
+      if (encode) return receiveUpload({ ...encode(maxBytes), ...staging, maxBytes: Number.POSITIVE_INFINITY });
+      return receiveUpload({ ...upload, ...staging, maxBytes });
     };
     const needsMemory = "chunks" in upload && !upload.isCopy && isLargeTransfer(upload.sizeBytes);
     return needsMemory ? asLargeTransfer(upload.sizeBytes, read) : read();

@@ -52,6 +52,8 @@ export interface Stage {
   inMemory?(): Uint8Array | undefined;
   /** `commit` then keeps these bytes as the `StoredFingerprints` of a new replica. */
   setFingerprints?(bytes: Uint8Array): void;
+  /** Lets the disk write while more bytes arrive. That costs extra flushes, and pays if the bytes arrive very quickly. */
+  syncEarly?(): void;
   /**
    * Makes the bytes available under `key`, which the caller has computed from them. When the
    * promise resolves, the blob is complete, visible and durable. If it rejects or the process dies,

@@ -317,7 +317,10 @@ describe("a staged upload", () => {
     };
   }
 
-  test("starts a sync after 16 MiB, and waits for it only after 16 MiB more", async () => {
+  test.each([
+    { syncsEarly: false, firstMib: 16 },
+    { syncsEarly: true, firstMib: 4 },
+  ])("starts a sync after $firstMib MiB, and waits for it only after 16 MiB more", async ({ syncsEarly, firstMib }) => {
     const sync = Promise.withResolvers<void>();
     const handle = {
       write: async (_: Buffer, _at: number, bytesWritten: number) => ({ bytesWritten }),
@@ -336,7 +339,8 @@ describe("a staged upload", () => {
     );
     const syncsAfter = (bytes: number) =>
       stage.write(Buffer.alloc(bytes)).then(() => handle.datasync.mock.calls.length);
-    expect(await syncsAfter(2 ** 24 - 1)).toBe(0);
+    if (syncsEarly) stage.syncEarly();
+    expect(await syncsAfter(firstMib * 2 ** 20 - 1)).toBe(0);
     expect(await syncsAfter(1)).toBe(1);
     expect(await syncsAfter(2 ** 24 - 1)).toBe(1);
     const waiting = syncsAfter(1);

@@ -18,6 +18,9 @@ import { storageFailure } from "./storage-error.ts";
 /** A long upload is synced in steps of this size, so that the final sync is short and not taken for a hanging disk. */
 export const SYNC_EVERY_BYTES = 16 * MIB;
 
+/** After `syncEarly`, a stage starts a sync with this much unsynced, unless one is running. */
+const EARLY_SYNC_BYTES = 4 * MIB;
+
 const STAGE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
 const NAME_BYTES = 16;
 
@@ -65,6 +68,7 @@ export class DiskStage implements Stage, StagedBytes {
   private handle: FileHandle | undefined;
   private path: string | undefined;
   private unsyncedBytes = 0;
+  private syncsEarly = false;
   /** Syncs written bytes while more arrive. Never rejects. */
   private syncing: Promise<void> | undefined;
   private syncError: unknown;
@@ -114,6 +118,10 @@ export class DiskStage implements Stage, StagedBytes {
         readBudget,
       });
     }
+  }
+
+  syncEarly(): void {
+    this.syncsEarly = true;
   }
 
   setFingerprints(bytes: Uint8Array): void {
@@ -213,7 +221,8 @@ export class DiskStage implements Stage, StagedBytes {
     const handle = this.open();
     await writeAll(handle, chunk, this.size);
     this.unsyncedBytes += chunk.length;
-    if (this.unsyncedBytes < SYNC_EVERY_BYTES) return;
+    const dueBytes = this.syncsEarly && !this.syncing ? EARLY_SYNC_BYTES : SYNC_EVERY_BYTES;
+    if (this.unsyncedBytes < dueBytes) return;
     this.unsyncedBytes = 0;
     await this.syncing;
     this.syncing = handle
