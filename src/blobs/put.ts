@@ -27,6 +27,8 @@ export type Upload = ReceivedUpload & {
   readonly isOfAnySize?: boolean;
   /** A copy has waited for memory before it opened its source, and must not wait again. */
   readonly isCopy?: boolean;
+  /** A blob that is stored by its hash, and belongs to no object. */
+  readonly isStandalone?: boolean;
 } & Pick<ReplicateOptions, "quorum">;
 
 export interface PutResult extends Replicated {
@@ -61,7 +63,8 @@ export class Put {
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
     let received: ReceivedBody | undefined;
     try {
-      received = await this.receive({ ...upload, quorum: 1 }); // a single replica of it can be fetched
+      // A single replica of it can be fetched.
+      received = await this.receive({ ...upload, quorum: 1, isStandalone: true });
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
       const result = await this.store(staged, { quorum: upload.quorum, signal });
@@ -81,7 +84,8 @@ export class Put {
     const maxBytes = Math.max(maxUploadBytes, (upload.isOfAnySize && upload.sizeBytes) || 0);
     if (upload.sizeBytes !== undefined && upload.sizeBytes > maxBytes) throw tooLarge(maxBytes, upload.sizeBytes);
     await admitUpload(upload, this.options);
-    const staging = { backend, syncsEarly: upload.isCopy === true };
+    // These two wait mostly for the disk. An S3 upload waits for its hashes, so early syncs would only add flushes.
+    const staging = { backend, syncsEarly: Boolean(upload.isCopy || upload.isStandalone) };
     const read = () => {
       if (encode) return receiveUpload({ ...encode(maxBytes), ...staging, maxBytes: Number.POSITIVE_INFINITY });
       return receiveUpload({ ...upload, ...staging, maxBytes });

@@ -22,6 +22,7 @@ function setUp({
   const peers = [new FakePeer("n0"), new FakePeer("n1"), new FakePeer("n2")];
   const backend = new MemoryBackend(new SeededRandom(1));
   const stages = { open: 0 };
+  const syncEarly = jest.fn();
   const cache = new BlobCache(2 ** 20);
   const underReplicated: Array<[string, number]> = [];
   const put = new Put({
@@ -31,6 +32,7 @@ function setUp({
       stage: async () => {
         stages.open++;
         const stage = await backend.stage();
+        stage.syncEarly = syncEarly;
         const abort = stage.abort.bind(stage);
         stage.abort = () => {
           stages.open--;
@@ -52,7 +54,7 @@ function setUp({
     onUnderReplicated: (key, replicas) => underReplicated.push([key, replicas]),
     clock: new ManualClock(),
   });
-  return { peers, put, stages, cache, underReplicated };
+  return { peers, put, stages, cache, underReplicated, syncEarly };
 }
 
 function upload(bytes: Buffer, more: Partial<Upload> = {}): Upload & { readonly taken: () => number } {
@@ -244,4 +246,14 @@ test("an object is refused before it takes any space if too many nodes are full 
   await expect(put.receive(upload())).rejects.toMatchObject({ code: "NO_SPACE" });
   expect(stages.open).toBe(0);
   expect(await put.put(upload())).toMatchObject({ success: false, copies: [{ node: "n0" }] });
+});
+
+test("syncs copies and blobs by hash early, but not the upload of an object", async () => {
+  const { put, syncEarly } = setUp();
+  (await put.receive(upload(BYTES))).release();
+  expect(syncEarly).not.toHaveBeenCalled();
+  (await put.receive(upload(BYTES, { isCopy: true }))).release();
+  expect(syncEarly).toHaveBeenCalledTimes(1);
+  await put.put(upload(BYTES));
+  expect(syncEarly).toHaveBeenCalledTimes(2);
 });
