@@ -57,8 +57,11 @@ export interface ClusterOptions extends ClusterHooks, Services {
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
+  /** Each call of `view` reads it, dozens of times for one request, so it must only read fields. */
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
-    Partial<Pick<NodeInfo, "has_data" | "layout" | "drained" | "shortage">>;
+    Partial<Pick<NodeInfo, "layout" | "drained" | "shortage">>;
+  /** Whether this node has objects or blobs. It may query the metadata. */
+  readonly hasData: () => boolean;
   /** CASK_NEIGHBORS. */
   readonly seeds?: readonly string[];
   readonly settings: ReplicationSettings;
@@ -292,11 +295,10 @@ export class Cluster {
   }
 
   nodeInfo(): NodeInfo {
-    const state = this.options.state();
     return {
       ...this.options.self,
-      ...state,
-      has_data: state.has_data || this.membersHaveData,
+      ...this.options.state(),
+      has_data: this.membersHaveData || this.options.hasData(),
       joined: this.joined,
       replication: this.announced.replication,
       write_quorum: this.writeQuorum,
@@ -380,7 +382,7 @@ export class Cluster {
    */
   async noteNoNeighbors(hasWaited: boolean): Promise<void> {
     this.hasNeighbors = false;
-    if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.state().has_data)) return;
+    if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.hasData())) return;
     this.leastReplicas = this.writeQuorum;
     await this.save();
   }

@@ -166,9 +166,9 @@ function buildCluster(
       drained: identity.isDrained || undefined,
       free_bytes: writes.freeBytes,
       shortage: writes.shortage,
-      has_data: hasData(),
       layout: drive?.layout,
     }),
+    hasData,
     placements,
     settings: {
       replication: config.CASK_REPLICATION,

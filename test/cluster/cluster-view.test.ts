@@ -77,6 +77,7 @@ describe("the view of a cluster", () => {
         ...unwired().cluster,
         self: nodeInfoOf("a"),
         state: () => ({ writeable: true, draining: false }),
+        hasData: () => false,
         settings: {},
         hasNeighbors: true,
         known: { members: [] },
@@ -90,6 +91,15 @@ describe("the view of a cluster", () => {
     );
     return { cluster, clock, log, save, close };
   }
+
+  test("costs no query of the metadata while nothing changes", () => {
+    const hasData = jest.fn(() => true);
+    const { cluster } = setUp({ hasData });
+    const first = cluster.view();
+    hasData.mockClear();
+    expect(cluster.view()).toBe(first);
+    expect(hasData).not.toHaveBeenCalled();
+  });
 
   test("awaits each dead member for exactly the grace period", async () => {
     const { cluster, clock } = setUp();
@@ -136,10 +146,10 @@ describe("the view of a cluster", () => {
     [false, true, 1],
   ])(
     "is that of a single node if all neighbors are the node itself (waited: %s, data: %s)",
-    async (hasWaited, has_data, leastReplicas) => {
+    async (hasWaited, hasData, leastReplicas) => {
       const save = jest.fn(async () => undefined);
       const known = { members: [], forgotten: [], leastReplicas: null };
-      const { cluster } = setUp({ save, isNew: true, known, state: () => ({ has_data }) });
+      const { cluster } = setUp({ save, isNew: true, known, hasData: () => hasData });
       await cluster.start();
       await cluster.noteNoNeighbors(hasWaited);
       expect(save).toHaveBeenLastCalledWith(expect.objectContaining({ leastReplicas }));

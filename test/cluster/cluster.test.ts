@@ -43,6 +43,7 @@ function setUp({ members = [], ...options }: Partial<ClusterOptions> & { members
     ...unwired().cluster,
     self: SELF,
     state: () => ({ ...self, incomplete: false, draining: false, free_bytes: 77 }),
+    hasData: () => false,
     settings: { replication: undefined, maxReplication: undefined },
     hasNeighbors: false,
     ownPeer: new FakePeer("self"),

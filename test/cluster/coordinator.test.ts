@@ -50,6 +50,7 @@ class TestNode {
         gossip_address: "",
       },
       state: () => ({ writeable: true, incomplete: false, draining: this.isDraining, free_bytes: null }),
+      hasData: () => false,
       placements,
       settings: { replication: 3, maxReplication: 3 },
       hasNeighbors: false,

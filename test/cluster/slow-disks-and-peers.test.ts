@@ -214,6 +214,7 @@ describe("the cluster", () => {
         ...parts,
         self: infoOf("a"),
         state: () => ({ writeable: true }),
+        hasData: () => false,
         settings: { replication: 2 },
         known: { members: [], leastReplicas },
         repairGraceMs: 10,
