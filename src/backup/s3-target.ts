@@ -145,12 +145,13 @@ export class S3Target implements Target {
 
   async *list(folder: string, after?: string): AsyncGenerator<string> {
     const query = { Bucket: this.bucket, Prefix: this.prefix + folder, StartAfter: after && this.prefix + after };
+    const { signal } = this;
     let token: string | undefined;
     do {
       const command = new ListObjectsV2Command({ ...query, ContinuationToken: token });
       const page = await this.connection
-        .send({ kind: "list" }, (client, abortSignal) => client.send(command, { abortSignal }))
-        .catch((error: unknown) => Promise.reject(this.failed(error)));
+        .send({ kind: "list", signal }, (client, abortSignal) => client.send(command, { abortSignal }))
+        .catch((error: unknown) => Promise.reject(signal?.reason ?? this.failed(error)));
       for (const { Key } of page.Contents ?? []) yield (Key as string).slice(this.prefix.length);
       token = page.NextContinuationToken;
     } while (token);

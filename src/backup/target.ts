@@ -24,6 +24,6 @@ export interface Target {
 }
 
 export interface TargetOptions {
-  /** Ends each `put`, which then removes what it has stored. */
+  /** Ends each `put`, which then removes what it has stored, and each listing that waits for a server. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -112,6 +112,15 @@ test("a backup gives up a listing that stalls for a minute", async () => {
   await expect(Readable.from(newTarget(clock).list("")).toArray()).rejects.toThrow("no response within");
 });
 
+test("a backup that is stopped does not wait for the end of a listing", async () => {
+  const stopping = new AbortController();
+  const reason = new Error("stopped");
+  sendBody = (_request, response) => response.write(" ", () => stopping.abort(reason));
+  const place = { bucket: "backups", prefix: "", endpoint, region: "local" };
+  const target = new S3Target({ ...place, clock: new ManualClock(), signal: stopping.signal });
+  await expect(Readable.from(target.list("")).toArray()).rejects.toBe(reason);
+});
+
 test("a restore continues a download that has been silent for a minute", async () => {
   const clock = new ManualClock();
   const stalled = new PassThrough();
