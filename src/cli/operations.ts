@@ -105,7 +105,8 @@ export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: s
     const text = recovering.join("; ");
     if (isDone || clock.nowMs() >= endMs) {
       await terminal.result({ recovering, machines }, isDone ? goAheadFor(status) : `stop no node: ${text}`);
-      if (!isDone) terminal.note(`gave up waiting after ${timeout}. Repair goes on: wait again, or raise --timeout`);
+      if (!isDone)
+        terminal.note(`gave up waiting after ${timeout}. Wait again if repair is under way: "cask status" shows it`);
       return isDone;
     }
     if (text !== noted) terminal.note(text);

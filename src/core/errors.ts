@@ -101,6 +101,17 @@ export class NotYetError extends CaskError {
   }
 }
 
+/** An error with which another node has answered, as opposed to a failure to reach it. */
+export class PeerRefusal extends CaskError {
+  /** The code that the other node has sent. `code` is what it means for this node. */
+  readonly peerCode: string;
+
+  constructor(code: ErrorCode, message: string, peerCode: string) {
+    super(code, message);
+    this.peerCode = peerCode;
+  }
+}
+
 export function hasCode(error: unknown, code: ErrorCode): error is CaskError {
   return error instanceof CaskError && error.code === code;
 }

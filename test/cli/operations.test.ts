@@ -173,7 +173,7 @@ test("a wait that times out says that repair goes on", async () => {
   const { cask, terminal, printed, notes } = setUp([{ recovering: ["a rebuilds its drive"] }]);
   expect(await waitForRecovery(cask, terminal, "0s")).toBe(false);
   expect(printed).toEqual(["stop no node: a rebuilds its drive"]);
-  expect(notes).toEqual(["gave up waiting after 0s. Repair goes on: wait again, or raise --timeout"]);
+  expect(notes).toEqual(['gave up waiting after 0s. Wait again if repair is under way: "cask status" shows it']);
 });
 
 test("a command fails if its result can't be written", async () => {

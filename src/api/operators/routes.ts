@@ -15,7 +15,7 @@ import { authorize, authorizeNode } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 import { placementJson } from "../../serving/status/placement.ts";
 import { doubtAboutNames, notReadyBecause } from "../../serving/status/readiness.ts";
-import { takeConclusiveSnapshot } from "../../serving/status/snapshot.ts";
+import { blamingDrive, takeConclusiveSnapshot } from "../../serving/status/snapshot.ts";
 import { statusJson } from "../../serving/status/status.ts";
 import { statusOfAll } from "../../serving/status/status-of-all.ts";
 import { takeSurvey } from "../../serving/status/survey.ts";
@@ -55,7 +55,9 @@ export function adminRoutes(context: OperatorContext): Router {
   });
   router.post(expressPath("placement"), (req, res) => changeTable(context, req, res));
   router.get(expressPath("status"), async (req, res) => {
-    if (req.query["notices"] === undefined) return sendJson(res, 200, statusJson(context));
+    if (req.query["notices"] === undefined) {
+      return sendJson(res, 200, await blamingDrive(context, () => statusJson(context)));
+    }
     sendJson(res, 200, statusOfAll(await takeConclusiveSnapshot(context, parseWaitedMs(req.query["waited_ms"]))));
   });
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));

@@ -1,4 +1,5 @@
 import type { BlobTotals } from "../../blobs/counter.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
@@ -47,15 +48,30 @@ export interface ClusterSnapshot extends HealthFacts {
   readonly blobs?: BlobTotals | null;
 }
 
+/**
+ * Runs `report`, which reads the metadata. On a drive that has failed, SQLite only calls its database damaged, which a node
+ * would repair by itself. So this rejects with the drive's error instead.
+ */
+export async function blamingDrive<T>({ writes, cluster }: StatusContext, report: () => T | Promise<T>): Promise<T> {
+  try {
+    return await report();
+  } catch (error) {
+    if (!hasCode(error, "CORRUPT") && !hasCode(error, "STORAGE_FAILED")) throw error;
+    await writes.testDrive();
+    if (!writes.isFailing) throw error;
+    throw new CaskError("STORAGE_FAILED", `the drive of ${nameOf(cluster.uuid)} has failed: ${writes.reason}`, error);
+  }
+}
+
 /** Collects the state of all live nodes. */
 export function takeSnapshot(context: StatusContext): Promise<ClusterSnapshot> {
-  return withTotals(context, measureHealth(context));
+  return blamingDrive(context, () => withTotals(context, measureHealth(context)));
 }
 
 /** Like `takeSnapshot`, for callers that may ask only once. For `waitedMs`, see `StatusOfAll.recovering`. */
 export function takeConclusiveSnapshot(context: StatusContext, waitedMs?: number): Promise<ClusterSnapshot> {
   const cutoff = { atMs: context.clock.nowMs() - (waitedMs ?? 0), needsComparison: waitedMs !== undefined };
-  return withTotals(context, measureConclusively(context, cutoff));
+  return blamingDrive(context, () => withTotals(context, measureConclusively(context, cutoff)));
 }
 
 async function withTotals(context: StatusContext, measuring: Promise<HealthFacts>): Promise<ClusterSnapshot> {
@@ -123,7 +139,7 @@ export async function measureHealth(context: StatusContext, cutoff = cutoffNow(c
 export async function answerOverview(context: StatusContext, { compare }: OverviewRequest): Promise<NodeOverview> {
   if (compare) context.antiEntropy.compareNow();
   await context.writes.testDrive();
-  return { ...overviewOf(statusJson(context), context.traffic), ...ownReport(context) };
+  return blamingDrive(context, () => ({ ...overviewOf(statusJson(context), context.traffic), ...ownReport(context) }));
 }
 
 /** What this node tells the dashboards of others about itself. */

@@ -1,6 +1,6 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, PeerRefusal } from "../../core/errors.ts";
 import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
 import { failureDomainOf } from "../../placement/failure-domains.ts";
@@ -23,11 +23,18 @@ export interface Survey extends ClusterState {
   readonly reports: ReadonlyMap<string, NodeReport>;
   /** The overviews of the other nodes that responded, by UUID. */
   readonly overviews: ReadonlyMap<string, NodeOverview>;
+  /** The errors of the nodes that could not read their drive to make an overview, by UUID. They count as down. */
+  readonly driveErrors: ReadonlyMap<string, string>;
 }
 
 interface Answer extends Pick<TimedAges, "askedMs" | "answeredMs"> {
   readonly uuid: string;
   readonly overview: NodeOverview;
+}
+
+interface DriveError {
+  readonly uuid: string;
+  readonly message: string;
 }
 
 /** The cutoff for a question about the present. */
@@ -39,12 +46,15 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
   const { cluster, replicator, clock } = context;
   const asking = Promise.all(cluster.view().nodes.map((node) => ask(context, node)));
   const comparing = replicator.lagging(cutoff.atMs, ASK_TIMEOUT_MS);
-  const [answers, lagging] = await Promise.all([asking, comparing, context.writes.testDrive()]);
-  const overviews = new Map(answers.flat().map(({ uuid, overview }) => [uuid, overview]));
+  const [replies, lagging] = await Promise.all([asking, comparing, context.writes.testDrive()]);
+  const answers = replies.flat().filter((reply) => "overview" in reply);
+  const failures = replies.flat().filter((reply) => "message" in reply);
+  const overviews = new Map(answers.map(({ uuid, overview }) => [uuid, overview]));
+  const driveErrors = new Map(failures.map(({ uuid, message }) => [uuid, message]));
   const askedMs = clock.nowMs();
   const { report: own } = ownReport(context);
   const ages = new Map<string, TimedAges>([[cluster.uuid, { ...own.health, askedMs, answeredMs: clock.nowMs() }]]);
-  for (const { uuid, overview, ...times } of answers.flat()) {
+  for (const { uuid, overview, ...times } of answers) {
     if (overview.report?.health) ages.set(uuid, { ...overview.report.health, ...times });
   }
   const reports = new Map<string, NodeReport>([[cluster.uuid, own]]);
@@ -67,7 +77,15 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
   const { replication, writeQuorum, leastReplicas } = cluster.view();
   const { needsMajority, staleReads } = replicator;
   const settings = { replication, writeQuorum, leastReplicas, needsMajority, staleReads };
-  return { nodes, ...settings, ...votingOf(own, reports), machines: machinesOf(infos), reports, overviews };
+  return {
+    nodes,
+    ...settings,
+    ...votingOf(own, reports),
+    machines: machinesOf(infos),
+    reports,
+    overviews,
+    driveErrors,
+  };
 }
 
 function backlogOf(report: NodeReport | undefined, isLagging: boolean): NodeState["backlog"] {
@@ -130,7 +148,8 @@ function assumedState(
   };
 }
 
-async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode): Promise<Answer[]> {
+/** Returns nothing for a node that is down or silent. */
+async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode): Promise<(Answer | DriveError)[]> {
   if (!live || !peer.member) return [];
   const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
   try {
@@ -139,6 +158,7 @@ async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode
     return [{ uuid, overview, askedMs, answeredMs: clock.nowMs() }];
   } catch (error) {
     log.debug({ err: error }, `got no overview from ${uuid}`);
-    return [];
+    const isFromDrive = error instanceof PeerRefusal && ["CORRUPT", "STORAGE_FAILED"].includes(error.peerCode);
+    return isFromDrive ? [{ uuid, message: error.message }] : [];
   }
 }

@@ -235,6 +235,12 @@ describe("notices", () => {
       "warn",
       /2 replicas of each blob, but only 1 zone/,
     ],
+    [
+      "a stopped machine whose zone is needed",
+      { node: { zone: "a" }, members: [member({ zone: "a" }), member({ zone: "b", state: "left" })] },
+      "warn",
+      /^No node runs in b, so the 2 replicas of a new blob share 1 zone. Start the nodes there/,
+    ],
     ["a failing worker", { workers: [worker("scrub", "failing", "EIO")] }, "bad", /"scrub" is failing.*EIO/],
     ["a paused worker", { workers: [worker("trim", "paused")] }, "warn", /paused the worker "trim"/],
     ["no neighbor joined", { node: { joined: false } }, "warn", /not joined its neighbors/],

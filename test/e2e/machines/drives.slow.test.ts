@@ -1,13 +1,14 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
+import { MIB } from "../../../src/core/limits.ts";
 import { alone, withUrls } from "../../support/machines/commands.ts";
 import { Fleet } from "../../support/machines/fleet.ts";
 import { type Machine, ROOT, whyNoMachines } from "../../support/machines/machine.ts";
 import { eventually, until } from "../../support/processes/processes.ts";
-import { whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
+import { makeImage, shutDown, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
 const reason = whyNoMachines();
-const whyNoMounts = reason ?? whyNoLoopDisk();
+const whyNoMounts = reason ?? whyNoLoopDisk() ?? whyNoLoopDisk("xfs");
 if (whyNoMounts) console.log(`drives: ${reason ? "all tests" : "mounts"} skipped, ${whyNoMounts}`);
 
 jest.setTimeout(240_000);
@@ -87,6 +88,38 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
     });
   },
 );
+
+(whyNoMounts ? test.skip : test)("every node's status names a drive that has died, and exits with 1", async () => {
+  const machine = fleet.add(3);
+  const image = `${fleet.folder}/image`;
+  const folder = `${machine.mountPoint(2)}/data`;
+  await makeImage(image, 256 * MIB);
+  await whileMounted(image, folder, async () => {
+    try {
+      machine.start(alone(machine));
+      await recovered(machine, 3);
+      await soon("an upload succeeds", () => upload(machine));
+      await shutDown(folder);
+
+      // Until a write empties its cache of the database, the node can still make its report.
+      await soon("the node of that drive can't report", async () => {
+        await upload(machine);
+        const { output } = await machine.cask("--node", machine.url(2), "status");
+        return /the drive of \S+ has failed: .*EIO/.test(output);
+      });
+      await eventually(async () => {
+        const { code, output } = await machine.cask("status");
+        expect(output).toMatch(/PROBLEM: .*can't read its drive\. Check the drive, or replace it.*EIO/);
+        expect(code).toBe(1);
+      });
+      await eventually(async () => {
+        expect((await machine.status()).recovering).toContainEqual(expect.stringMatching(/can't read its drive$/));
+      });
+    } finally {
+      await machine.kill();
+    }
+  });
+});
 
 (whyNoMounts ? test.skip : test)(
   "a machine's only drive is rebuilt below its mount point only if the operator says so",

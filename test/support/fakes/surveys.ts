@@ -25,7 +25,8 @@ export function surveyOf(zones = "a", writeQuorum = 1, needsMajority = false, le
   });
   const blobs = { replication: 3, writeQuorum, leastReplicas: writeQuorum };
   const voting = { voters, quorum, leastQuorum: quorum, needsMajority, areVotersChanging: false };
-  return { nodes, machines, ...blobs, ...voting, staleReads: "auto", reports: new Map(), overviews: new Map() };
+  const replies = { reports: new Map(), overviews: new Map(), driveErrors: new Map() };
+  return { nodes, machines, ...blobs, ...voting, staleReads: "auto", ...replies };
 }
 
 /** `uuids`: a digit for each node that changes. */

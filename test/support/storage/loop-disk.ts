@@ -98,3 +98,8 @@ export async function unmount(mounted: string): Promise<void> {
 export async function cutOff(mounted: string): Promise<void> {
   await execute("mount", ["-o", "remount,abort", mounted]);
 }
+
+/** Makes every access to an ext4 or XFS file system fail with EIO, as when its disk has died. `xfs_io` comes with `mkfs.xfs`. */
+export async function shutDown(mounted: string): Promise<void> {
+  await execute("xfs_io", ["-x", "-c", "shutdown", mounted]);
+}

@@ -39,6 +39,12 @@ function aboutZones({ node, members, replication }: Status): Notice[] {
   const wanted = Math.min(replication.wanted, live.length);
   if (zones.size >= wanted) return [];
   const count = zones.size === 1 ? "1 zone" : `${zones.size} zones`;
+  const absent = members.filter(({ state, draining }) => (state === "dead" || state === "left") && !draining);
+  const absentZones = new Set(absent.flatMap(({ zone }) => (zone === null || zones.has(zone) ? [] : zone)));
+  if (zones.size + absentZones.size >= wanted) {
+    const summary = `No node runs in ${[...absentZones].sort().join(", ")}, so the ${wanted} replicas of a new blob share ${count}.`;
+    return [notice("warn", "few_zones", summary, "Start the nodes there.")];
+  }
   return [
     notice("warn", "few_zones", `There are ${wanted} replicas of each blob, but only ${count}: some share a zone.`),
   ];
@@ -104,7 +110,7 @@ function deadMember(
   const remedy =
     "Start it again, with an empty drive if its own has failed. " +
     (hasSpareNode ? "After CASK_REPAIR_GRACE, its replicas are rebuilt on other nodes. " : "") +
-    `If it will never return, remove it: "cask remove ${uuid}", or "cask retire" for a whole machine. ` +
+    `If it will never return, remove it: "cask remove ${uuid}", or "cask retire HOST" for a whole machine. ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
   return notice("bad", "node_down", summary, remedy);
 }

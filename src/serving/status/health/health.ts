@@ -98,6 +98,6 @@ function allIsWell({ status: { repair, replication } }: HealthFacts, recovering:
   const detail =
     replication.wanted === 1
       ? "No damage is known, but there is only one copy of each object."
-      : "All blobs on this node are fully replicated, and no damaged replicas are known.";
+      : "All blobs are fully replicated, and no damaged replicas are known.";
   return notice("good", "healthy", "Healthy.", detail);
 }

@@ -37,7 +37,12 @@ export function aboutSlowNodes({ nodes }: HealthFacts): Notice[] {
 }
 
 /** The notices that a node has sent, and those that follow from its report or from its silence. */
-export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status }: HealthFacts): Notice[] {
+export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey }: HealthFacts): Notice[] {
+  const driveError = survey.driveErrors.get(uuid);
+  if (driveError !== undefined) {
+    const remedy = `Check the drive, or replace it. Asked for its state, ${driveError}.`;
+    return [{ ...notice("bad", "drive_failing", "This node can't read its drive.", remedy), subject: uuid }];
+  }
   const member = status.members.find((each) => each.uuid === uuid);
   if (!overview) {
     if (member?.state !== "alive") return [];
