@@ -314,12 +314,15 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .description("restore everything, <bucket>/<prefix> or a blob hash from a backup (admin)")
     .option(...ENDPOINT_OPTION)
     .option(...RATE_OPTION)
-    .option("--snapshot <time>", "the snapshot whose name begins with this; its later changes only with --at")
+    .option(
+      "--snapshot <time>",
+      "the last snapshot whose name, a UTC time, begins with this; its later changes only with --at",
+    )
     .option("--at <time>", "the last state that was saved by then, such as '2 hours ago', 2026-12-24T09:00 or now")
     .option("--dry-run", "only print what would be restored")
     .option("--exact", "restore only the object with exactly this key")
     .option("--expired", "also restore objects that would expire at once, as new objects")
-    .option("--keys", "also restore access keys, even those that were removed on purpose")
+    .option("--keys", "also restore missing access keys and policies, even those that were removed on purpose")
     .option("--replace", "replace newer objects and settings in the cluster")
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (from, place, given) => {

@@ -75,8 +75,9 @@ export function budgetCheck(
     warnAboveBytes = WARN_AGAIN_FACTOR * needed;
     log.warn(
       { budgetBytes, neededBytes: needed },
-      `with ${replicaCount} replicas, this node needs ${formatBytes(needed)} of memory, but its share of the budget is ` +
-        `${formatBytes(budgetBytes)}. It may be killed under load: raise the memory limit or CASK_MEMORY (see docs/performance.md)`,
+      `with ${replicaCount} replicas, this node needs at least ${formatBytes(needed)} of memory, but its share of the ` +
+        `budget is ${formatBytes(budgetBytes)}. It may be killed under load: raise the memory limit or CASK_MEMORY to the size ` +
+        "that docs/performance.md recommends",
     );
   };
 }
