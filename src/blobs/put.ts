@@ -40,7 +40,7 @@ export interface PutOptions extends AdmissionOptions, ReplicationServices {
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
   /** Sees each successful upload before its client does. */
-  readonly onStored?: (replicated: Replicated) => void;
+  readonly onStored: (replicated: Replicated) => void;
   readonly journal?: Pick<UploadJournal, "add">;
   readonly clock: Clock;
 }
@@ -99,7 +99,7 @@ export class Put {
     const { view, clock, writes } = this.options;
     const replicated = await replicate({ upload, view: view(), clock, ...how }, this.options);
     const { success, copies, wanted, failures } = replicated;
-    if (success) this.options.onStored?.(replicated);
+    if (success) this.options.onStored(replicated);
     if (success) await this.remember(upload).catch(() => undefined); // the blob is stored; the cache is optional
     if (success) this.outcomes.note(null);
     else

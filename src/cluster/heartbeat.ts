@@ -17,7 +17,7 @@ export interface HeartbeatOptions {
   /** Another live node has this UUID, and both have joined: this node must accept no uploads. */
   readonly onConflict: () => void;
   /** Called with the cluster id of each accepted node that has one. */
-  readonly onClusterId?: (id: string) => void;
+  readonly onClusterId: (id: string) => void;
   readonly log: Logger;
 }
 
@@ -111,7 +111,7 @@ export class Heartbeat {
         throw new CaskError("UUID_IN_USE", conflictMessage(nodeInfo.uuid, known.nodeInfo.base_url));
       }
       await this.checkCluster(nodeInfo);
-      if (nodeInfo.layout?.cluster) this.options.onClusterId?.(nodeInfo.layout.cluster);
+      if (nodeInfo.layout?.cluster) this.options.onClusterId(nodeInfo.layout.cluster);
       await this.learnOwnStore(nodeInfo);
       return known?.knownStore;
     });

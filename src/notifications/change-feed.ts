@@ -28,7 +28,7 @@ export interface FeedQuery {
   readonly waitMs: number;
   readonly signal: AbortSignal;
   /** Called after each wait. Throws if the client has lost its access meanwhile. */
-  readonly authorize?: () => void;
+  readonly authorize: () => void;
   /** Filters events for the client. */
   readonly select: (events: readonly ObjectEvent[]) => readonly ObjectEvent[];
 }
@@ -112,7 +112,7 @@ export class ChangeFeed {
       while (!isDue()) {
         if (restMs(waitMs) <= 0) return { events: [], cursor, hasMore: false };
         await reader.changeSignal.next(cursor.bucket, restMs(waitMs) + 1, signal);
-        authorize?.();
+        authorize();
       }
       const { isHeldBack, ...page } = await this.page(cursor, limit);
       const events = select(page.events);

@@ -27,7 +27,7 @@ export interface HandoverOptions extends TrimOptions {
   readonly writes: Pick<WriteState, "volume" | "soonFreeBytes" | "isMetadataStuck" | "look">;
   readonly rate: Pick<RateLimit, "take">;
   /** Makes compaction reclaim all deleted data, however little a segment has. */
-  readonly beginErasure?: () => void;
+  readonly beginErasure: () => void;
 }
 
 /** A replica of this node, and what the other nodes have said about its blob. */
@@ -78,7 +78,7 @@ export class Handover {
     const next = keys.length < VOUCH_KEYS_MAX_COUNT ? undefined : keyAfter(keys.at(-1) as Key);
     this.next = next ?? FIRST_KEY;
     if (next !== undefined) return { afterMs: FRUITLESS_PAUSE_MS };
-    if (this.needsErasure) this.options.beginErasure?.();
+    if (this.needsErasure) this.options.beginErasure();
     this.needsErasure = false;
     return "idle";
   }

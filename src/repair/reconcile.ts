@@ -34,9 +34,9 @@ export interface ReconcileOptions extends Services {
   readonly view: () => ClusterView;
   readonly own: Pick<Peer, "digests" | "keysIn">;
   /** What this node's own metadata says about a blob. */
-  readonly deletionOf?: (key: Key) => Deletion | null;
+  readonly deletionOf: (key: Key) => Deletion | null;
   /** Whether this node is receiving a blob, or sending the replicas of its upload. */
-  readonly isInTransit?: (key: Key) => boolean;
+  readonly isInTransit: (key: Key) => boolean;
   readonly isReady: () => boolean;
   readonly queue: Pick<RepairQueue, "add" | "isFull" | "isBusy">;
   /** Reports a possible surplus replica. Returns whether it was accepted. */
@@ -46,9 +46,9 @@ export interface ReconcileOptions extends Services {
   /** Called after such a pass that also found every blob of this node on all of its owners. */
   readonly onFullyReplicated: () => Promise<void>;
   /** Called when the owners have the blobs of this node, with the least number of failure domains that hold each. */
-  readonly onCaughtUp?: (spread: number) => void;
-  readonly isRebuilding?: () => boolean;
-  readonly refusals?: Refusals;
+  readonly onCaughtUp: (spread: number) => void;
+  readonly isRebuilding: () => boolean;
+  readonly refusals: Refusals;
   readonly random: Random;
 }
 
@@ -232,7 +232,7 @@ export class Reconcile {
     if (allLacking) this.watermark.advance(pass.begunMs, allLacking);
     this.caughtUpWith = allLacking && this.watermark.untilMs !== null ? pass.view : null;
     if (this.division && this.caughtUpWith === this.options.view())
-      this.options.onCaughtUp?.(Math.min(this.division.spread, pass.spread));
+      this.options.onCaughtUp(Math.min(this.division.spread, pass.spread));
     this.hurriedCount = this.lastPass?.view === pass.view ? this.hurriedCount + Number(pass.expectsReplicas) : 0;
     this.lastPass = pass;
     this.passes++;
@@ -316,7 +316,7 @@ export class Reconcile {
     const settled = this.settled.get(part.range.from);
     const isUnchanged = all && !again && settled?.state === state;
     // A rebuild may wait long for room. Skipping the part would end it, although replicas are missing.
-    const mayHoldUpRebuild = part.isUneven && this.options.isRebuilding?.() === true;
+    const mayHoldUpRebuild = part.isUneven && this.options.isRebuilding();
     if (isUnchanged && settled.findings.postponed === 0 && !mayHoldUpRebuild)
       return addFindings(pass, settled.findings);
     const lacking = new Map<Key, ViewNode[]>();
@@ -381,7 +381,7 @@ export class Reconcile {
     signal: AbortSignal,
   ): Promise<boolean> {
     const { isRebuilding, deletionOf } = this.options;
-    if (!isRebuilding?.()) return true;
+    if (!isRebuilding()) return true;
     if (!part.isUneven && !pass.complete) return true;
     const replicaCounts = new Map<Key, number>();
     for (const { node, digest } of answered) {
@@ -393,11 +393,11 @@ export class Reconcile {
       for (const key of difference.missingThere) replicaCounts.set(key, (replicaCounts.get(key) ?? 0) + 1);
     }
     const enoughCount = part.isUneven ? pass.view.replication : Number.POSITIVE_INFINITY;
-    return [...replicaCounts].some(([key, count]) => count < enoughCount && deletionOf?.(key) !== "collected");
+    return [...replicaCounts].some(([key, count]) => count < enoughCount && deletionOf(key) !== "collected");
   }
 
   private get isHurried(): boolean {
-    return this.hurriedCount < HURRIED_PASSES_COUNT && this.options.isRebuilding?.() === true;
+    return this.hurriedCount < HURRIED_PASSES_COUNT && this.options.isRebuilding();
   }
 
   /** Returns null if the peer failed in the meantime. */
@@ -446,10 +446,10 @@ export class Reconcile {
       const found = batch.map(([key, nodes]) => ({ key, shortfall: shortfallOf(key, nodes) }));
       confirmed.push(...found.filter((discrepancy) => !isWorthAsking(discrepancy)));
       const asked = found.filter(isWorthAsking).map(({ key }) => key);
-      const sending = new Set(asked.filter((key) => isInTransit?.(key))); // first, because uploads may end meanwhile
+      const sending = new Set(asked.filter((key) => isInTransit(key))); // first, because uploads may end meanwhile
       const ownersLacking = (key: Key) => lacking.get(key) ?? [];
       for (const [key, statuses] of await askForReplicas(asked, ownersLacking, { log, signal })) {
-        const ownDeletion = deletionOf?.(key) ?? null;
+        const ownDeletion = deletionOf(key);
         const nodes = ownersLacking(key).filter(({ uuid }) => needsReplica(statuses.get(uuid), ownDeletion));
         hasDismissed ||= nodes.length < ownersLacking(key).length;
         if (nodes.length === 0) continue;

@@ -17,7 +17,7 @@ export interface RepairSituation {
   /** A member has been down for longer than CASK_REPAIR_GRACE, so a new replica may only stand in for one of its own. */
   readonly isMemberAbsent?: boolean;
   /** Whether this blob was too large for a node that is short of space. */
-  readonly hasRefused?: (node: ViewNode, purpose: ReplicaPurpose) => boolean;
+  readonly hasRefused: (node: ViewNode, purpose: ReplicaPurpose) => boolean;
 }
 
 export interface RepairTarget {
@@ -42,11 +42,11 @@ export function planFor(
   key: Key,
   view: ClusterView,
   statuses: RepairSituation["statuses"],
-  refusals?: Refusals,
+  refusals: Refusals,
 ): RepairPlan {
   const { self, replication, keptReplicas } = view;
   const isMemberAbsent = view.nodes.some(({ live, awaited, draining }) => !live && !awaited && !draining);
-  const hasRefused = (node: ViewNode, purpose: ReplicaPurpose) => refusals?.has(key, node, purpose) ?? false;
+  const hasRefused = (node: ViewNode, purpose: ReplicaPurpose) => refusals.has(key, node, purpose);
   return planRepair({
     order: view.repairOrder(key),
     self,
@@ -163,7 +163,7 @@ function purposeAt(
 }
 
 function hasRoom(node: ViewNode, purpose: ReplicaPurpose, { hasRefused }: RepairSituation): boolean {
-  return accepts(node, purpose) && !hasRefused?.(node, purpose);
+  return accepts(node, purpose) && !hasRefused(node, purpose);
 }
 
 /** Whether a replica on `node` lets the blob survive one more failure of a machine, or of a drive if there is one machine. */

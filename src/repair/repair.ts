@@ -26,7 +26,7 @@ export interface RepairOptions extends Services {
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
   readonly onSurplus: (key: Key) => void;
-  readonly refusals?: Refusals;
+  readonly refusals: Refusals;
   readonly links?: LinkSharing;
 }
 
@@ -158,7 +158,7 @@ export class Repair {
         this.options.log.debug({ key, node: node.uuid, outcome }, "sent a replica");
       } catch (error) {
         if (hasCode(error, "DELETED")) return; // this node removes its replica soon, too
-        if (hasCode(error, "NO_SPACE")) this.options.refusals?.note(key, node, purpose);
+        if (hasCode(error, "NO_SPACE")) this.options.refusals.note(key, node, purpose);
         if (hasCode(error, "KEY_COLLISION"))
           this.options.log.error({ key, err: error }, `two blobs have the key ${key}`);
         sent.errors.push(`${node.baseUrl}: ${messageOf(error)}`);
@@ -194,7 +194,7 @@ export class Repair {
         return;
       } catch (error) {
         if (signal.aborted) throw error;
-        if (hasCode(error, "NO_SPACE")) this.options.refusals?.note(key, own.node, own.purpose);
+        if (hasCode(error, "NO_SPACE")) this.options.refusals.note(key, own.node, own.purpose);
         errors.push(error);
       }
     }

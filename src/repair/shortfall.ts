@@ -38,12 +38,12 @@ export function plannedShortfall(
   key: Key,
   { compared, lacking }: { readonly compared: readonly ViewNode[]; readonly lacking: readonly ViewNode[] },
   view: ClusterView,
-  refusals: Refusals | undefined,
+  refusals: Refusals,
 ): Shortfall {
   const statuses = new Map(compared.map((node) => [node.uuid, lacking.includes(node) ? ABSENT : PRESENT]));
   const { targets, postponed, holders } = planFor(key, view, statuses, refusals);
   // A node that has refused the blob is offered it again now and then, but nothing may rely on that.
-  const likely = targets.map(({ node }) => node).filter((node) => !refusals?.hasEver(key, node));
+  const likely = targets.map(({ node }) => node).filter((node) => !refusals.hasEver(key, node));
   return {
     missingCount: targets.length > 0 ? Math.max(targets.length, view.replication - holders.length) : 0,
     replicaCount: holders.length,

@@ -55,7 +55,7 @@ export interface LocalPeerOptions {
   readonly writes: Pick<WriteState, "assertAccepts" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
   /** Returns why no replica of the blob may be stored, or null if one may. */
-  readonly deletionOf?: (key: Key) => Deletion | null;
+  readonly deletionOf: (key: Key) => Deletion | null;
   readonly fingerprints?: Fingerprints;
   readonly clock: Clock;
   readonly log: Logger;
@@ -255,13 +255,13 @@ export class LocalPeer implements Peer {
 
   /** Throws DELETED if no replica of the blob may be stored. */
   checkDeleted(key: Key): void {
-    if (this.options.deletionOf?.(key)) throw new CaskError("DELETED", `${key} was deleted`);
+    if (this.options.deletionOf(key)) throw new CaskError("DELETED", `${key} was deleted`);
   }
 
   /** Returns null if the metadata can't be read, because downloads by hash and repair must work without it. */
   knownDeletion(key: Key): Deletion | null {
     try {
-      return this.options.deletionOf?.(key) ?? null;
+      return this.options.deletionOf(key);
     } catch (error) {
       this.options.log.debug({ key, err: error }, "could not look up whether a blob was deleted");
       return null;

@@ -51,11 +51,11 @@ export interface WriteStateOptions extends Services, WriteStateHooks {
   readonly backend: Pick<Backend, "space" | "probe" | "lastSentMs">;
   readonly keepFreeBytes: number;
   readonly writeable: boolean;
-  readonly isDraining?: () => boolean;
+  readonly isDraining: () => boolean;
   /** Free space that the metadata is about to take. */
-  readonly reservedBytes?: () => number;
+  readonly reservedBytes: () => number;
   /** See `MetadataRoom`. */
-  readonly metadata?: { readonly isFull: boolean; readonly isStuck: boolean };
+  readonly metadata: { readonly isFull: boolean; readonly isStuck: boolean };
 }
 
 /** Only a small write (`probe`) proves that writes fail: uploads may wait or hit a bad sector. */
@@ -120,12 +120,12 @@ export class WriteState {
   }
 
   private get reservedBytes(): number {
-    return this.options.reservedBytes?.() ?? 0;
+    return this.options.reservedBytes();
   }
 
   /** The disk is so full that this node can't store the metadata changes that it needs to serve objects. */
   get isMetadataStuck(): boolean {
-    return this.options.metadata?.isStuck ?? false;
+    return this.options.metadata.isStuck;
   }
 
   private volumeWith(freeBytes: number | null): VolumeSpace | null {
@@ -194,7 +194,7 @@ export class WriteState {
   }
 
   get isDraining(): boolean {
-    return this.options.isDraining?.() ?? false;
+    return this.options.isDraining();
   }
 
   get inConflict(): boolean {
@@ -249,7 +249,7 @@ export class WriteState {
   private measureShortage(): Shortage | undefined {
     const volume = this.volumeWith(this.freeOrStagedBytes);
     if (!volume) return undefined;
-    if (this.isLow && this.options.metadata?.isFull) return "metadata";
+    if (this.isLow && this.options.metadata.isFull) return "metadata";
     const shortage = shortageOf(volume, this.measuredShortage);
     if (this.isLow && !isShortOf("upload", shortage)) return "upload";
     const wasTooLarge = this.options.clock.nowMs() < this.tooLargeMs + TOO_LARGE_REMEMBERED_MS;

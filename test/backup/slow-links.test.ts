@@ -11,7 +11,7 @@ import { WriteState } from "../../src/replica/write-state.ts";
 import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 
 const PIECE_BYTES = 65_536;
 
@@ -190,7 +190,7 @@ test("the S3 backend gives up no upload that advances", async () => {
   const sending = connection.send({ kind: "write", bodyBytes: MIB, attempts: 1 }, (client, abortSignal) =>
     client.send(command, { abortSignal }),
   );
-  await new WriteState(stub({ ...unwired().writes, backend: connection, clock })).durable(sending, MIB);
+  await new WriteState(stub({ ...IDLE.writes, backend: connection, clock })).durable(sending, MIB);
   expect(clock.nowMs() - startMs).toBeGreaterThan(2 * S3_TIMING.changeMs);
   connection.close();
 });

@@ -17,7 +17,7 @@ import { Ring } from "../../src/placement/ring.ts";
 import { Reconcile } from "../../src/repair/reconcile.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { KeyTable } from "../../src/storage/key-table.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 
 /** The approximate size of the headers of a request and its response. */
 const HEADER_BYTES = 600;
@@ -32,6 +32,7 @@ for (let i = 0; i < KEYS; i++) {
 const wire = { bytes: 0, requests: 0 };
 const queue = new RepairQueue(unwired().repairQueue);
 const reconcile = new Reconcile({
+  ...IDLE.reconcile,
   view: () => view,
   own: listed(one, false),
   isReady: () => true,

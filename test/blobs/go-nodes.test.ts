@@ -10,6 +10,7 @@ import { FakeGoNode } from "../support/fakes/fake-go-node.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
@@ -36,6 +37,7 @@ describe("repair in a cluster with Go nodes", () => {
     const clock = new SystemClock();
     const surplus: Key[] = [];
     const made = new Repair({
+      ...IDLE.repair,
       view: () => viewOf(view),
       rate: new RateLimit(1e9, clock),
       foreground: new ForegroundLoad(clock),

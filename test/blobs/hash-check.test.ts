@@ -5,6 +5,7 @@ import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
 const BYTES = randomBytes(2 * 2 ** 20);
@@ -32,7 +33,10 @@ async function upload(key: typeof KEY, second: "works" | "fails" | "hangs", node
   const read = jest.spyOn(stage, "read");
   const clock = new ManualClock();
   const view = viewOf({ peers, replication: 3, writeQuorum: 2 });
-  const outcome = replicate({ upload: { key, hasFooter: false, stage, fingerprintsDigest: "abc" }, view, clock }).then(
+  const outcome = replicate(
+    { upload: { key, hasFooter: false, stage, fingerprintsDigest: "abc" }, view, clock },
+    IDLE.put,
+  ).then(
     ({ success }) => success,
     ({ code }) => code,
   );

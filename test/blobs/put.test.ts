@@ -8,6 +8,7 @@ import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const MAX_BYTES = 100;
@@ -26,6 +27,7 @@ function setUp({
   const cache = new BlobCache(2 ** 20);
   const underReplicated: Array<[string, number]> = [];
   const put = new Put({
+    ...IDLE.put,
     view: () => viewOf({ peers, replication: 2, ...options }),
     backend: {
       store: backend.store,
@@ -172,6 +174,7 @@ function withSpies(reason: string | null = null) {
   const view = () => viewOf({ peers, readOnly: reason ? ["a", "b"] : [] });
   const put = new Put(
     stub({
+      ...IDLE.put,
       view,
       backend,
       cache,

@@ -5,6 +5,7 @@ import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const BYTES = Buffer.from("bytes to be kept three times");
@@ -20,7 +21,7 @@ async function setUp(count = 5, options: Partial<ViewOptions> = {}) {
   const view = viewOf({ peers, replication: 3, ...options });
   const run = (signal?: AbortSignal, quorum?: number, busy?: string, silent: string[] = []) => {
     const isSilent = ({ uuid }: { uuid: string }) => silent.includes(uuid);
-    return replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy, isSilent });
+    return replicate({ upload, view, clock, signal, quorum, isBusy: ({ uuid }) => uuid === busy, isSilent }, IDLE.put);
   };
   const holders = () => peers.filter((peer) => peer.blobs.get(KEY)?.equals(BYTES)).map((peer) => peer.uuid);
   return { peers, clock, run, holders, upload, view };
@@ -277,7 +278,7 @@ describe("an upload that needs two zones", () => {
   async function inZones(zones: string) {
     const { peers, clock, upload, view } = await setUp(zones.length, { writeQuorum: 2 });
     for (const [i, node] of view.nodes.entries()) Object.assign(node, { zone: zones[i] });
-    return { peers, clock, run: () => replicate({ upload, view, clock, needsTwoZones: true }) };
+    return { peers, clock, run: () => replicate({ upload, view, clock, needsTwoZones: true }, IDLE.put) };
   }
 
   test("passes over nodes of the zone that has its replicas", async () => {

@@ -1,6 +1,7 @@
 import { Heartbeat } from "../../src/cluster/heartbeat.ts";
 import type { NodeInfo } from "../../src/peer/protocol.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 
@@ -250,7 +251,7 @@ describe("a single meeting", () => {
       onConflict: jest.fn(),
       log: spyLog(),
     };
-    return { ...options, heartbeat: new Heartbeat(stub(options)) };
+    return { ...options, heartbeat: new Heartbeat(stub({ ...IDLE.heartbeat, ...options })) };
   }
 
   test.each([

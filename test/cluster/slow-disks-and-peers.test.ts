@@ -13,7 +13,7 @@ import { systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 
 const { signal } = new AbortController();
 const EIO = systemError("EIO");
@@ -46,6 +46,7 @@ function setUp(own = {}) {
   const add = (nodeInfo: NodeInfo, state = "alive") =>
     members.push(stub({ nodeInfo, state, knownStore: nodeInfo.store }));
   return {
+    ...IDLE.heartbeat,
     add,
     cluster,
     clock: new ManualClock(),

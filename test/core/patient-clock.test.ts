@@ -2,7 +2,7 @@ import { patient } from "../../src/core/async/patient-clock.ts";
 import { DISK_STALL_MS, WriteState } from "../../src/replica/write-state.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 
 /** Each turn of its event loop takes this long. */
 function lagging(lagMs: number) {
@@ -28,7 +28,7 @@ test("a write that waits for a starved process is not taken for a hanging disk",
   const clock = lagging(500);
   const backend = { space: async () => ({ freeBytes: null, totalBytes: null }) };
   const writes = new WriteState({
-    ...unwired().writes,
+    ...IDLE.writes,
     backend,
     keepFreeBytes: 0,
     writeable: true,

@@ -1,9 +1,10 @@
 import { textOfCursor } from "../../src/notifications/feed-cursor.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { Site, type SiteOptions } from "../support/sim/events/site.ts";
 import type { NamesNode } from "../support/sim/protocol/names-node.ts";
 import { BUCKET } from "../support/sim/protocol/world.ts";
 
-const QUERY = { limit: 20, signal: new AbortController().signal, select: <T>(all: T) => all };
+const QUERY = { ...IDLE.feedQuery, limit: 20, signal: new AbortController().signal, select: <T>(all: T) => all };
 const EXPIRED = { code: "CURSOR_EXPIRED" };
 const DAY_MS = 86_400_000;
 

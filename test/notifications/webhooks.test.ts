@@ -1,9 +1,16 @@
 import type { Webhooks } from "../../src/notifications/webhooks.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { Site, type SiteOptions } from "../support/sim/events/site.ts";
 import type { NamesNode } from "../support/sim/protocol/names-node.ts";
 import { BUCKET } from "../support/sim/protocol/world.ts";
 
-const QUERY = { limit: 10, waitMs: 0, signal: new AbortController().signal, select: <T>(all: T) => all };
+const QUERY = {
+  ...IDLE.feedQuery,
+  limit: 10,
+  waitMs: 0,
+  signal: new AbortController().signal,
+  select: <T>(all: T) => all,
+};
 
 async function started(options: Partial<SiteOptions> = {}) {
   const site = new Site({ nodes: 3, quorum: 2, ...options });

@@ -15,7 +15,7 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { storeBlob } from "../support/storage/store-blob.ts";
@@ -38,8 +38,9 @@ async function setUp() {
   const other = new FakePeer("b");
   const outcomes: RepairOutcome[] = [];
   const queue: RepairQueue = new RepairQueue({ onAdd: () => service.repairWorker.wake() });
-  const writes = new WriteState({ ...unwired().writes, backend, keepFreeBytes: 0, writeable: true, clock, log });
+  const writes = new WriteState({ ...IDLE.writes, backend, keepFreeBytes: 0, writeable: true, clock, log });
   const localPeer = new LocalPeer({
+    ...IDLE.localPeer,
     uuid: "self",
     backend,
     isIncomplete: () => false,

@@ -5,6 +5,7 @@ import { LinkSharing } from "../../src/repair/link-sharing.ts";
 import { Repair } from "../../src/repair/repair.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
 const BLOBS = new Map(
@@ -26,6 +27,7 @@ function setUp({ isLinkBusy = false, hasClients = false, holderCount = 2 } = {})
   target.put = (...args) => clock.sleep(1_000).then(() => put(...args));
   const view = () => viewOf({ peers, replication: 3 });
   const repair = new Repair({
+    ...IDLE.repair,
     view,
     rate: { take: async () => undefined },
     foreground: new ForegroundLoad(clock),

@@ -7,6 +7,7 @@ import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const BLOBS = ["first", "other"].map((text) => Buffer.from(text));
@@ -33,6 +34,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const clock = new ManualClock();
   const handover = new Handover(
     stub({
+      ...IDLE.handover,
       view: () => view,
       localPeer: {
         store: own.store,

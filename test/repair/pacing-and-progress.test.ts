@@ -16,6 +16,7 @@ import { listOf, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { isPending, outcomeOf, spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
 const BYTES = Buffer.from("abcd");
@@ -36,6 +37,7 @@ function setUp(holders: string, order = "ab", more = {}) {
   }));
   const view = viewOf({ peers: stub<Peer[]>(peers), self: "a", ...more });
   return {
+    ...IDLE.repair,
     peers,
     close,
     view: () => view,
@@ -268,7 +270,7 @@ test.each(["onFullyReplicated", "onRebuilt"] as const)(
     const hooks = { onFullyReplicated: slow(), onRebuilt: slow() };
     const digests = jest.fn(async (..._args: unknown[]) => clock.advance(1_000).then(() => [{ count: 0, sum: "" }]));
     for (const { peer } of parts.view().nodes) Object.assign(peer, { digests });
-    const reconcile = new Reconcile(stub({ ...parts, isReady: () => true, queue: {}, ...hooks }));
+    const reconcile = new Reconcile(stub({ ...IDLE.reconcile, ...parts, isReady: () => true, queue: {}, ...hooks }));
     await clock.advance(5);
     await whileBlocked(hooks[hook], () => reconcile.step(signal));
     expect(reconcile.status()).toEqual({

@@ -5,6 +5,7 @@ import { Reconcile } from "../../src/repair/reconcile.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { slow } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import type { ViewOptions } from "../support/fakes/views.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
@@ -27,6 +28,7 @@ function setUp(orders = ["ab"], options: Partial<ViewOptions> = {}) {
   const onSurplus = jest.fn(() => true);
   const reconcile = new Reconcile(
     stub({
+      ...IDLE.reconcile,
       own,
       queue,
       onSurplus,

@@ -12,7 +12,7 @@ import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { numberedKey } from "../support/storage/listed-keys.ts";
 
@@ -49,9 +49,10 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   const queue = new RepairQueue(unwired().repairQueue);
   const surplus: Key[] = [];
   const clock = new ManualClock();
-  const hooks = { isRebuilding: jest.fn(), onCaughtUp: jest.fn() };
+  const hooks = { isRebuilding: jest.fn(() => false), onCaughtUp: jest.fn() };
   const refusals = new Refusals(clock);
   const reconcile = new Reconcile({
+    ...IDLE.reconcile,
     refusals,
     view: () => state.view,
     own: peers[0] as Peer,

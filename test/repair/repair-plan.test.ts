@@ -29,7 +29,14 @@ function plan({ says, self, readOnly = [], draining = [], awaited = [], replicat
   const order = names.map((name) => view.node(name) as ViewNode);
   const answers = Object.entries(says).filter(([, holding]) => holding !== "silent");
   const statuses = new Map(answers as Array<[string, ReplicaStatus]>);
-  const made = planRepair({ order, self: self ?? (names[0] as string), statuses, replication, keptReplicas: max });
+  const made = planRepair({
+    order,
+    self: self ?? (names[0] as string),
+    statuses,
+    replication,
+    keptReplicas: max,
+    hasRefused: () => false,
+  });
   return { ...made, lacking: names_(made.targets.map(({ node }) => node)), holders: names_(made.holders) };
 }
 

@@ -8,6 +8,7 @@ import { REFUSAL_REMEMBERED_MS, Refusals } from "../../src/repair/refusals.ts";
 import { Repair } from "../../src/repair/repair.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf } from "../support/storage/store-blob.ts";
 
@@ -168,6 +169,7 @@ test("offers over-replicated replicas for trimming and does not delete them", as
   const view = viewOf({ peers, replication: 2, maxReplication: 2 });
   jest.spyOn(view, "repairOrder").mockReturnValue([...view.nodes.slice(1), ...view.nodes.slice(0, 1)]);
   const last = new Repair({
+    ...IDLE.repair,
     ...(repair as unknown as { options: ConstructorParameters<typeof Repair>[0] }).options,
     view: () => view,
   });

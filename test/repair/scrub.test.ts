@@ -18,7 +18,7 @@ import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { spyLog } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { FaultyBackend } from "../support/storage/faulty-backend.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -35,6 +35,7 @@ async function setUp(count = 10) {
   for (let i = 0; i < count; i++) await storeBlob(inventory, bytesOf(SIZE_BYTES, i + 1));
   await inventory.load();
   const own: LocalPeer = new LocalPeer({
+    ...IDLE.localPeer,
     uuid: "self",
     backend: inventory,
     isIncomplete: () => false,

@@ -3,6 +3,7 @@ import { isShortOf, type Shortage } from "../../src/core/space-policy.ts";
 import type { ReplicaStatus } from "../../src/peer/peer.ts";
 import { planFor } from "../../src/repair/repair-plan.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
+import { NO_REFUSALS } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
@@ -15,7 +16,7 @@ function plan(order: string, shortages: Record<string, Shortage>, options: Parti
   const peers = names.map((name) => new FakePeer(name));
   const view = viewOf({ peers, replication: 3, shortages, readOnly, ...options });
   const statusOf = (name: string): ReplicaStatus => (order.includes(name) ? { state: "absent" } : PRESENT);
-  const { targets, postponed } = planFor(KEY, view, new Map(names.map((name) => [name, statusOf(name)])));
+  const { targets, postponed } = planFor(KEY, view, new Map(names.map((name) => [name, statusOf(name)])), NO_REFUSALS);
   return {
     targets: targets.map(({ node, purpose }) => `${purpose} ${node.uuid}`),
     postponed: postponed.map(({ uuid }) => uuid),
@@ -101,5 +102,5 @@ test("nothing is rescued because a full node does not respond", () => {
   const peers = ["a", "b", "c"].map((name) => new FakePeer(name));
   const view = viewOf({ peers, replication: 3, readOnly: ["b", "c"], shortages: { b: "upload", c: "upload" } });
   const statuses = new Map<string, ReplicaStatus>().set("a", PRESENT).set("c", { state: "absent" });
-  expect(planFor(KEY, view, statuses)).toMatchObject({ targets: [], unsure: true });
+  expect(planFor(KEY, view, statuses, NO_REFUSALS)).toMatchObject({ targets: [], unsure: true });
 });

@@ -9,6 +9,7 @@ import { Layout } from "../../src/storage/fs/layout.ts";
 import type { S3Backend } from "../../src/storage/s3/s3.ts";
 import { listOf } from "../conformance/steps.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { FAKE_S3, type S3Server } from "../support/s3/s3-server.ts";
 import { openS3 } from "../support/s3/s3-under-test.ts";
@@ -33,7 +34,9 @@ async function start(): Promise<void> {
     begun: () => undefined,
     durable: (work: unknown) => work,
   };
-  peer = new LocalPeer(stub<LocalPeerOptions>({ uuid: "a", backend, writes, clock: new SystemClock(), log: spyLog() }));
+  peer = new LocalPeer(
+    stub<LocalPeerOptions>({ ...IDLE.localPeer, uuid: "a", backend, writes, clock: new SystemClock(), log: spyLog() }),
+  );
 }
 
 /** Restarts the node, and returns how many bytes it fetches from S3 for a correct range. */

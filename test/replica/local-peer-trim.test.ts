@@ -12,7 +12,7 @@ import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../support/fakes/views.ts";
 import { bytesOf, collect } from "../support/storage/store-blob.ts";
 
@@ -62,6 +62,7 @@ async function setUp({ started = true } = {}) {
   const outside: { isDraining: boolean; view: Partial<ViewOptions> } = { isDraining: false, view: {} };
   const peers = () => [store, new FakePeer("b")];
   const store: LocalPeer = new LocalPeer({
+    ...IDLE.localPeer,
     uuid: "self",
     backend: new Inventory({ ...unwired().inventory, inner: backend }),
     isIncomplete: () => false,

@@ -12,7 +12,7 @@ import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
 const SMALL = Buffer.from("kept on this node");
@@ -73,7 +73,7 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
   const clock = new ManualClock();
   const isDraining = () => draining;
   const writes = new WriteState({
-    ...unwired().writes,
+    ...IDLE.writes,
     backend,
     keepFreeBytes: 0,
     writeable,
@@ -83,6 +83,7 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
   });
   const quarantined: Key[] = [];
   const store: LocalPeer = new LocalPeer({
+    ...IDLE.localPeer,
     uuid: "this-node",
     backend: new Inventory({ ...unwired().inventory, inner: backend }),
     isIncomplete: () => incomplete,

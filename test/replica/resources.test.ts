@@ -16,6 +16,7 @@ import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const BYTES = Buffer.from("abcd");
@@ -182,7 +183,9 @@ describe("the local peer", () => {
       clock,
       log,
       blob,
-      peer: new LocalPeer(stub({ backend, writes, clock, log, isIncomplete: () => false, onQuarantined })),
+      peer: new LocalPeer(
+        stub({ ...IDLE.localPeer, backend, writes, clock, log, isIncomplete: () => false, onQuarantined }),
+      ),
     };
   }
 
@@ -245,7 +248,9 @@ describe("the limits of the local peer", () => {
     return {
       clock,
       log,
-      peer: new LocalPeer(stub({ uuid: "a", backend: { wasHere: () => false, ...backend }, clock, log })),
+      peer: new LocalPeer(
+        stub({ ...IDLE.localPeer, uuid: "a", backend: { wasHere: () => false, ...backend }, clock, log }),
+      ),
     };
   }
 

@@ -2,7 +2,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../src/core/space-policy.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 
 const GIB = 2 ** 30;
 
@@ -11,7 +11,7 @@ async function driveWith(freeGib: number, writeable = true) {
   const clock = new ManualClock();
   const backend = { space: async () => ({ freeBytes: freeGib * GIB, totalBytes: 101 * GIB }) };
   const writes = new WriteState({
-    ...unwired().writes,
+    ...IDLE.writes,
     backend,
     keepFreeBytes: GIB,
     writeable,

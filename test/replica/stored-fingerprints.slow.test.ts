@@ -13,7 +13,7 @@ import { decodeFingerprints, encodeFingerprints } from "../../src/replica/stored
 import { verifiedChunks, verify } from "../../src/replica/verify.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { spyLog, streamOf, stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../support/fakes/unwired.ts";
 import { type DiskUnderTest, openDisk } from "../support/storage/disk-under-test.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 import { systemError } from "../support/storage/watched-files.ts";
@@ -42,7 +42,7 @@ async function start(): Promise<void> {
     durable: (work: unknown) => work,
   };
   const options = { uuid: "a", backend: inventory, writes, isIncomplete: () => false, onQuarantined: () => undefined };
-  peer = new LocalPeer(stub<LocalPeerOptions>({ ...options, clock: new SystemClock(), log }));
+  peer = new LocalPeer(stub<LocalPeerOptions>({ ...IDLE.localPeer, ...options, clock: new SystemClock(), log }));
 }
 
 async function restart(meanwhile: () => void = () => undefined): Promise<void> {

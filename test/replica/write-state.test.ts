@@ -5,7 +5,7 @@ import { COMMIT_TIMEOUT_MS, CONFLICT_READ_ONLY_MS, DISK_STALL_MS, WriteState } f
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 
 /** On a volume of at least 1 GiB. */
 const STAGE_RESERVE_BYTES = 64 * 2 ** 20;
@@ -38,7 +38,7 @@ function setUp({
   const warnings: string[] = [];
   const errors: string[] = [];
   const watch = new WriteState({
-    ...unwired().writes,
+    ...IDLE.writes,
     backend,
     keepFreeBytes: KEEP,
     writeable,
@@ -85,7 +85,7 @@ describe("free space", () => {
     const backend = { space: async () => ({ freeBytes: KEEP + 1_000, totalBytes: null }) };
     let reserved = 2_000;
     const options = { backend, keepFreeBytes: KEEP, writeable: true, clock: new ManualClock(), log: silentLogger() };
-    const watch = new WriteState({ ...unwired().writes, ...options, reservedBytes: () => reserved });
+    const watch = new WriteState({ ...IDLE.writes, ...options, reservedBytes: () => reserved });
     await watch.look(0);
     await expect(watch.charge(100)).rejects.toMatchObject({ code: "NO_SPACE" });
     reserved = 0;
@@ -331,7 +331,7 @@ describe("another process with the same UUID", () => {
     const clock = new ManualClock();
     const backend = { space: async () => ({ freeBytes: null, totalBytes: null }) };
     const writes = new WriteState({
-      ...unwired().writes,
+      ...IDLE.writes,
       backend,
       keepFreeBytes: 0,
       writeable: true,
@@ -358,7 +358,7 @@ function withSlowDisk() {
     backend,
     clock,
     log,
-    writes: new WriteState(stub({ ...unwired().writes, backend, clock, keepFreeBytes: 100, writeable: true, log })),
+    writes: new WriteState(stub({ ...IDLE.writes, backend, clock, keepFreeBytes: 100, writeable: true, log })),
   };
 }
 

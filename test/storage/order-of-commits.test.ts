@@ -23,6 +23,7 @@ import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 
 const BYTES = Buffer.from("abc");
@@ -105,6 +106,7 @@ test("segments note a loss durably, and write a checkpoint when enough has chang
   steps.answer("open", handle, handle, ENOENT, handle);
   const segments = await Segments.open(
     stub({
+      ...IDLE.segments,
       ...options,
       index: new BlobIndex(),
       lastSegment: 1,
@@ -422,7 +424,9 @@ test.each([
 test("a checkpoint is due after 256 MiB", async () => {
   const { steps, options, handle } = setUp();
   steps.answer("open", handle, handle, ENOENT, handle);
-  const segments = await Segments.open(stub({ ...options, index: new BlobIndex(), lastSegment: 0, onCreated: settle }));
+  const segments = await Segments.open(
+    stub({ ...IDLE.segments, ...options, index: new BlobIndex(), lastSegment: 0, onCreated: settle }),
+  );
   const checkpoint = jest.spyOn(segments, "checkpoint").mockResolvedValue();
   const bytes = Buffer.alloc(1_048_576 - 48);
   for (let i = 0; i < 256; i++) await segments.store(KEY, bytes, null).then(() => segments.checkpointIfDue());

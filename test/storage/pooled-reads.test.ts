@@ -11,6 +11,7 @@ import { readPooled } from "../../src/storage/fs/read-range.ts";
 import { RECORD_HEADER_BYTES } from "../../src/storage/segments/record-format.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -50,7 +51,7 @@ test("a read that hangs keeps its buffer after its caller has given up", async (
   const clock = new ManualClock();
   const read = jest.fn((_into: Buffer) => new Promise(() => undefined));
   const backend = { tryReadSmall: () => readPooled(stub({ read }), 100 * KIB, 0) };
-  const reading = new LocalPeer(stub({ backend, clock })).tryReadSmall(keyOfBytes(bytesOf(1)), 100);
+  const reading = new LocalPeer(stub({ ...IDLE.localPeer, backend, clock })).tryReadSmall(keyOfBytes(bytesOf(1)), 100);
   await clock.advance(1_000);
   expect(await reading).toBeNull();
   expect(isPooled(read.mock.calls[0]?.[0] as Buffer)).toBe(true);

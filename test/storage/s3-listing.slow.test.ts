@@ -3,7 +3,7 @@ import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { S3Layout } from "../../src/storage/s3/layout.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { FakeS3, failure } from "../support/s3/fake-s3.ts";
 import { BUCKET, FAKE_S3, placeOn, putObject, type S3Server, VERSITYGW } from "../support/s3/s3-server.ts";
@@ -108,7 +108,7 @@ test("unknown free space does not make the node read-only, whatever CASK_KEEP_FR
   expect(await backend.space()).toEqual({ freeBytes: null, totalBytes: null });
   const clock = new SystemClock();
   const space = new WriteState({
-    ...unwired().writes,
+    ...IDLE.writes,
     backend,
     keepFreeBytes: 2 ** 50,
     writeable: true,

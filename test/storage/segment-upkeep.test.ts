@@ -12,6 +12,7 @@ import { Steps, systemError } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { IDLE } from "../support/fakes/unwired.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";
 
@@ -27,6 +28,7 @@ afterEach(() => jest.restoreAllMocks());
 async function open(disk = new SimDisk(), options: Partial<SegmentsOptions> = {}) {
   const notices: string[] = [];
   const segments = await Segments.open({
+    ...IDLE.segments,
     root: "/",
     files: new SimProcess(disk).files,
     random: new SeededRandom(1),

@@ -11,6 +11,7 @@ import type { Generation } from "../../src/storage/backend.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { HEALTHY_WRITES } from "./fakes/healthy-writes.ts";
 import { SeededRandom } from "./fakes/seeded-random.ts";
+import { IDLE } from "./fakes/unwired.ts";
 import { SimClock, SimTime } from "./sim/sim-clock.ts";
 import { storeBlob } from "./storage/store-blob.ts";
 
@@ -127,6 +128,7 @@ export async function runInterleaving(seed: number, maxReplication: number): Pro
     );
     const view = () => viewOf(party, order);
     party.store = new LocalPeer({
+      ...IDLE.localPeer,
       uuid: party.uuid,
       backend: party.backend,
       isIncomplete: () => false,

@@ -28,7 +28,7 @@ export interface IncomingOptions {
   /** Called when another node reports that an operator deleted a blob, or purged deleted objects. */
   readonly onRemoval: () => void;
   /** Called before an answer is stored. Rejects if the member's address leads to another cluster. */
-  readonly assertSameCluster?: (uuid: string) => Promise<void>;
+  readonly assertSameCluster: (uuid: string) => Promise<void>;
   readonly clock: Clock;
 }
 
@@ -165,7 +165,7 @@ export class IncomingChanges {
     let count = 0;
     for await (const part of parts) {
       // Inside the loop, a rejection closes the response.
-      if (count === 0) await this.options.assertSameCluster?.(uuid);
+      if (count === 0) await this.options.assertSameCluster(uuid);
       received.add(part);
       if (part.end) onEnd(part.end);
       else this.unstored.set(uuid, received);

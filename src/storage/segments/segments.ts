@@ -47,7 +47,7 @@ export interface SegmentsOptions {
   readonly maxSegmentBytes?: number;
   readonly checkpointEveryBytes?: number;
   /** Whether a checkpoint of this size may be written. Without one, a start only takes longer. */
-  readonly hasRoomFor?: (bytes: number) => Promise<boolean>;
+  readonly hasRoomFor: (bytes: number) => Promise<boolean>;
   readonly onNotice: (message: string) => void;
 }
 
@@ -112,7 +112,6 @@ export class Segments {
     const complete = {
       maxSegmentBytes: SEGMENT_MAX_BYTES,
       checkpointEveryBytes: CHECKPOINT_EVERY_BYTES,
-      hasRoomFor: async () => true,
       ...options,
     };
     const folder = new SegmentFolder(complete.files, complete.root);

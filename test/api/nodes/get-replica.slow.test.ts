@@ -21,7 +21,7 @@ import { readVerified } from "../../../src/replica/verify.ts";
 import { Inventory } from "../../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
-import { unwired } from "../../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../../support/fakes/unwired.ts";
 import { type DiskUnderTest, openDisk } from "../../support/storage/disk-under-test.ts";
 import { bytesOf } from "../../support/storage/store-blob.ts";
 
@@ -41,7 +41,13 @@ async function connect(): Promise<void> {
   disk = await openDisk(root);
   const backend = new Inventory({ ...unwired().inventory, inner: disk.backend, known: disk.backend.known });
   const parts = { ...services, backend, writes: { ...HEALTHY_WRITES, reason: null } };
-  const localPeer = new LocalPeer({ ...parts, uuid: "n", isIncomplete: () => false, onQuarantined: () => undefined });
+  const localPeer = new LocalPeer({
+    ...IDLE.localPeer,
+    ...parts,
+    uuid: "n",
+    isIncomplete: () => false,
+    onQuarantined: () => undefined,
+  });
   const context = { ...parts, localPeer, cluster: { uuid: "n" }, secrets: new SecretCheck([SECRET]) };
   const app = express().use(localRoutes(stub({ ...context, readTimeoutMs: 10_000, writeTimeoutMs: 10_000 })));
   app.use(((error, req, res, _next) => sendError(req, res, error, services)) as express.ErrorRequestHandler);

@@ -21,7 +21,7 @@ import { FakeResponse } from "../../support/fakes/fake-response.ts";
 import { HEALTHY_WRITES } from "../../support/fakes/healthy-writes.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../../support/fakes/stub.ts";
-import { unwired } from "../../support/fakes/unwired.ts";
+import { IDLE, unwired } from "../../support/fakes/unwired.ts";
 
 const SECRET = "known to all of them";
 const BYTES = Buffer.from("about to be trimmed");
@@ -36,6 +36,7 @@ beforeEach(async () => {
   const clock = new SystemClock();
   const backend = new Inventory({ ...unwired().inventory, inner: new MemoryBackend(new SeededRandom(1)) });
   store = new LocalPeer({
+    ...IDLE.localPeer,
     uuid: "self",
     backend,
     isIncomplete: () => false,
@@ -52,7 +53,7 @@ beforeEach(async () => {
   });
   isDraining = false;
   writes = new WriteState(
-    stub({ ...unwired().writes, writeable: true, isDraining: () => isDraining, clock: new SystemClock() }),
+    stub({ ...IDLE.writes, writeable: true, isDraining: () => isDraining, clock: new SystemClock() }),
   );
   const context: Partial<PeerContext> = {
     localPeer: store,

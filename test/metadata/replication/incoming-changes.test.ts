@@ -3,6 +3,7 @@ import { IncomingChanges } from "../../../src/metadata/replication/incoming-chan
 import { listOf } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
+import { IDLE } from "../../support/fakes/unwired.ts";
 
 const NO_BACKLOG = { isHalfApplied: false, abandonIf: async () => undefined } as never;
 
@@ -14,6 +15,7 @@ async function withFullDisk() {
     throw new CaskError("NO_SPACE", "the disk is full");
   };
   const incoming = new IncomingChanges({
+    ...IDLE.incoming,
     metastore: { apply, table: {} as never, backlog: NO_BACKLOG },
     onRemoval: () => undefined,
     clock,
@@ -44,7 +46,7 @@ function receiving(failure?: Error) {
   const onRemoval = jest.fn();
   const apply = (parts: AsyncIterable<unknown>) => listOf(parts).then(() => failure && Promise.reject(failure));
   const incoming = new IncomingChanges(
-    stub({ metastore: { apply, table: {} as never, backlog: NO_BACKLOG }, onRemoval, clock }),
+    stub({ ...IDLE.incoming, metastore: { apply, table: {} as never, backlog: NO_BACKLOG }, onRemoval, clock }),
   );
   const receive = (versions: object[]) =>
     incoming.store("b", (use) => use(stub(streamOf({ versions, end: {} })), jest.fn()));

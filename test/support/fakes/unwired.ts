@@ -1,10 +1,39 @@
 import type { MetadataHooks, MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { Wiring } from "../../../src/node/wiring.ts";
+import type { Refusals } from "../../../src/repair/refusals.ts";
+import { stub } from "./stub.ts";
 
 /** Returns hooks that do nothing, for a part that is tested without the rest of a node. */
 export function unwired(): Wiring {
   return new Wiring();
 }
+
+export const NO_REFUSALS = stub<Refusals>({ note: () => undefined, has: () => false, hasEver: () => false });
+
+/** For each part, callbacks that a node supplies from its other parts. These report nothing and allow everything. */
+export const IDLE = {
+  writes: {
+    ...unwired().writes,
+    isDraining: () => false,
+    reservedBytes: () => 0,
+    metadata: { isFull: false, isStuck: false },
+  },
+  localPeer: { deletionOf: () => null },
+  segments: { hasRoomFor: async () => true },
+  put: { onStored: () => undefined, onUnderReplicated: () => undefined },
+  heartbeat: { onClusterId: () => undefined },
+  incoming: { assertSameCluster: async () => undefined },
+  feedQuery: { authorize: () => undefined },
+  handover: { beginErasure: () => undefined },
+  repair: { refusals: NO_REFUSALS },
+  reconcile: {
+    refusals: NO_REFUSALS,
+    deletionOf: () => null,
+    isInTransit: () => false,
+    onCaughtUp: () => undefined,
+    isRebuilding: () => false,
+  },
+};
 
 /** Returns the hooks of a store, so that a test can replace one. */
 export function hooksOf(metastore: MetadataStore): MetadataHooks {

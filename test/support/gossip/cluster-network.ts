@@ -16,7 +16,7 @@ import { CONFLICT_READ_ONLY_MS } from "../../../src/replica/write-state.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
-import { unwired } from "../fakes/unwired.ts";
+import { IDLE, unwired } from "../fakes/unwired.ts";
 import { MemoryNetwork } from "./memory-transport.ts";
 
 const STEP_MS = 50;
@@ -92,6 +92,7 @@ export class ClusterNetwork {
     const refusals: CaskError[] = [];
     const log = silentLogger();
     const heartbeat = new Heartbeat({
+      ...IDLE.heartbeat,
       cluster,
       client: { exchange: (to, own) => this.exchange(url, to, own) },
       identity: {

@@ -9,7 +9,7 @@ import type { MemberRequests } from "../../../src/peer/peer.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { stub } from "../fakes/stub.ts";
-import { unwired } from "../fakes/unwired.ts";
+import { IDLE, unwired } from "../fakes/unwired.ts";
 
 /** Nodes with lists in memory, whose requests take no time. No worker runs: tests call `round`. */
 export class LinkedNodes<Name extends string> {
@@ -69,6 +69,7 @@ export class LinkedNodes<Name extends string> {
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
     this.wirings[self] = unwired();
     this.replicators[self] = new Replicator({
+      ...IDLE.incoming,
       ...this.wirings[self].exchange,
       ...this.parts,
       ...hooks,

@@ -11,7 +11,7 @@ import { BlobCache } from "../../../src/storage/blob-cache.ts";
 import { MemoryBackend } from "../../../src/storage/memory.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { isPending, streamOf, stub } from "../fakes/stub.ts";
-import { hooksOf } from "../fakes/unwired.ts";
+import { hooksOf, IDLE } from "../fakes/unwired.ts";
 import { viewOf } from "../fakes/views.ts";
 import { LinkedNodes } from "./linked-nodes.ts";
 
@@ -64,6 +64,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
   const forBlobs = { ...parts, view: () => dataView, cache: new BlobCache(0) };
   const put = new Put(
     stub({
+      ...IDLE.put,
       ...forBlobs,
       backend: new MemoryBackend(parts.random),
       writes: { admit: jest.fn(), makeRoom: jest.fn() },

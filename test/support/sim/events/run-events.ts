@@ -3,6 +3,7 @@ import { parseStamp } from "../../../../src/metadata/store/events/stamps.ts";
 import type { StoredDetails } from "../../../../src/metadata/store/stored-row.ts";
 import { textOfCursor } from "../../../../src/notifications/feed-cursor.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
+import { IDLE } from "../../fakes/unwired.ts";
 import { BUCKET } from "../protocol/world.ts";
 import { Faults } from "./faults.ts";
 import { Breach, type Change, FEED } from "./judge.ts";
@@ -100,7 +101,13 @@ class Run {
   /** Takes each page from another node. */
   private async follow(from: string): Promise<void> {
     const { site } = this;
-    const query = { limit: 3, waitMs: 2_000, signal: new AbortController().signal, select: <T>(all: T) => all };
+    const query = {
+      ...IDLE.feedQuery,
+      limit: 3,
+      waitMs: 2_000,
+      signal: new AbortController().signal,
+      select: <T>(all: T) => all,
+    };
     for (let cursor = from; ; await site.sleep(site.pick([1, 1, 600]))) {
       const page = await site.ask(async ({ objects: { feed } }) => feed.next(await feed.open(BUCKET, cursor), query));
       site.world.say(`the feed gives ${page instanceof CaskError ? page.message : page.events.map(({ by }) => by)}`);

@@ -13,7 +13,7 @@ import { GarbageCollector } from "../../../../src/objects/gc/garbage-collector.t
 import { Objects, type ObjectsOptions } from "../../../../src/objects/objects.ts";
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
-import { unwired } from "../../fakes/unwired.ts";
+import { IDLE, unwired } from "../../fakes/unwired.ts";
 import { SimClock } from "../sim-clock.ts";
 import { isHalfApplied, judgeWrite, TINY_BACKLOGS } from "./backlog-judge.ts";
 import type { Host, World } from "./world.ts";
@@ -61,6 +61,7 @@ export class NamesNode {
     if (isHalfApplied(this.table)) world.backlogs.restartedCount++;
     const buckets = new Buckets(metastore);
     const replicator: Replicator = new Replicator({
+      ...IDLE.incoming,
       ...this.wiring.exchange,
       onPeerReady: () => replicator.provides("completeCopy") || fetching.wake(),
       ...parts,
