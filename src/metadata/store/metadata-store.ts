@@ -34,7 +34,7 @@ import { type MetadataTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
 import { callAlone, LateWriter, type TableCall, type TableWriter } from "./writer/thread.ts";
-import { WalIndex } from "./writer/wal-index.ts";
+import { type Readers, WalIndex } from "./writer/wal-index.ts";
 import { demandedBytesOf, isMaintenance, WRITES, type WriteName } from "./writes.ts";
 
 const ID_RANDOM_BYTES = 10;
@@ -104,6 +104,11 @@ export class MetadataStore {
   private readonly walIndex: WalIndex | undefined;
   /** For each long read that is running, the function that ends it and closes its connection. */
   private readonly snapshots = new Set<() => void>();
+  private readonly readers: Readers = {
+    isInPlace: () => this.table.isInPlace(),
+    hasSnapshots: () => this.snapshots.size > 0,
+    whileDisconnected: (work) => this.whileDisconnected(work),
+  };
   private repairing: Promise<void> | undefined;
   private isKnownComplete = false;
   private ownPrefix = "";
@@ -122,22 +127,18 @@ export class MetadataStore {
     this.records = new Records(this, options.log, () => hooks.onCorruptRecord());
     this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
     this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
-    table.onDamaged = () => this.repairFile("is damaged");
     this.walIndex = walIndex;
-    if (walIndex) {
-      walIndex.readers = {
-        isInPlace: () => this.table.isInPlace(),
-        hasSnapshots: () => this.snapshots.size > 0,
-        whileDisconnected: (work) => this.whileDisconnected(work),
-      };
-    }
   }
 
   static async open(options: MetadataStoreOptions): Promise<MetadataStore> {
     const { path, random, log } = options;
     const series = random.hex(SERIES_BYTES);
-    if (path === ":memory:") return new MetadataStore(options, openTable(path, series));
-    const walIndex = new WalIndex(options);
+    if (path === ":memory:") {
+      // There is no file to replace.
+      return new MetadataStore(options, openTable(path, { series, onDamaged: () => undefined }));
+    }
+    let store: MetadataStore | undefined;
+    const walIndex = new WalIndex(options, () => store?.readers);
     const writer: TableWriter = await walIndex.open(series).catch(async (error: unknown) => {
       if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => walIndex.startWriter(series));
       walIndex.close();
@@ -146,12 +147,13 @@ export class MetadataStore {
       log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
       return walIndex.open(series);
     });
-    const table = openTable(path);
+    const table = openTable(path, { onDamaged: () => store?.repairFile("is damaged") });
     const indexes = missingIndexes(table);
     if (indexes.length > 0) {
       log.warn({ indexes }, "could not index the metadata, so some listings are slow: free disk space, then restart");
     }
-    return new MetadataStore(options, table, writer, walIndex);
+    store = new MetadataStore(options, table, writer, walIndex);
+    return store;
   }
 
   /** Long reads lose their snapshot, so they throw at their next step. */
@@ -228,8 +230,7 @@ export class MetadataStore {
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
       this.writer = this.guarded(await walIndex.open(random.hex(SERIES_BYTES)));
-      this.table = openTable(path);
-      this.table.onDamaged = table.onDamaged;
+      this.table = openTable(path, { onDamaged: () => this.repairFile("is damaged") });
       this.backlog.reload();
       this.recent.clear();
       this.isKnownComplete = false;
@@ -363,7 +364,7 @@ export class MetadataStore {
   private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
-    const table = openTable(path); // holds the snapshot while the answer is sent
+    const table = openTable(path, { onDamaged: () => undefined }); // holds the snapshot while the answer is sent
     table.hidesRows = this.table.hidesRows;
     let items: Generator<T> | undefined;
     const end = () => {
@@ -499,7 +500,7 @@ function writerInPlace(table: MetadataTable): TableWriter {
 function hasTables(path: string): boolean {
   let table: MetadataTable | undefined;
   try {
-    table = openTable(path);
+    table = openTable(path, { onDamaged: () => undefined });
     table.isComplete();
     return true;
   } catch (_noTables) {

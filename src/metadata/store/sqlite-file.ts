@@ -53,10 +53,18 @@ export function catchingUp(): CaskError {
   return new NotYetError("this node is catching up on metadata: use another one, or try again later");
 }
 
+export interface SqliteFileOptions {
+  /** A name that no process used before. Without it, the database is read-only. */
+  readonly series?: string | undefined;
+  /** A database in memory, from `serialize`. */
+  readonly image?: Uint8Array | undefined;
+  /** Called before CORRUPT is thrown. Only the main connection of a `MetadataStore` acts on it. */
+  readonly onDamaged: () => void;
+}
+
 /** A SQLite database whose statements are prepared once. All methods throw CORRUPT if it is damaged. */
 export class SqliteFile {
-  /** Called before CORRUPT is thrown. Only the main connection of a `MetadataStore` has a listener. */
-  onDamaged: () => void = () => undefined;
+  readonly onDamaged: () => void;
   /** The time of the write that is running. */
   nowMs = 0;
   /** False if `nowMs` may be wrong. */
@@ -80,9 +88,9 @@ export class SqliteFile {
   private holdsSnapshot = false;
   private hasSyncFailed = false;
 
-  /** Opens a database, which is read-only without `series`. `image` is a database in memory, from `serialize`. */
-  constructor(path: string, { series, image }: { series?: string | undefined; image?: Uint8Array | undefined }) {
+  constructor(path: string, { series, image, onDamaged }: SqliteFileOptions) {
     this.path = path;
+    this.onDamaged = onDamaged;
     this.isReadOnly = series === undefined;
     this.incarnation = series ?? "";
     if (image) this.db.deserialize(image);

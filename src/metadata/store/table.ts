@@ -13,7 +13,7 @@ import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
 import * as rowRepair from "./row-repair.ts";
 import { FORMAT, HALF_APPLIED_FORMAT, SCHEMA } from "./schema.ts";
-import { SqliteFile } from "./sqlite-file.ts";
+import { SqliteFile, type SqliteFileOptions } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
@@ -94,14 +94,10 @@ export type MetadataTable = SqliteFile & { [Name in Exclude<keyof Functions, "re
   recall<T>(name: string): T | undefined;
 };
 
-/**
- * `series`: a name that no process used before. Without it, the table is read only. `image`: the content of a table
- * in memory.
- */
-export function openTable(path: string, series?: string, image?: Uint8Array): MetadataTable {
-  const db = new SqliteFile(path, { series, image });
+export function openTable(path: string, options: SqliteFileOptions): MetadataTable {
+  const db = new SqliteFile(path, options);
   try {
-    if (series !== undefined) prepare(db);
+    if (options.series !== undefined) prepare(db);
   } catch (error) {
     db.close(); // an open connection would defeat the exclusive lock with which `WalIndex` tries again
     throw error;

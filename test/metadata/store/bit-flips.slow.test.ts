@@ -42,9 +42,9 @@ async function violationsAfterFlip(bit: number): Promise<string[]> {
   const isHarmless = isSame(); // such as a flip in the time at which the node received the row
   // If SQLite itself reports corruption, a node logs that and copies the whole database from its peers.
   let isReplaced = false;
-  node.table.onDamaged = () => {
+  jest.spyOn(node.table, "onDamaged").mockImplementation(() => {
     isReplaced = true;
-  };
+  });
   await node.metastore.records.verifyAtStart(node.table.checkRecords(), node.metastore.pacer());
   const widened = async (at: RecordNode) => (await allowedRequests(at)).filter((each) => !allowed.includes(each));
   const violations = await widened(node);

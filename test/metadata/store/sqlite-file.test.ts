@@ -1,6 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
+import { IDLE } from "../../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -12,7 +13,7 @@ class Table extends SqliteFile {
 }
 
 test("a failed transaction changes nothing, and later ones are synced again", () => {
-  const table = new Table(":memory:", { series: "own" });
+  const table = new Table(":memory:", { ...IDLE.sqliteFile, series: "own" });
   const fails = () => {
     expect(table.ask("PRAGMA synchronous")).toBe(1);
     table.ask("CREATE TABLE a (b)");
@@ -27,7 +28,7 @@ test("a failed transaction changes nothing, and later ones are synced again", ()
 
 test("notices that its file was deleted, replaced or damaged", async () => {
   const path = join(await folders.make(), "a.sqlite");
-  const table = new Table(path, { series: "own" });
+  const table = new Table(path, { series: "own", onDamaged: jest.fn() });
   expect(table.isInPlace()).toBe(true);
   expect(table.isMissing()).toBe(false);
   rmSync(path);
@@ -36,7 +37,6 @@ test("notices that its file was deleted, replaced or damaged", async () => {
   writeFileSync(path, "");
   expect(table.isInPlace()).toBe(false);
   expect(table.isMissing()).toBe(false);
-  table.onDamaged = jest.fn();
   for (const code of [11, 26, 779]) expect(table.explain(code)).toMatchObject({ code: "CORRUPT" });
   expect(table.explain(5)).toEqual({ errcode: 5 });
   expect(table.onDamaged).toHaveBeenCalledTimes(3);

@@ -5,7 +5,7 @@ import { type TableCalls, WriterThread } from "../../../src/metadata/store/write
 afterEach(() => jest.restoreAllMocks());
 
 test("syncs every metadata write, except an upload's pending row", async () => {
-  const writer = await WriterThread.start(":memory:", "series");
+  const writer = await WriterThread.start(":memory:", "series", () => undefined);
   const ask = jest.spyOn(Thread.prototype, "ask");
   const version = { id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 0, details: "{}" };
   await writer.call({ name: "note", args: [version], nowMs: 1, isCertain: true });
@@ -21,7 +21,7 @@ test("syncs every metadata write, except an upload's pending row", async () => {
 const callOf = (name: TableCall["name"], ...args: unknown[]) => ({ name, args, nowMs: 1, isCertain: true });
 
 test("up to 1,000 calls share a sync, one that fails takes no other with it, and all end before the thread", async () => {
-  const writer = await WriterThread.start(":memory:", "series");
+  const writer = await WriterThread.start(":memory:", "series", () => undefined);
   const ask = jest.spyOn(Thread.prototype, "ask");
   const close = jest.spyOn(Thread.prototype, "close");
   ask.mockRejectedValueOnce(new Error("crashed"));

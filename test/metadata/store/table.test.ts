@@ -1,5 +1,6 @@
 import { idAt } from "../../../src/metadata/store/order.ts";
-import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
+import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { unwiredTable } from "../../support/fakes/unwired.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const version = (ms: number, name = "a") => ({
@@ -12,7 +13,7 @@ const version = (ms: number, name = "a") => ({
 });
 let table: MetadataTable;
 beforeEach(() => {
-  table = openTable(":memory:", "own");
+  table = unwiredTable(":memory:", "own");
 });
 afterEach(() => table.close());
 

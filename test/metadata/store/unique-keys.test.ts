@@ -1,9 +1,10 @@
 import { COCKATIEL_BUCKET } from "../../../src/metadata/object-version.ts";
-import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
+import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { unwiredTable } from "../../support/fakes/unwired.ts";
 
 let table: MetadataTable;
 beforeEach(() => {
-  table = openTable(":memory:", "own");
+  table = unwiredTable(":memory:", "own");
   table.nowMs = 100;
 });
 afterEach(() => table.close());

@@ -9,6 +9,7 @@ import { WITH_HISTORY } from "../../../src/metadata/store/schema.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { GONE, LIVE, MARKER_SIZE } from "../../../src/metadata/store/stored-row.ts";
 import { encodeFooter } from "../../../src/replica/footer.ts";
+import { IDLE } from "../fakes/unwired.ts";
 import { SegmentAppender } from "./segment-appender.ts";
 
 const SERIES = "a9eda9eda9ed";
@@ -27,7 +28,7 @@ interface PastRow {
 
 /** Changes the metadata of a stopped node in one transaction, without a log. A crash ruins the database. */
 export function inBulk(dataFolder: string, change: (db: SqliteFile) => void): void {
-  const db = new SqliteFile(join(dataFolder, "files.sqlite"), { series: SERIES });
+  const db = new SqliteFile(join(dataFolder, "files.sqlite"), { ...IDLE.sqliteFile, series: SERIES });
   db.exec("PRAGMA synchronous = OFF; PRAGMA cache_size = -64000; PRAGMA journal_mode = MEMORY");
   db.transaction(() => change(db));
   db.exec("PRAGMA journal_mode = WAL");

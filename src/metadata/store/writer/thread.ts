@@ -80,7 +80,7 @@ export class WriterThread implements TableWriter {
   private readonly waiting: Waiting[] = [];
   private isClosed = false;
   private sending: Promise<void> | undefined;
-  private readonly beforeWrites: BeforeWrites | undefined;
+  private readonly beforeWrites: BeforeWrites;
   private readonly idle: IdleWriter = {
     hasRoom: async (question) => (await this.askOne(question)) === true,
     disconnect: async () => {
@@ -88,14 +88,14 @@ export class WriterThread implements TableWriter {
     },
   };
 
-  private constructor(path: string, series: string, beforeWrites: BeforeWrites | undefined) {
+  private constructor(path: string, series: string, beforeWrites: BeforeWrites) {
     this.beforeWrites = beforeWrites;
     const { budgetBytes } = memorySizes();
     this.thread = new Thread(programModule("metadata/store/writer/thread-entry"), { path, series, budgetBytes });
   }
 
   /** Rejects with STORAGE_FAILED if the file can't be opened. */
-  static async start(path: string, series: string, beforeWrites?: BeforeWrites): Promise<WriterThread> {
+  static async start(path: string, series: string, beforeWrites: BeforeWrites): Promise<WriterThread> {
     const writer = new WriterThread(path, series, beforeWrites);
     const [opened] = (await writer.ask("open", 1)) as [TableResult];
     if ("error" in opened) await writer.close();
@@ -121,7 +121,7 @@ export class WriterThread implements TableWriter {
     await turn();
     while (this.waiting.length > 0) {
       try {
-        await this.beforeWrites?.(this.idle);
+        await this.beforeWrites(this.idle);
       } catch (cause) {
         const error = asCaskError(cause, "STORAGE_FAILED", "preparing a write");
         for (const { resolve } of this.waiting.splice(0)) resolve({ error });

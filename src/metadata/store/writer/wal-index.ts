@@ -57,8 +57,8 @@ export interface WalIndexOptions {
  * itself keeps the descriptors of closed connections open for that reason.
  */
 export class WalIndex {
-  readers: Readers | undefined;
   private readonly options: WalIndexOptions;
+  private readonly readers: () => Readers | undefined;
   private readonly isOnBtrfs: boolean;
   /** Open while the index is private. */
   private lockHolder: DatabaseSync | undefined;
@@ -68,8 +68,10 @@ export class WalIndex {
   private failedMs = Number.NEGATIVE_INFINITY;
   private sharingPauseMs = RETRY_MS;
 
-  constructor(options: WalIndexOptions) {
+  /** `readers` returns undefined until the main thread has opened the database. */
+  constructor(options: WalIndexOptions, readers: () => Readers | undefined) {
     this.options = options;
+    this.readers = readers;
     this.isOnBtrfs = isOnBtrfs(dirname(options.path));
   }
 
@@ -112,7 +114,7 @@ export class WalIndex {
 
   /** Rejects with NO_SPACE if the disk is full and the index must stay shared, because another process uses it. */
   private async protectFromFullDisk(writer: IdleWriter): Promise<void> {
-    const { readers } = this;
+    const readers = this.readers();
     if (this.options.clock.nowMs() >= this.failedMs + RETRY_MS) {
       if (await this.hasMargin(writer)) return;
       if (readers?.isInPlace()) {
@@ -135,7 +137,7 @@ export class WalIndex {
 
   private async shareIfRoom(writer: IdleWriter): Promise<void> {
     const { path, clock, log } = this.options;
-    const { readers } = this;
+    const readers = this.readers();
     this.wantsToShare = false;
     const neededBytes = this.isOnBtrfs ? 2 * MARGIN_BYTES : MIB;
     if (!readers?.isInPlace() || readers.hasSnapshots()) return;
