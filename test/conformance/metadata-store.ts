@@ -4,7 +4,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
 import type { NewVersion } from "../../src/metadata/store/stored-row.ts";
 import type { ChangesPart, VersionRecord } from "../../src/peer/replication-protocol.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { noneSpared, unwired } from "../support/fakes/unwired.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
 export function metadataStoreConformance(open: () => Promise<MetadataStore>): void {
@@ -402,8 +402,8 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
     await put("b", "docs", { expiresMs: Date.now() + 1e9 });
     const abandoned = newVersion(metastore.newId(), "docs", "c");
     await metastore.write("begin", abandoned);
-    expect(metastore.table.ended(Date.now(), Date.now() - 60_000, 10)).toEqual([expired]);
-    expect(metastore.table.ended(Date.now(), Date.now() + 60_000, 10)).toEqual([expired, abandoned.id]);
+    expect(metastore.table.ended(Date.now(), Date.now() - 60_000, 10, noneSpared)).toEqual([expired]);
+    expect(metastore.table.ended(Date.now(), Date.now() + 60_000, 10, noneSpared)).toEqual([expired, abandoned.id]);
     expect(await metastore.write("end", expired)).toBe(true);
     expect(await metastore.write("end", expired)).toBe(false);
     expect(metastore.table.find("docs", "a")).toBeNull();

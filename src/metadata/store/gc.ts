@@ -105,7 +105,7 @@ export function ended(
   nowMs: number,
   abandonedMs: number,
   limit: number,
-  isSpared: (upload: MetadataRow) => boolean = () => false,
+  isSpared: (upload: MetadataRow) => boolean,
 ): string[] {
   const expired = `SELECT * FROM versions WHERE state = ${LIVE} AND expires_ms <= ?`;
   const abandoned = `SELECT * FROM versions WHERE state = ${OPEN} AND changed_ms <= ?`;

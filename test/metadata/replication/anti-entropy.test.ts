@@ -6,6 +6,7 @@ import type { MetadataStore } from "../../../src/metadata/store/metadata-store.t
 import { openMetadataStore } from "../../conformance/metadata-store.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { noneSpared } from "../../support/fakes/unwired.ts";
 import { versionsIn } from "../../support/metadata/listed-versions.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
@@ -129,7 +130,7 @@ test.each(["expires_ms = 1", "size = 4", "state = 0", "state = 3"])(
   async (set) => {
     const { own, other, comparison, damage } = await setUp(["a"]);
     damage(set, "a");
-    expect(own.table.ended(Date.now(), 0, 10)).toEqual([]);
+    expect(own.table.ended(Date.now(), 0, 10, noneSpared)).toEqual([]);
     await comparison.step();
     expect(own.table.find("docs", "a")).toEqual({ ...other.table.find("docs", "a"), changedMs: expect.any(Number) });
   },

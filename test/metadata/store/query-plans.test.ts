@@ -15,6 +15,7 @@ import * as predicates from "../../../src/metadata/store/predicates.ts";
 import { NONCURRENT_TOTALS } from "../../../src/metadata/store/schema.ts";
 import * as storedRow from "../../../src/metadata/store/stored-row.ts";
 import { amended } from "../../../src/metadata/store/versions/amendments.ts";
+import { noneSpared } from "../../support/fakes/unwired.ts";
 import { inOneLine, statementsIn } from "../../support/metadata/sql-in-source.ts";
 import { WrittenTable } from "../../support/metadata/written-table.ts";
 
@@ -135,7 +136,7 @@ function runBackgroundWork(): void {
   Array.from(table.endedBlobs());
   Array.from(table.bansSince({}));
   table.countUnremoved();
-  table.ended(nowMs, nowMs, 9);
+  table.ended(nowMs, nowMs, 9, noneSpared);
   table.endedParts(uploadId);
   for (const coversLegacyObjects of [true, false]) table.expired("docs", { untilMs: 0, coversLegacyObjects }, 9);
   table.correctPast("all");

@@ -3,7 +3,7 @@ import { after } from "../../../src/metadata/store/lists.ts";
 import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
 import type { MetadataTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { noneSpared, unwiredTable } from "../../support/fakes/unwired.ts";
 import { versionsIn } from "../../support/metadata/listed-versions.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
@@ -36,7 +36,11 @@ test("an upload is abandoned only if its last part is old too, and ends with its
   table.begin(versionFor(id, { sizeBytes: UNFINISHED }));
   table.nowMs = 200;
   put("b", { bucket: "", name: `parts/${id}/00001` });
-  expect([table.publish(id), table.ended(0, 199, 9), table.ended(0, 200, 9)]).toEqual([null, [], [id]]);
+  expect([table.publish(id), table.ended(0, 199, 9, noneSpared), table.ended(0, 200, 9, noneSpared)]).toEqual([
+    null,
+    [],
+    [id],
+  ]);
   table.endAll([id]);
   expect(table.version("b")?.state).toBe("gone");
   expect(table.end(id)).toBe(false);
@@ -140,7 +144,7 @@ test("parts that a crash left end, unless their upload is open", () => {
   const id = "a".repeat(32);
   put(id);
   put("part", { bucket: "", name: `parts/${id}/00001` });
-  expect([table.ended(0, 99, 9), table.ended(0, 100, 9)]).toEqual([[], ["part"]]);
+  expect([table.ended(0, 99, 9, noneSpared), table.ended(0, 100, 9, noneSpared)]).toEqual([[], ["part"]]);
 });
 
 test("a deletion at an uncertain time counts from the next removal", () => {

@@ -11,6 +11,9 @@ export function unwired(): Wiring {
 
 export const NO_REFUSALS = stub<Refusals>({ note: () => undefined, has: () => false, hasEver: () => false });
 
+/** For `ended`: no lifecycle rule spares an upload. */
+export const noneSpared = () => false;
+
 /** For each part, callbacks that a node supplies from its other parts. These report nothing and allow everything. */
 export const IDLE = {
   writes: {
