@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { unwiredTable } from "../support/fakes/unwired.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 
 /**
  * `npm run campaign bench-history [-- --versions 100000] [--markers 1000000]`: how much old versions and delete markers
@@ -16,7 +16,7 @@ const FILES_COUNT = 1_000;
 const ROUNDS_COUNT = 9;
 
 const folder = mkdtempSync(join(tmpdir(), "cask-history-"));
-const table = unwiredTable(join(folder, "files.sqlite"), "bench");
+const table = openTable(join(folder, "files.sqlite"), "bench");
 let lastId = 0;
 const newId = () => (++table.nowMs + ++lastId).toString(16).padStart(32, "0");
 const nameOf = (i: number) => String(i % FILES_COUNT).padStart(4, "0");

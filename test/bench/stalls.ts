@@ -8,8 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { partsOf } from "../../src/metadata/internal-objects.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 import { startNode } from "../../src/node/start-node.ts";
-import { unwiredTable } from "../support/fakes/unwired.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cask-stalls-"));
 const node = await startNode({
@@ -18,7 +18,7 @@ const node = await startNode({
   CASK_DISK_BACKEND_ROOT: folder,
   CASK_STATE_DIR: folder,
 });
-const table = unwiredTable(join(folder, "files.sqlite"), "feedfeedfeed");
+const table = openTable(join(folder, "files.sqlite"), "feedfeedfeed");
 const ETAG = "0".repeat(32);
 const PART = { key: `sha1:${"0".repeat(40)}`, sizeBytes: 5 * 2 ** 20, blobBytes: 5 * 2 ** 20 + 300 };
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => String(i + 1).padStart(5, "0"));

@@ -6,8 +6,8 @@ import { parseArgs } from "node:util";
 import { request } from "undici";
 import { idAt } from "../../src/metadata/store/order.ts";
 import { setNote } from "../../src/metadata/store/registers.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 import type { WebhooksStatus } from "../../src/protocol/events.ts";
-import { unwiredTable } from "../support/fakes/unwired.ts";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver.ts";
 import { clusterWithRule, WATCHED } from "../support/processes/event-site.ts";
 import { type NodeProcess, until } from "../support/processes/processes.ts";
@@ -94,7 +94,7 @@ async function upload(bucket: string, ms: number) {
 async function measureBacklog(node: NodeProcess, size: number): Promise<void> {
   hook.statusOf = () => 503;
   await node.stop();
-  const table = unwiredTable(join(node.root, "files.sqlite"), "bench");
+  const table = openTable(join(node.root, "files.sqlite"), "bench");
   table.nowMs = Date.now();
   const details = JSON.stringify({
     parts: [],

@@ -3,13 +3,13 @@ import { DatabaseSync } from "node:sqlite";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { LIVE, MARKER_SIZE, NONCURRENT, OPEN } from "../../src/metadata/store/stored-row.ts";
+import { openTable } from "../../src/metadata/store/table.ts";
 import { buildIndex } from "../../src/node/sql-index.ts";
 import { startNode } from "../../src/node/start-node.ts";
 import { SqlIndex } from "../../src/sql-index/sql-index.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { unwiredTable } from "../support/fakes/unwired.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -117,7 +117,7 @@ describe("what the index copies", () => {
     [{ bucket: "" }, 0],
   ])("has an empty file with %j in %i rows", async (more, count) => {
     const { bucket, state, size } = { bucket: "docs", state: LIVE, size: 0, ...more };
-    const table = unwiredTable(":memory:", "series");
+    const table = openTable(":memory:", "series");
     const details = JSON.stringify({ modifiedMs: 0, parts: [{}] });
     table.run("INSERT INTO versions VALUES ('id', ?, 'a', ?, 0, NULL, ?, ?, 1, 1, 0)", bucket, state, size, details);
     expect(await setUp(table).files.rows("id")).toHaveLength(count);

@@ -30,7 +30,7 @@ import { REGISTERS } from "./registers.ts";
 import { type FullDiskHooks, MetadataRoom } from "./room.ts";
 import { writtenBytesOf } from "./row-space.ts";
 import { catchingUp } from "./sqlite-file.ts";
-import { type MetadataTable, openTable } from "./table.ts";
+import { type MetadataTable, openMainTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
 import { callAlone, LateWriter, type TableCall, type TableWriter } from "./writer/thread.ts";
@@ -133,10 +133,7 @@ export class MetadataStore {
   static async open(options: MetadataStoreOptions): Promise<MetadataStore> {
     const { path, random, log } = options;
     const series = random.hex(SERIES_BYTES);
-    if (path === ":memory:") {
-      // There is no file to replace.
-      return new MetadataStore(options, openTable(path, { series, onDamaged: () => undefined }));
-    }
+    if (path === ":memory:") return new MetadataStore(options, openTable(path, series));
     let store: MetadataStore | undefined;
     const walIndex = new WalIndex(options, () => store?.readers);
     const writer: TableWriter = await walIndex.open(series).catch(async (error: unknown) => {
@@ -147,7 +144,7 @@ export class MetadataStore {
       log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
       return walIndex.open(series);
     });
-    const table = openTable(path, { onDamaged: () => store?.repairFile("is damaged") });
+    const table = openMainTable(path, () => store?.repairFile("is damaged"));
     const indexes = missingIndexes(table);
     if (indexes.length > 0) {
       log.warn({ indexes }, "could not index the metadata, so some listings are slow: free disk space, then restart");
@@ -230,7 +227,7 @@ export class MetadataStore {
       if (isDeleted) await table.copyTo(path);
       else await setAside(path);
       this.writer = this.guarded(await walIndex.open(random.hex(SERIES_BYTES)));
-      this.table = openTable(path, { onDamaged: () => this.repairFile("is damaged") });
+      this.table = openMainTable(path, () => this.repairFile("is damaged"));
       this.backlog.reload();
       this.recent.clear();
       this.isKnownComplete = false;
@@ -364,7 +361,7 @@ export class MetadataStore {
   private *onOwnConnection<T>(read: (table: MetadataStore["table"]) => Generator<T>): Generator<T> {
     const { path } = this.options;
     if (path === ":memory:") return yield* [...read(this.table)];
-    const table = openTable(path, { onDamaged: () => undefined }); // holds the snapshot while the answer is sent
+    const table = openTable(path); // holds the snapshot while the answer is sent
     table.hidesRows = this.table.hidesRows;
     let items: Generator<T> | undefined;
     const end = () => {
@@ -500,7 +497,7 @@ function writerInPlace(table: MetadataTable): TableWriter {
 function hasTables(path: string): boolean {
   let table: MetadataTable | undefined;
   try {
-    table = openTable(path, { onDamaged: () => undefined });
+    table = openTable(path);
     table.isComplete();
     return true;
   } catch (_noTables) {

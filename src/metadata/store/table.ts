@@ -94,7 +94,17 @@ export type MetadataTable = SqliteFile & { [Name in Exclude<keyof Functions, "re
   recall<T>(name: string): T | undefined;
 };
 
-export function openTable(path: string, options: SqliteFileOptions): MetadataTable {
+/** Opens the connection through which a `MetadataStore` reads. The store repairs the file when it hears of damage. */
+export function openMainTable(path: string, onDamaged: () => void): MetadataTable {
+  return tableOf(path, { onDamaged });
+}
+
+/** Opens any other connection, which reports damage only by throwing CORRUPT. `SqliteFileOptions` explains the arguments. */
+export function openTable(path: string, series?: string, image?: Uint8Array): MetadataTable {
+  return tableOf(path, { series, image, onDamaged: () => undefined });
+}
+
+function tableOf(path: string, options: SqliteFileOptions): MetadataTable {
   const db = new SqliteFile(path, options);
   try {
     if (options.series !== undefined) prepare(db);

@@ -1,5 +1,5 @@
 import { withAddress } from "../../../src/core/errors.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { Stage } from "../../support/sim/protocol/stage.ts";
 import { BUCKET } from "../../support/sim/protocol/world.ts";
 
@@ -85,7 +85,7 @@ test("a node that should not decide, and meets a greater ballot, forwards its co
 });
 
 test("retired rows count as settled, and later rows of their series don't", () => {
-  const table = unwiredTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   table.putDeleteMarker("docs", "old", "1".repeat(32));
   table.retire("retired-a", table.versionVector());
   table.putDeleteMarker("docs", "new", "2".repeat(32));

@@ -2,17 +2,18 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { GenerationToken } from "../../../src/metadata/replication/generation-token.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
-import { hooksOf, unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
 
 /** Starts a node on an image of its list. `identity` is what it keeps outside of the list. */
 async function start(identity: { namesToken: string | null }, image?: Uint8Array) {
-  const table = unwiredTable(":memory:", parts.random.hex(6), image);
+  const table = openTable(":memory:", parts.random.hex(6), image);
   const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...parts }, table);
   const setNamesToken = async (token: string) => {
     identity.namesToken = token;

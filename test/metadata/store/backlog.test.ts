@@ -1,9 +1,9 @@
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { spyLog } from "../../support/fakes/stub.ts";
-import { unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { storeAsBacklog } from "../../support/metadata/answers.ts";
 
 let nowMs = 1_000;
@@ -25,7 +25,7 @@ function purge(table: MetadataTable): void {
 }
 
 function senderWith(objectCount: number): MetadataTable {
-  const table = unwiredTable(":memory:", "sender");
+  const table = openTable(":memory:", "sender");
   table.markComplete();
   put(table, "", "bucket-versioning/kept", { settings: '{"versioning":"Enabled"}' });
   for (let i = 0; i < objectCount; i++) put(table, "kept", `${i}`);
@@ -36,7 +36,7 @@ function answerOf(from: MetadataTable, to: MetadataTable) {
   return [...from.answer(to.versionVector(), 0, { partCount: 3, bookmark: to.backlogState()?.bookmark })];
 }
 
-const restart = (table: MetadataTable) => unwiredTable(":memory:", `start ${++nowMs}`, table.serialize());
+const restart = (table: MetadataTable) => openTable(":memory:", `start ${++nowMs}`, table.serialize());
 const formatOf = (table: MetadataTable) => table.get("PRAGMA user_version")?.["user_version"];
 const versionsOf = (table: MetadataTable) =>
   table.all("SELECT id, state, details FROM versions WHERE state <> 2 ORDER BY id");
@@ -70,7 +70,7 @@ test("a backlog that is interrupted at random, while its sender writes and purge
         if (below(40) === 0) purge(sender);
       }
     };
-    let receiver = unwiredTable(":memory:", "receiver");
+    let receiver = openTable(":memory:", "receiver");
     change(20);
     if (seed % 2 === 0) storeAsBacklog(receiver, answerOf(sender, receiver));
     change(40);
@@ -101,7 +101,7 @@ test.each<[string, (sender: MetadataTable) => unknown, true | undefined]>([
   ["has lost changes", (sender) => sender.exec("UPDATE series SET seen = seen - 1"), undefined],
 ])("whether a sender that %s resumes its answer", (_what, change, isResumed) => {
   const sender = senderWith(20);
-  const receiver = unwiredTable(":memory:", "receiver");
+  const receiver = openTable(":memory:", "receiver");
   storeAsBacklog(receiver, answerOf(sender, receiver).slice(0, 2));
   change(sender);
   expect(answerOf(sender, receiver)[0]?.isResumed).toBe(isResumed);
@@ -112,7 +112,7 @@ test("a resumed full copy has no end if the sender has lost a row before the boo
   for (const name of "aa") put(sender, "docs", name);
   purge(sender);
   sender.exec("DELETE FROM versions WHERE name = '1'");
-  const receiver = unwiredTable(":memory:", "receiver");
+  const receiver = openTable(":memory:", "receiver");
   storeAsBacklog(receiver, answerOf(sender, receiver));
   const rest = answerOf(sender, receiver);
   expect([rest[0]?.isResumed, rest.at(-1)?.end]).toEqual([true, undefined]);
@@ -121,7 +121,7 @@ test("a resumed full copy has no end if the sender has lost a row before the boo
 describe("a half-applied backlog", () => {
   function halfApplied() {
     const sender = senderWith(20);
-    const receiver = unwiredTable(":memory:", "receiver");
+    const receiver = openTable(":memory:", "receiver");
     const parts = answerOf(sender, receiver);
     storeAsBacklog(
       receiver,
@@ -152,7 +152,7 @@ describe("a half-applied backlog", () => {
 });
 
 test("a backlog for which the disk lacks room is not begun, and the node's rows stay readable", async () => {
-  const receiver = unwiredTable(":memory:", "receiver");
+  const receiver = openTable(":memory:", "receiver");
   put(receiver, "docs", "own");
   receiver.freeBytes = () => 1_000;
   const metastore = storeOf(receiver);

@@ -4,10 +4,10 @@ import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entr
 import { markerOf } from "../../../src/metadata/store/codec.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { ChangesEnd, VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { matchesChecksum } from "../../support/metadata/rows.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
@@ -18,7 +18,7 @@ const shown = (table: MetadataTable) => table.list("docs", { limit: 9 }).files.m
 
 /** Has the files "a" and "b", of 10 bytes each. */
 function filled(): MetadataTable {
-  const table = unwiredTable(":memory:", "first");
+  const table = openTable(":memory:", "first");
   table.nowMs = 55;
   for (const [name, id] of Object.entries({ a: A, b: B })) {
     const details = `{"parts":[{"key":"key-${name}","sizeBytes":10}]}`;
@@ -32,11 +32,11 @@ function filled(): MetadataTable {
 function damaged(table: MetadataTable, from: string, to: string): MetadataTable {
   const image = Buffer.from(table.serialize()).toString("latin1");
   expect(image).toContain(from);
-  return unwiredTable(":memory:", "restarted", Buffer.from(image.replaceAll(from, to), "latin1"));
+  return openTable(":memory:", "restarted", Buffer.from(image.replaceAll(from, to), "latin1"));
 }
 
 /** `damage` changes the record of "a". */
-function fetch(from: MetadataTable, to = unwiredTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
+function fetch(from: MetadataTable, to = openTable(":memory:", "new"), damage: Partial<VersionRecord> = {}) {
   for (const { versions, end } of from.answer(to.versionVector(), 0)) {
     const sent = versions.map((version) => (version.id === A ? { ...version, ...damage } : version));
     to.transaction(() => to.apply(sent, end as ChangesEnd));
@@ -107,7 +107,7 @@ describe("damaged totals", () => {
   test("are not assumed after an upgrade or a change", () => {
     const old = filled();
     exec(old, "DROP TABLE totals_copy; DROP TRIGGER copy_new; DROP TRIGGER copy_before; DROP TRIGGER copy_after");
-    const table = unwiredTable(":memory:", "upgraded", old.serialize());
+    const table = openTable(":memory:", "upgraded", old.serialize());
     const recount = jest.spyOn(table, "exec");
     expect(table.shrink("docs", 10)).toBe(1);
     expect(table.shrink("docs", 10)).toBe(0);

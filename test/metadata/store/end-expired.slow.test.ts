@@ -9,9 +9,10 @@ import { decodePublication } from "../../../src/metadata/store/codec.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { StoredDetails } from "../../../src/metadata/store/stored-row.ts";
 import { UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { unwired } from "../../support/fakes/unwired.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
 /** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
@@ -137,7 +138,7 @@ test.each([
   ["removes", "in parts", 0, 0],
   ["removes", "in one piece", 0, -1],
 ])("%s the bytes of a deleted upload %s after %i ms, if all have %i more changes", async (does, how, ageMs, more) => {
-  const table = unwiredTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   const details = JSON.stringify({ parts: [], sha1: how === "in parts" ? "" : "a".repeat(40) });
   table.nowMs = 1_000;
   table.begin({ id: "01", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details });
@@ -149,7 +150,7 @@ test.each([
 });
 
 test("keeps the parts of an aborted upload until no member can have completed it", () => {
-  const table = unwiredTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   const id = "1".repeat(32);
   const key = `sha1:${"a".repeat(40)}`;
   table.begin({

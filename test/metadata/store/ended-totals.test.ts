@@ -1,5 +1,5 @@
 import { GONE } from "../../../src/metadata/store/stored-row.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 
 /** Adds overwritten versions of three keys, so that batches end within a key. */
 const INSERT_ENDED = `WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers LIMIT ?)
@@ -7,7 +7,7 @@ const INSERT_ENDED = `WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i
   SELECT format('%032d', i), 'docs', 'key' || (i % 3), ${GONE}, i, 2, '{}', 1, i FROM numbers`;
 
 test.each([1, 4_999, 5_000, 5_001, 17_000])("counts %i ended versions, at most 5,000 in a step", (count) => {
-  const table = unwiredTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   table.run(INSERT_ENDED, count);
   const counting = table.endedTotals();
   let stepCount = 1;

@@ -1,14 +1,13 @@
 import type { NewVersion } from "../../../src/metadata/store/stored-row.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { WRITES } from "../../../src/metadata/store/writes.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 
 const ID = "1".repeat(32);
 
 function tableAt(series: string, nowMs: number) {
-  return Object.assign(unwiredTable(":memory:", series), { nowMs });
+  return Object.assign(openTable(":memory:", series), { nowMs });
 }
 
 function publish(table: MetadataTable, details = {}): void {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -8,7 +8,7 @@ afterAll(() => folders.removeAll());
 
 test("after a failed sync, no transaction depends on what the write-ahead log had before", async () => {
   const file = join(await folders.make(), "files.sqlite");
-  const table = unwiredTable(file, "series");
+  const table = openTable(file, "series");
   const failSync = () => {
     throw Object.assign(new Error("disk I/O error"), { errcode: 1_034 });
   };

@@ -8,8 +8,7 @@ import { buildMissingIndexes, missingIndexes } from "../../../src/metadata/store
 import { ScanBudget } from "../../../src/metadata/store/scan-budget.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { inSteps } from "../../../src/metadata/store/steps.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { WrittenTable } from "../../support/metadata/written-table.ts";
 
 type Step = (rest: ListOptions) => ListStep<Version>;
@@ -187,7 +186,7 @@ test("an older database works without the new indexes while its disk is full, an
   const full = jest.spyOn(SqliteFile.prototype, "buildIndex").mockImplementation(() => {
     throw new Error("database or disk is full");
   });
-  const upgraded = unwiredTable(":memory:", "next", written.table.serialize());
+  const upgraded = openTable(":memory:", "next", written.table.serialize());
   expect(missingIndexes(upgraded)).toHaveLength(3);
   expect(answersOf(upgraded)).toEqual(expected);
   full.mockRestore();

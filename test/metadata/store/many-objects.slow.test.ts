@@ -2,10 +2,9 @@ import { Pacer } from "../../../src/core/async/steps.ts";
 import type { Version } from "../../../src/metadata/object-version.ts";
 import type { ListOptions } from "../../../src/metadata/store/lists.ts";
 import { allPages, inSteps, sumInSteps } from "../../../src/metadata/store/steps.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { listOf } from "../../conformance/steps.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 import { storeAsBacklog } from "../../support/metadata/answers.ts";
 
 let nowMs = 1_000;
@@ -28,7 +27,7 @@ function put(table: MetadataTable, name: string, more = {}, bucket = "docs"): st
 }
 
 function tableWith(series: string, count: number, more = {}): MetadataTable {
-  const table = unwiredTable(":memory:", series);
+  const table = openTable(":memory:", series);
   for (let i = 0; i < count; i++) put(table, `${i}`, more);
   return table;
 }
@@ -125,7 +124,7 @@ test("opens a database in which an older release has left a part of an answer", 
   old.exec(
     "DROP TABLE staged; CREATE TABLE incoming (answer, id, version); INSERT INTO incoming VALUES (1, 'a', '[]')",
   );
-  const table = unwiredTable(":memory:", "next", old.serialize());
+  const table = openTable(":memory:", "next", old.serialize());
   expect(table.defines("incoming")).toBe(false);
   expect(table.defines("staged")).toBe(true);
   expect(table.totals()).toEqual(old.totals());

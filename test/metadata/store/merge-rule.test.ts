@@ -11,9 +11,9 @@ import {
   OPEN,
   UNFINISHED,
 } from "../../../src/metadata/store/stored-row.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 
 const ID = idAt(9).padEnd(32, "0");
 
@@ -69,7 +69,7 @@ function copyWith(fields: ReturnType<typeof randomFields>): RowCopy {
 
 test("a copy supersedes another exactly if it does on a node of release 0.5", () => {
   const random = new SeededRandom(1);
-  const table = unwiredTable(":memory:", "a");
+  const table = openTable(":memory:", "a");
   const valuesOf = (copy: RowCopy) => [copy.state, copy.changed_ms, copy.size, copy.details];
   const disagreements = [];
   for (let i = 0; i < 10_000; i++) {

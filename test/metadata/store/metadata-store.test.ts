@@ -1,9 +1,10 @@
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { CHANGES_PART_CHARS } from "../../../src/peer/replication-protocol.ts";
 import { metadataStoreConformance, openMetadataStore } from "../../conformance/metadata-store.ts";
-import { hooksOf, unwiredTable } from "../../support/fakes/unwired.ts";
+import { hooksOf } from "../../support/fakes/unwired.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
@@ -61,7 +62,7 @@ describe("in a file", () => {
   });
 
   it("lets macOS write changes to the disk itself", async () => {
-    const table = unwiredTable(await newPath(), "a series");
+    const table = openTable(await newPath(), "a series");
     expect(table["db"].prepare("PRAGMA fullfsync").get()).toEqual({ fullfsync: 1 });
     table.close();
   });
@@ -108,7 +109,7 @@ describe("in a file", () => {
     for (let i = 0; i < 200; i++) await addObject(metastore, "docs", `file ${i}`);
     await metastore.write("markComplete");
     await metastore.close();
-    unwiredTable(path, "checkpoint").close(); // moves all pages from the log into the file
+    openTable(path, "checkpoint").close(); // moves all pages from the log into the file
     const bytes = readFileSync(path);
     const pageOfRows = Math.floor(bytes.lastIndexOf('"sum":') / 4_096) * 4_096;
     writeFileSync(path, bytes.fill(0, pageOfRows, pageOfRows + 4_096));

@@ -1,8 +1,8 @@
 import { decodePublication } from "../../../src/metadata/store/codec.ts";
 import { compareOrders, idAt, RANK } from "../../../src/metadata/store/order.ts";
 import type { StoredPublication } from "../../../src/metadata/store/stored-row.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 
 test.each([1, 2, 3])("RANK and compareOrders order any two versions alike (seed %i)", (seed) => {
   const random = new SeededRandom(seed);
@@ -10,7 +10,7 @@ test.each([1, 2, 3])("RANK and compareOrders order any two versions alike (seed 
   // Few distinct values, so that each tie-breaker is reached.
   const times = [0, 9, 16, 1_800_000_000_000, 1_800_000_000_001, 2 ** 48 - 1];
   const ids = Array.from({ length: 8 }, () => idAt(pick(times)) + random.hex(10));
-  const table = unwiredTable(":memory:", "a");
+  const table = openTable(":memory:", "a");
   const versions = Array.from({ length: 300 }, () => {
     const order = [pick(times), pick(["", ...ids]), pick([0, 1, 9, 16, 2 ** 32 - 1])] as const;
     const id = pick(ids);

@@ -1,13 +1,12 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { pendingRowOf } from "../../../src/metadata/store/versions/rewrites.ts";
 import { sealed, unsealed } from "../../../src/peer/encryption-protocol.ts";
 import type { VersionChange } from "../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 import { matchesChecksum } from "../../support/metadata/rows.ts";
 
 const ID = "1".repeat(32);
@@ -29,7 +28,7 @@ function send(from: MetadataTable, to: MetadataTable): number {
 }
 
 function cluster() {
-  const open = (series: string) => Object.assign(unwiredTable(":memory:", series), { nowMs: 100 });
+  const open = (series: string) => Object.assign(openTable(":memory:", series), { nowMs: 100 });
   const a = open("a");
   const b = open("b");
   const c = open("c");
@@ -114,7 +113,7 @@ test("an abandoned rewrite is refused, and one that a peer abandons too late kee
 });
 
 test.each(["plain 1 2", "2 1 plain"])("a rebuild that finds the contents %s keeps the last one", (order) => {
-  const table = unwiredTable(":memory:", "a");
+  const table = openTable(":memory:", "a");
   for (const text of order.split(" ")) {
     const found = { ...ROW, details: JSON.stringify(text === "plain" ? PLAIN : contentOf(text)) };
     table.restore(found);

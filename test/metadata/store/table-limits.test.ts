@@ -1,15 +1,15 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { after } from "../../../src/metadata/store/lists.ts";
 import { type NewVersion, UNFINISHED } from "../../../src/metadata/store/stored-row.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import type { VersionRecord } from "../../../src/peer/replication-protocol.ts";
-import { noneSpared, unwiredTable } from "../../support/fakes/unwired.ts";
+import { noneSpared } from "../../support/fakes/unwired.ts";
 import { versionsIn } from "../../support/metadata/listed-versions.ts";
 
 const KEY = keyOfBytes(Buffer.from("a"));
 let table: MetadataTable;
 beforeEach(() => {
-  table = unwiredTable(":memory:", "own");
+  table = openTable(":memory:", "own");
   table.nowMs = 100;
 });
 afterEach(() => table.close());
@@ -175,7 +175,7 @@ test("keeps two tokens, and forgets at a start an answer that can't be resumed",
   for (const [token, former] of ["a-", "ba", "cb"]) table.renewToken(token!, former!);
   table.beginBacklog("an older release");
   table.stageBacklog([{ ...versionFor("a"), state: "live", series: "other", number: 1 }]);
-  const restarted = unwiredTable(":memory:", "next", table.serialize());
+  const restarted = openTable(":memory:", "next", table.serialize());
   expect(table.tokens()).toEqual(["b", "c"]);
   expect(table.backlogState()).toMatchObject({ rowCount: 1 });
   expect(restarted.all("SELECT * FROM staged")).toEqual([]);

@@ -1,6 +1,5 @@
 import { idAt } from "../../../src/metadata/store/order.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
 const version = (ms: number, name = "a") => ({
@@ -13,7 +12,7 @@ const version = (ms: number, name = "a") => ({
 });
 let table: MetadataTable;
 beforeEach(() => {
-  table = unwiredTable(":memory:", "own");
+  table = openTable(":memory:", "own");
 });
 afterEach(() => table.close());
 

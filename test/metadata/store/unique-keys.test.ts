@@ -1,10 +1,9 @@
 import { COCKATIEL_BUCKET } from "../../../src/metadata/object-version.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 
 let table: MetadataTable;
 beforeEach(() => {
-  table = unwiredTable(":memory:", "own");
+  table = openTable(":memory:", "own");
   table.nowMs = 100;
 });
 afterEach(() => table.close());

@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { CaskError } from "../../../src/core/errors.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type TableCall, type TableWriter, WriterThread } from "../../../src/metadata/store/writer/thread.ts";
 import { WalIndex } from "../../../src/metadata/store/writer/wal-index.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
@@ -10,7 +10,7 @@ import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
-import { hooksOf, unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 describe("a metadata store", () => {
@@ -31,7 +31,7 @@ describe("a metadata store", () => {
     const options = optionsFor(path);
     const close = jest.fn();
     const walIndex = path === ":memory:" ? undefined : new WalIndex(options, () => metastore["readers"]);
-    const metastore: MetadataStore = new MetadataStore(options, unwiredTable(path, "own"), { call, close }, walIndex);
+    const metastore: MetadataStore = new MetadataStore(options, openTable(path, "own"), { call, close }, walIndex);
     return { ...options, close, metastore };
   }
 
@@ -40,7 +40,7 @@ describe("a metadata store", () => {
     jest.spyOn(WriterThread, "start").mockRejectedValue(new CaskError("NO_SPACE", "full"));
     writeFileSync(path, "");
     await expect(MetadataStore.open(optionsFor(path))).rejects.toThrow("full");
-    unwiredTable(path, "own").close();
+    openTable(path, "own").close();
     const metastore = await MetadataStore.open(optionsFor(path));
     await expect(metastore.write("end", "a")).rejects.toThrow("full");
     await metastore.close();
@@ -138,7 +138,7 @@ describe("a metadata store", () => {
     const call = jest.fn().mockResolvedValue(0);
     const { metastore } = withWriter(call);
     const former = metastore.table;
-    metastore.table = unwiredTable(":memory:", "new");
+    metastore.table = openTable(":memory:", "new");
     const parts = stub<ChangesPart[]>([{ versions: [], end: { ...END, seen: { a: 9 } } }]);
     await expect(metastore.apply(parts, former)).rejects.toThrow("was replaced meanwhile");
     expect(call).not.toHaveBeenCalled();
@@ -150,7 +150,7 @@ describe("a metadata store", () => {
     jest
       .spyOn(WriterThread, "start")
       .mockImplementationOnce(async () => {
-        unwiredTable(path, "new").close();
+        openTable(path, "new").close();
         return stub({ call, close });
       })
       .mockRejectedValue(new Error("full"));

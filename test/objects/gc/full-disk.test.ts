@@ -3,13 +3,14 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { collection } from "../../../src/metadata/collection.ts";
 import { BACKLOG_SIZES } from "../../../src/metadata/store/backlog/backlog.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { updateRecord } from "../../../src/metadata/update-record.ts";
 import { FullDisk } from "../../../src/objects/gc/full-disk.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { hooksOf, unwired, unwiredTable } from "../../support/fakes/unwired.ts";
+import { hooksOf, unwired } from "../../support/fakes/unwired.ts";
 import { chargeForMetadata } from "../../support/sim/metadata-space.ts";
 import { SimDisk } from "../../support/sim/sim-disk.ts";
 
@@ -20,7 +21,7 @@ const BALLAST_BYTES = 128 * KIB;
 async function setUp(backlogSizes = BACKLOG_SIZES) {
   const log = silentLogger();
   const disk = new SimDisk({ totalBytes: 8 * MIB });
-  const table = unwiredTable(":memory:", "own");
+  const table = openTable(":memory:", "own");
   chargeForMetadata(table, disk);
   const metastore = new MetadataStore(
     {
@@ -45,7 +46,7 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
   const fullDisk = new FullDisk({ metastore, writes, releaseBallast, log });
   hooksOf(metastore).freeSpace = (share) => fullDisk.freeSpace(share);
 
-  const peer = unwiredTable(":memory:", "peer");
+  const peer = openTable(":memory:", "peer");
   const upload = (name: string, note = "n".repeat(7_000)) => {
     const id = metastore.newId();
     const details = JSON.stringify({ parts: [], metadata: { note } });

@@ -4,10 +4,10 @@ import { Keyring } from "../../../src/encryption/keyring.ts";
 import { type Version, versionIdOf } from "../../../src/metadata/object-version.ts";
 import { storedFormOf } from "../../../src/metadata/store/codec.ts";
 import type { Listing } from "../../../src/metadata/store/lists.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { History } from "../../../src/objects/versions/history.ts";
 import { LifecycleWorker } from "../../../src/objects/versions/lifecycle.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { unwiredTable } from "../../support/fakes/unwired.ts";
 import type { NamesNode } from "../../support/sim/protocol/names-node.ts";
 import { World } from "../../support/sim/protocol/world.ts";
 
@@ -279,7 +279,7 @@ test("a database moves to format 2 with its first version, and ignores a peer th
   const { id } = await put("a", "one");
   await put("a", "two");
   expect(format()).toBe(2);
-  const other = unwiredTable(":memory:", "other");
+  const other = openTable(":memory:", "other");
   const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
   other.transaction(() => other.apply(rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never));
   expect(other.listVersions(bucket, { limit: 9 }).files.map((each) => storedFormOf(each).details.etag)).toEqual([

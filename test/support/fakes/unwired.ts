@@ -1,5 +1,4 @@
 import type { MetadataHooks, MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { Wiring } from "../../../src/node/wiring.ts";
 import type { Refusals } from "../../../src/repair/refusals.ts";
 import { stub } from "./stub.ts";
@@ -39,11 +38,6 @@ export const IDLE = {
     isRebuilding: () => false,
   },
 };
-
-/** Opens a table whose damage is reported to nobody. See `SqliteFileOptions`. */
-export function unwiredTable(path: string, series: string, image?: Uint8Array): MetadataTable {
-  return openTable(path, { ...IDLE.sqliteFile, series, image });
-}
 
 /** Returns the hooks of a store, so that a test can replace one. */
 export function hooksOf(metastore: MetadataStore): MetadataHooks {

@@ -1,4 +1,5 @@
 /** A database with each kind of record, the requests that they refuse, and the bits on disk that hold them. */
+
 import { Access } from "../../../src/access/access.ts";
 import { Buckets } from "../../../src/buckets/buckets.ts";
 import { readAccessKeys } from "../../../src/core/access-key.ts";
@@ -14,13 +15,14 @@ import { collection } from "../../../src/metadata/collection.ts";
 import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 import { Backups } from "../../../src/objects/gc/backups.ts";
 import { DeletedBlobs } from "../../../src/objects/standalone/deleted-blobs.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { stub } from "../fakes/stub.ts";
-import { unwired, unwiredTable } from "../fakes/unwired.ts";
+import { unwired } from "../fakes/unwired.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const BLOB = keyOfBytes(Buffer.from("deleted"));
@@ -41,7 +43,7 @@ export function openNode(series: string, image?: Uint8Array, peer?: MetadataAnti
   const errors: string[] = [];
   const log = stub<never>({ ...silentLogger(), error: (_fields: object, text: string) => errors.push(text) });
   const services = { clock: new ManualClock(1.7e12), random: new SeededRandom(2), log };
-  const table = unwiredTable(":memory:", series, image);
+  const table = openTable(":memory:", series, image);
   const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...services }, table);
   const buckets = new Buckets(metastore);
   const nodes = [{ uuid: "peer", live: true, peer: { member: peer && { compareMetadata: peer.answer.bind(peer) } } }];

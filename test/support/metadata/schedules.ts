@@ -1,7 +1,6 @@
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
-import { unwiredTable } from "../fakes/unwired.ts";
 import { storeAsBacklog } from "./answers.ts";
 
 /** A defect that `randomSchedule` must find. */
@@ -20,7 +19,7 @@ class Node {
 
   constructor(index: number) {
     this.index = index;
-    this.table = unwiredTable(":memory:", this.series());
+    this.table = openTable(":memory:", this.series());
   }
 
   image(): Uint8Array {
@@ -29,7 +28,7 @@ class Node {
 
   restore(image: Uint8Array, keepsSeries: boolean): void {
     this.table.close();
-    this.table = unwiredTable(":memory:", keepsSeries ? `${this.index} 0` : this.series(), image);
+    this.table = openTable(":memory:", keepsSeries ? `${this.index} 0` : this.series(), image);
     this.told.clear();
   }
 

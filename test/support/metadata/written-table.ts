@@ -1,9 +1,9 @@
 import { idAt } from "../../../src/metadata/store/order.ts";
-import { unwiredTable } from "../fakes/unwired.ts";
+import { openTable } from "../../../src/metadata/store/table.ts";
 
 /** A metadata table in memory, in which each write takes a millisecond. Objects have no data. */
 export class WrittenTable {
-  readonly table = unwiredTable(":memory:", "own");
+  readonly table = openTable(":memory:", "own");
 
   put(name: string, bucket = "docs", details = {}): string {
     const row = this.newRow(bucket, name, details);

@@ -14,7 +14,7 @@ import type { ObjectVersion, StaleReads } from "../../../src/metadata/object-ver
 import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import { BACKLOG_SIZES, type BacklogSizes } from "../../../src/metadata/store/backlog/backlog.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { callAlone } from "../../../src/metadata/store/writer/thread.ts";
 import type { Blobs } from "../../../src/node/blobs.ts";
 import type { Machine } from "../../../src/node/machine.ts";
@@ -35,7 +35,6 @@ import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
 import type { KeySet } from "../../../src/storage/key-table.ts";
 import type { OpenedBackend } from "../../../src/storage/open.ts";
 import type { Compacted } from "../../../src/storage/segments/compaction.ts";
-import { unwiredTable } from "../fakes/unwired.ts";
 import { statusContextOf } from "./health/status-context.ts";
 import type { SimClock, SimTime } from "./sim-clock.ts";
 import type { SimNetwork } from "./sim-network.ts";
@@ -407,7 +406,7 @@ export class NodeRun implements ServingNode {
 
   private openMetadataStore(wiring: Wiring): MetadataStore {
     const { clock, random, metastore } = this.options;
-    const table = unwiredTable(":memory:", random.hex(6), metastore.load());
+    const table = openTable(":memory:", random.hex(6), metastore.load());
     this.table = table;
     metastore.onOpen(table);
     table.close = () => undefined; // `die` saves it

@@ -67,7 +67,7 @@ function hasRoom(table: MetadataTable, { reportedBytes, testedBytes }: RoomQuest
 
 function open({ path, series }: { readonly path: string; readonly series: string }): TableResult {
   return attempt(() => {
-    opened = openTable(path, { series, onDamaged: () => undefined }); // the main thread acts on CORRUPT
+    opened = openTable(path, series);
     opened.exec(UNDO_IN_MEMORY);
   });
 }

@@ -7,13 +7,13 @@ import { CaskError } from "../../../../src/core/errors.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { Replicator } from "../../../../src/metadata/replication/replicator.ts";
 import { type MetadataHooks, MetadataStore } from "../../../../src/metadata/store/metadata-store.ts";
-import type { MetadataTable } from "../../../../src/metadata/store/table.ts";
+import { type MetadataTable, openTable } from "../../../../src/metadata/store/table.ts";
 import { callTable } from "../../../../src/metadata/store/writer/thread.ts";
 import { GarbageCollector } from "../../../../src/objects/gc/garbage-collector.ts";
 import { Objects, type ObjectsOptions } from "../../../../src/objects/objects.ts";
 import type { MemberRequests } from "../../../../src/peer/peer.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
-import { IDLE, unwired, unwiredTable } from "../../fakes/unwired.ts";
+import { IDLE, unwired } from "../../fakes/unwired.ts";
 import { SimClock } from "../sim-clock.ts";
 import { isHalfApplied, judgeWrite, TINY_BACKLOGS } from "./backlog-judge.ts";
 import type { Host, World } from "./world.ts";
@@ -47,7 +47,7 @@ export class NamesNode {
       sleep: (ms, signal) => process.sleep(ms / host.rate + 0.001, signal),
     };
     const parts = { clock, random: world.random, log: silentLogger(), view: () => this.view() };
-    this.table = unwiredTable(":memory:", world.random.hex(6), host.disk);
+    this.table = openTable(":memory:", world.random.hex(6), host.disk);
     const sizes = world.options.hasBacklogs && { backlogSizes: TINY_BACKLOGS };
     const hooks: MetadataHooks = {
       ...this.wiring.metastore,

@@ -1,5 +1,5 @@
+import { openTable } from "../../../../src/metadata/store/table.ts";
 import type { ChangesPart } from "../../../../src/peer/replication-protocol.ts";
-import { unwiredTable } from "../../fakes/unwired.ts";
 import type { Script } from "./stage.ts";
 
 /** Schedules in which series are retired. */
@@ -92,7 +92,7 @@ export const WITH_RETIRED_SERIES = {
       }
       await wait(3_000);
       const [{ versions, end }] = [...node(1).table.answer({}, 0)] as [Required<ChangesPart>];
-      const older = unwiredTable(":memory:", "older");
+      const older = openTable(":memory:", "older");
       older.apply(versions, { ...end, retired: undefined });
       const [mark] = Object.keys(end.retired ?? {}) as [string];
       older.run("INSERT INTO series (name, seen) VALUES (?, 1)", mark);
