@@ -15,7 +15,7 @@ const QUOTED =
 
 export interface CheckOptions {
   readonly file?: string | undefined;
-  /** See `previewStart`. */
+  /** The command to check the settings for: "node", or `start` or `server` with its arguments. */
   readonly as?: string;
   /** Also list the settings that have the default of docs/settings.md. */
   readonly all?: boolean;
@@ -31,35 +31,41 @@ interface Row {
 /** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
 export async function checkConfig(terminal: Terminal, options: CheckOptions, shell: Environment): Promise<void> {
   const file = options.file === undefined ? undefined : loadEnvFile(options.file);
-  const ofLines = file ? lineWarnings(file) : [];
-  for (const warning of ofLines) terminal.note(`warning: ${warning}`); // also if a setting is invalid
+  const fileWarnings = file ? lineWarnings(file) : [];
+  // Print these now, because the preview below throws if a setting is invalid.
+  for (const warning of fileWarnings) terminal.note(`warning: ${warning}`);
   const given = file?.env ?? shell;
   const command = options.as ?? impliedCommand(given);
   // A server looks for certificates in the home folder.
   const preview = (env: Environment) => previewStart(command, { HOME: shell["HOME"], ...env });
-  // This comes first, because the guess may be why the settings are refused.
-  const ofGuess = command === "server" && !options.as && !given["MINIO_VOLUMES"] ? [GUESSED_SERVER] : [];
-  for (const warning of ofGuess) terminal.note(`warning: ${warning}`);
+  // Without --as, the command is a guess. Say so before the preview, because a wrong guess may be why it throws.
+  const isServerGuessed = command === "server" && !options.as && !given["MINIO_VOLUMES"];
+  const guessWarnings = isServerGuessed ? [GUESSED_SERVER] : [];
+  for (const warning of guessWarnings) terminal.note(`warning: ${warning}`);
   const resolved = await preview(given);
-  if (file?.warnings.length && !isProtected((await preview(file.verbatim)).config) && isProtected(resolved.config)) {
-    throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
+  if (file?.warnings.length) {
+    // systemd reads some lines differently: for example, a comment after a value becomes a part of the value.
+    const underSystemd = await preview(file.verbatim);
+    if (isProtected(resolved.config) && !isProtected(underSystemd.config)) {
+      throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
+    }
   }
-  const others = [...resolved.warnings, ...budgetWarnings(resolved.config)];
-  for (const warning of others) terminal.note(`warning: ${warning}`);
+  const settingWarnings = [...resolved.warnings, ...budgetWarnings(resolved.config)];
+  for (const warning of settingWarnings) terminal.note(`warning: ${warning}`);
 
-  const way = command.trim().split(/\s/)[0] as string;
-  const all = rowsOf(resolved, given, { operator: file ? "file" : "environment", command: `cask ${way}` });
+  const commandName = command.trim().split(/\s/)[0] as string;
+  const all = rowsOf(resolved, given, { operator: file ? "file" : "environment", command: `cask ${commandName}` });
   const rows = all.filter(({ source }) => options.all || source !== "default");
   const keysCount = resolved.config.CASK_ACCESS_KEYS.length;
   const result = {
     valid: true,
-    checked_as: way,
-    warnings: [...ofLines, ...ofGuess, ...others],
+    checked_as: commandName,
+    warnings: [...fileWarnings, ...guessWarnings, ...settingWarnings],
     access_keys: keysCount,
     settings: Object.fromEntries(rows.map(({ name, value }) => [name, value])),
     sources: Object.fromEntries(rows.map(({ name, source }) => [name, source])),
   };
-  const lines = [report(rows, way)];
+  const lines = [report(rows, commandName)];
   if (keysCount === 0) lines.push(NO_KEYS);
   await terminal.result(result, lines.join("\n"));
 }
@@ -76,7 +82,10 @@ function isProtected({ CASK_ACCESS_KEYS: keys }: Config): boolean {
   return keys.length > 0 && !keys.some(({ name, secret }) => `${name}:${secret}` === DEFAULT_ROOT);
 }
 
-/** `labels`: the sources of what the operator has set, and of what the command has added. */
+/**
+ * Returns each setting with its value and source. The source is `labels.operator` for a value that the operator has set,
+ * and `labels.command` for one that the command has added, unless `origins` names a more exact source.
+ */
 function rowsOf(
   { config, env, origins = {} }: ResolvedSettings,
   given: Environment,
@@ -95,8 +104,8 @@ function rowsOf(
   }));
 }
 
-function report(rows: readonly Row[], way: string): string {
+function report(rows: readonly Row[], commandName: string): string {
   if (rows.length === 0) return "valid: all settings have their defaults";
   const settings = table(rows.map(({ name, value, source, inWords = "" }) => [name, value, `(${source})`, inWords]));
-  return `${settings}\n${way === "node" ? "valid" : `valid for \`cask ${way}\``}`;
+  return `${settings}\n${commandName === "node" ? "valid" : `valid for \`cask ${commandName}\``}`;
 }

@@ -22,8 +22,12 @@ export class Lookup {
 
   private readonly hasHistory = (bucket: string) => this.options.buckets.hasVersioning(bucket);
 
-  /** Decrypts the hashes in a peer's answer, because the peer may lack the encryption key. */
-  private readonly firstOf = ({ files: [object] }: Listing) => (object ? this.options.keyring.reveal(object) : null);
+  /**
+   * A peer answers a lookup with a listing of at most one object. Returns that object with its hashes decrypted, because
+   * the peer may lack the encryption key.
+   */
+  private readonly objectInAnswer = ({ files: [object] }: Listing) =>
+    object ? this.options.keyring.reveal(object) : null;
 
   constructor(options: LookupOptions) {
     this.options = options;
@@ -46,12 +50,15 @@ export class Lookup {
     return expiresMs === object.expiresMs ? object : { ...object, expiresMs };
   }
 
-  /** Rejects with NOT_FOUND, or DONT_KNOW if uncertain. With `api`, CASK_STALE_READS may allow a stale answer. */
+  /**
+   * Returns the current version. Rejects with NOT_FOUND if there is none, or with DONT_KNOW if this node can't be sure.
+   * If the caller names the `api` that it serves, CASK_STALE_READS may allow a stale answer instead of DONT_KNOW.
+   */
   async find(bucket: string, name: string, api?: Api): Promise<ObjectVersion> {
     const found = await this.options.replicator.read(() => this.findUnguarded(bucket, name), {
       scope: this.scope({ bucket, name }),
       what: "the object",
-      viaPeer: { question: questionAbout({ bucket, name }), resultOf: this.firstOf },
+      viaPeer: { question: questionAbout({ bucket, name }), resultOf: this.objectInAnswer },
       stale: api && { api, mark: markStale },
     });
     if (found) return found;
@@ -88,29 +95,41 @@ export class Lookup {
     return { ...listing, files: kind === "deleted" ? files : files.map((object) => this.withExpiry(object)) };
   }
 
-  /** `hasHistory` is a callback, so that the versioning setting is read after the read barrier. */
+  /**
+   * Adds a way to ask whether the bucket is versioned to the keys that a read covers. It is a callback, so that the
+   * versioning setting is read after the read barrier.
+   */
   private scope(scope: KeyScope): KeyScope {
     return Object.assign(scope, { hasHistory: this.hasHistory });
   }
 
   /** Answers a peer, without asking a third one. */
-  async answer(asker: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
+  async answer(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
     const { replicator } = this.options;
-    const { kind, bucket, prefix } = asker;
+    const { kind, bucket, prefix } = query;
     if (!replicator.provides("barrierReads"))
       throw new CaskError("DONT_KNOW", "the metadata of this node is not complete");
-    const scope = this.scope(kind === "file" ? { bucket, name: prefix } : { bucket, prefix });
+
     if (kind !== "file") {
-      const listing = await replicator.read(() => this.listHere(kind, bucket, { ...asker, signal }), { scope });
-      if (!listing.files.some((version) => this.options.buckets.deleted.ownerOf(version)))
-        return answerOf(listing, asker);
-      throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");
+      const scope = this.scope({ bucket, prefix });
+      const listing = await replicator.read(() => this.listHere(kind, bucket, { ...query, signal }), { scope });
+      const touchesDeletedBucket = listing.files.some((version) => this.options.buckets.deleted.ownerOf(version));
+      if (touchesDeletedBucket) {
+        throw new CaskError("DONT_KNOW", "only a node with complete metadata can authorize access to a deleted bucket");
+      }
+      return answerOf(listing, query);
     }
-    const found = await replicator.read(() => this.findUnguarded(bucket, prefix), { scope, what: "the object" });
-    // The asker can't verify a record, least of all its absence.
-    if (isInternal(asker) && isCorrupt(this.options.metastore.records.get(collection(prefix, {}))))
-      throw corruptRecord(prefix);
-    return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, asker);
+
+    // A query for a single object carries the object key in `prefix`.
+    const name = prefix;
+    const scope = this.scope({ bucket, name });
+    const found = await replicator.read(() => this.findUnguarded(bucket, name), { scope, what: "the object" });
+    // If the query is for one of cask's own records, check it for corruption here. The peer can't, and would take a
+    // record that corruption has hidden for one that does not exist.
+    if (isInternal({ bucket }) && isCorrupt(this.options.metastore.records.get(collection(name, {})))) {
+      throw corruptRecord(name);
+    }
+    return answerOf({ files: found ? [found] : [], folders: [], next: null, last: "" }, query);
   }
 }
 

@@ -11,8 +11,11 @@ import { matchingChunks } from "./matching-chunks.ts";
 import { decodeFingerprints, encodeFingerprints, storedLength } from "./stored-fingerprints.ts";
 import { isSmall, verify } from "./verify.ts";
 
-/** A reader that has found a wrong block waits this long for the hash of the replica. The hashing continues. */
-const JUDGEMENT_WAIT_MS = 1_000;
+/**
+ * When a block does not match its fingerprint, the whole replica is hashed. The read waits this long for the result before
+ * it fails, and the hashing then continues in the background.
+ */
+const REHASH_WAIT_MS = 1_000;
 
 export interface ReplicaReaderOptions {
   readonly uuid: string;
@@ -25,7 +28,10 @@ export interface ReplicaReaderOptions {
   readonly log: Logger;
 }
 
-/** Decides how an open replica is verified: by its fingerprints if it has some, else by its hash. Bodies close it. */
+/**
+ * Decides how an open replica is verified: block by block against its fingerprints if it has some, or else by its hash.
+ * Closing a body that a method returns also closes the replica.
+ */
 export class ReplicaReader {
   private readonly options: ReplicaReaderOptions;
   private readonly verifying = new Map<string, Promise<Buffer | null>>();
@@ -35,14 +41,20 @@ export class ReplicaReader {
     this.options = options;
   }
 
-  /** Hashes a streamed replica first if it has no fingerprints: clients that resume a failed download keep what they got. */
+  /**
+   * Reads a whole replica. A large one without fingerprints is hashed before its first byte is sent. Failing at the end
+   * would be too late, because a client that resumes the download keeps the corrupt bytes that it has received.
+   */
   async whole(key: Key, blob: StoredBlob): Promise<BlobBody> {
     const { sizeBytes } = blob;
     if (isSmall(sizeBytes)) return this.inOnePass(key, blob);
     return this.range(key, blob, { start: 0, end: sizeBytes - 1 });
   }
 
-  /** Without fingerprints, the caller must hash the body, and learns of corruption only at its end. */
+  /**
+   * Reads a whole replica without hashing it beforehand. If it has no fingerprints, the caller must hash the body, and
+   * learns of corruption only at its end.
+   */
   async inOnePass(key: Key, blob: StoredBlob): Promise<BlobBody> {
     const { sizeBytes, generation } = blob;
     const known = await this.fingerprintsOf(key, blob);
@@ -50,8 +62,9 @@ export class ReplicaReader {
       const isLarge = sizeBytes >= FINGERPRINTED_BLOB_MIN_BYTES;
       return this.unverified(key, blob, isLarge ? new BlockFingerprints(sizeBytes) : undefined);
     }
-    const body = this.matching(key, blob, { start: 0, end: sizeBytes - 1 }, known);
-    return { ...body, hashed: (result) => this.options.onHashed(key, generation, result) }; // the scrub hashes it, too
+    const body = this.checkedBody(key, blob, { start: 0, end: sizeBytes - 1 }, known);
+    // The scrub hashes the body even though its fingerprints are checked, so pass that result on.
+    return { ...body, hashed: (result) => this.options.onHashed(key, generation, result) };
   }
 
   async range(key: Key, blob: StoredBlob, range: ByteRange): Promise<BlobBody> {
@@ -61,7 +74,7 @@ export class ReplicaReader {
       }
       const known = (await this.fingerprintsOf(key, blob)) ?? (await this.verifyOnce(key, blob));
       if (!known) throw new CaskError("CORRUPT", `the replica of ${key} on node ${this.options.uuid} is corrupt`);
-      return this.matching(key, blob, range, known);
+      return this.checkedBody(key, blob, range, known);
     } catch (error) {
       this.close(blob);
       throw error;
@@ -76,18 +89,18 @@ export class ReplicaReader {
       chunks: blocks?.readFrom(chunks) ?? chunks,
       close: () => this.close(blob),
       hashed: async (result) => {
-        if (blocks && result === "verified") this.keep(key, blob, Buffer.concat(blocks.done));
+        if (blocks && result === "verified") this.saveFingerprints(key, blob, Buffer.concat(blocks.done));
         await this.options.onHashed(key, blob.generation, result);
       },
     };
   }
 
-  private keep(key: Key, blob: StoredBlob, blocks: Buffer): void {
+  private saveFingerprints(key: Key, blob: StoredBlob, blocks: Buffer): void {
     this.options.fingerprints.set(key, blob.generation, blocks);
     void blob.fingerprints?.write(encodeFingerprints(key, blob.sizeBytes, blocks));
   }
 
-  /** Returns null if the replica has no usable ones. Never rejects. */
+  /** Returns the cached or stored fingerprints, or null if they are missing or damaged. Never rejects. */
   private async fingerprintsOf(key: Key, blob: StoredBlob): Promise<Buffer | null> {
     const { fingerprints, inTime, log } = this.options;
     const cached = fingerprints.get(key, blob.generation);
@@ -101,11 +114,12 @@ export class ReplicaReader {
     return blocks;
   }
 
-  private matching(key: Key, blob: StoredBlob, range: ByteRange, known: Buffer): BlobBody {
+  /** Returns a body that checks each block against the `known` fingerprints, and fails with CORRUPT on a mismatch. */
+  private checkedBody(key: Key, blob: StoredBlob, range: ByteRange, known: Buffer): BlobBody {
     const { uuid, inTime, inTimeChunks, log } = this.options;
     const onCorrupt = async () => {
-      const judging = this.judge(key).catch((err: unknown) => log.warn({ key, err }, `could not hash ${key}`));
-      await inTime(judging, JUDGEMENT_WAIT_MS).catch(() => undefined);
+      const rehashing = this.rehash(key).catch((err: unknown) => log.warn({ key, err }, `could not hash ${key}`));
+      await inTime(rehashing, REHASH_WAIT_MS).catch(() => undefined);
       throw new CaskError("CORRUPT", `the replica of ${key} on node ${uuid} has changed since it was verified`);
     };
     const read = (start: number, end: number) => inTimeChunks(blob.chunks(start, end));
@@ -122,13 +136,16 @@ export class ReplicaReader {
     };
   }
 
-  /** Only the hash moves a replica to quarantine: wrong fingerprints must not cost a good one, and are replaced. */
-  private async judge(key: Key): Promise<void> {
-    const blob = await this.options.open(key); // the reader closes its own
+  /**
+   * Hashes the replica after a fingerprint mismatch, because either the data or the fingerprints may be damaged. If the
+   * hash is wrong, the replica is quarantined. If it is right, the replica stays and gets new fingerprints.
+   */
+  private async rehash(key: Key): Promise<void> {
+    const blob = await this.options.open(key); // a separate handle, because the failed read closes its own
     if (blob) await this.verifyOnce(key, blob).finally(() => this.close(blob));
   }
 
-  /** Returns the fingerprints, or null if the replica is corrupt. Concurrent calls share this. */
+  /** Hashes the replica and returns its fingerprints, or null if it is corrupt. Concurrent calls share one pass. */
   private verifyOnce(key: Key, blob: StoredBlob): Promise<Buffer | null> {
     const replica = `${key} ${blob.generation}`;
     const active = this.verifying.get(replica);

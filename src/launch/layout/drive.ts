@@ -53,29 +53,39 @@ export interface Drive extends DriveLocation {
 /** Changes nothing, and never rejects. */
 export async function inspectDrive({ folder, stateFolder, url }: DriveLocation): Promise<Drive> {
   const location = { folder, stateFolder, url };
+  // Decides whether an error below makes the drive "unreadable" or merely "unwritable".
   let mayHaveData = true;
   try {
-    // If a setting names the state folder, `folder` need not hold anything, and a backend may leave only node.json.
-    const isElsewhere = stateFolder !== path.join(folder, OWN_FOLDER);
-    const outer = await namesIn(folder);
-    mayHaveData = isElsewhere || outer.includes(OWN_FOLDER);
-    const inner = mayHaveData ? await namesIn(stateFolder) : [];
-    // A node whose drive was unmounted under it may have written node.json below the mount point.
-    const signs = ["layout.json", "cask.json", "files.sqlite", ...(isElsewhere ? ["node.json"] : [])];
-    const mount = await mountOf(isElsewhere ? stateFolder : folder);
-    const takeover = await takeoverOf(location, outer.includes(MINIO_FOLDER), inner.includes(TAKEOVER_FILE));
+    // A setting may put the state folder outside `folder`, which can then be empty although the node has data.
+    const isStateElsewhere = stateFolder !== path.join(folder, OWN_FOLDER);
+    const driveEntries = await namesIn(folder);
+    mayHaveData = isStateElsewhere || driveEntries.includes(OWN_FOLDER);
+    const stateEntries = mayHaveData ? await namesIn(stateFolder) : [];
+    // Any of these files shows that a node has used the drive. In the default state folder, node.json proves nothing:
+    // a node whose drive was unmounted while it ran may have written it into the bare mount point. In a separate state
+    // folder it counts, because some backends leave no other file there.
+    const signsOfUse = ["layout.json", "cask.json", "files.sqlite", ...(isStateElsewhere ? ["node.json"] : [])];
+    const mount = await mountOf(isStateElsewhere ? stateFolder : folder);
+    const takeover = await takeoverOf(
+      location,
+      driveEntries.includes(MINIO_FOLDER),
+      stateEntries.includes(TAKEOVER_FILE),
+    );
     const found = { ...location, mount, secrets: await readSecrets(folder), ...(takeover && { takeover }) };
     await assertStateIsThere(folder, stateFolder);
-    if (signs.some((name) => inner.includes(name))) {
+    if (signsOfUse.some((name) => stateEntries.includes(name))) {
       const state = await readState(stateFolder);
-      const isDuplicate = state.node !== undefined && inner.includes(markerName(state.node));
+      const isDuplicate = state.node !== undefined && stateEntries.includes(markerName(state.node));
       return { ...found, ...state, state: "used", isDuplicate };
     }
+
+    // The drive looks empty. Refuse it if it holds the data of a plain node or of MinIO, or is not writable.
     mayHaveData = false;
-    if (!isElsewhere) dataFolderIn(folder);
-    if (!takeover && !outer.includes(MINIO_FOLDER)) refuseMinioObjects(folder);
-    await access(outer.includes(OWN_FOLDER) && !isElsewhere ? stateFolder : mount.existing, constants.W_OK);
-    return { ...found, state: "empty", isConfirmed: isElsewhere || outer.includes(REBUILD_MARKER) };
+    if (!isStateElsewhere) dataFolderIn(folder); // called only because it throws for another node's data folder
+    if (!takeover && !driveEntries.includes(MINIO_FOLDER)) refuseMinioObjects(folder);
+    const folderToWrite = driveEntries.includes(OWN_FOLDER) && !isStateElsewhere ? stateFolder : mount.existing;
+    await access(folderToWrite, constants.W_OK);
+    return { ...found, state: "empty", isConfirmed: isStateElsewhere || driveEntries.includes(REBUILD_MARKER) };
   } catch (error) {
     const state = mayHaveData && systemCode(error) !== "ENOTDIR" ? "unreadable" : "unwritable";
     const isFinal = hasCode(error, "BAD_CONFIG") && !(error instanceof TransientRefusal);
@@ -86,11 +96,14 @@ export async function inspectDrive({ folder, stateFolder, url }: DriveLocation):
 async function takeoverOf(
   { folder, stateFolder }: DriveLocation,
   hasMinio: boolean,
-  hasState: boolean,
+  hasTakeoverFile: boolean,
 ): Promise<Drive["takeover"]> {
-  const former = hasState ? await readTakeover(stateFolder) : null;
-  if (former?.state !== "done") return former || hasMinio ? "due" : undefined;
-  return hasMinio && former.activity !== (await activityOf(folder)) ? "touched" : undefined;
+  const recorded = hasTakeoverFile ? await readTakeover(stateFolder) : null;
+  if (!recorded) return hasMinio ? "due" : undefined;
+  if (recorded.state !== "done") return "due"; // the copy has begun, but not finished
+  if (!hasMinio) return undefined;
+  const hasChangedSinceCopy = recorded.activity !== (await activityOf(folder));
+  return hasChangedSinceCopy ? "touched" : undefined;
 }
 
 export function cannotUse(folder: string, error: unknown): string {
@@ -99,7 +112,7 @@ export function cannotUse(folder: string, error: unknown): string {
   return `${folder} can't be used: ${messageOf(error)}. ${advice}`;
 }
 
-/** Damaged files of the node are left to the node, which reports them. */
+/** Treats a damaged node.json or member list as missing. The node reports the damage when it starts. */
 async function readState(stateFolder: string) {
   const [read, identity, known] = await Promise.all([
     readRecord(stateFolder),

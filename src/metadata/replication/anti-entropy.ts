@@ -12,7 +12,7 @@ import { isIntactWireRow } from "../store/checksum.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
 
-const PAGE_COUNT = 200;
+const ROWS_PER_PAGE = 200;
 
 /** Keeps a long pass from slowing down requests. */
 const PAUSE_MS = 50;
@@ -50,6 +50,7 @@ export class MetadataAntiEntropy {
     this.mustRestart = true;
   }
 
+  /** Compares the next page of rows with a random peer, and repairs the local rows that turn out to be damaged. */
   async step(): Promise<StepResult> {
     const { metastore, replicator, view, random } = this.options;
     const hasCorruptRecords = metastore.records.corrupt.length > 0;
@@ -62,24 +63,34 @@ export class MetadataAntiEntropy {
     const peer = others[Math.floor(random.next() * others.length)]?.peer;
     if (!replicator.provides("barrierReads") || !peer?.member) return { afterMs: RETRY_MS };
     metastore.records.assertNoneLost();
-    const page = await this.page(this.after, PAGE_COUNT);
-    const last = page.length === PAGE_COUNT ? (page.at(-1) as VersionRecord) : null;
+
+    const page = await this.page(this.after, ROWS_PER_PAGE);
+    const last = page.length === ROWS_PER_PAGE ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
-    // The digest misses damage to a column that the index also holds, so ask for the rows themselves.
-    const digest = hasCorruptRecords && isInternal(this.after) ? "" : digestOf(page);
+    // Digests can match although a record is corrupt: the page is read through an index, which has its own copy of
+    // some columns. An empty digest never matches, so it makes the peer send its rows.
+    const needsPeerRows = hasCorruptRecords && isInternal(this.after);
+    const digest = needsPeerRows ? "" : digestOf(page);
     const compared = { after: this.after, until, digest };
+    // The peer's rows, or null if the digests match, or undefined if the peer is unavailable.
     const theirs = await peer.member.compareMetadata(compared).catch(ignoreUnavailable);
     if (theirs === undefined) return { afterMs: RETRY_MS }; // the next step picks a peer again
     if (theirs) await this.repair(theirs);
-    // One of the two nodes may have copied the corrupt row from the other, so ask the remaining peers.
-    // Here, a slow peer fails the step, so that the page is compared again instead of waiting for the next pass.
-    if (!(theirs ?? page).every(isIntactWireRow)) {
+
+    // If the peer's copy of a row is corrupt, it can't repair ours, and one of the two nodes may have copied the row from
+    // the other. So ask the remaining peers. A slow one fails the step, so that this page is compared again instead of
+    // waiting for the next pass.
+    const peerRows = theirs ?? page;
+    if (!peerRows.every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
         const third = await other.peer.member?.compareMetadata(compared).catch(ignoring("PEER_FAILED"));
         if (third) await this.repair(third);
       }
     }
-    this.after = (theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until) ?? START;
+
+    // An answer of the maximum length may be truncated, so continue after its last row. After the last page, start over.
+    const comparedUntil = theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until;
+    this.after = comparedUntil ?? START;
     return this.after === START ? "idle" : { afterMs: PAUSE_MS };
   }
 
@@ -113,8 +124,8 @@ export class MetadataAntiEntropy {
   /** Replaces corrupt and missing rows. Rows beyond this node's version vector are merely not replicated yet. */
   private async repair(theirs: readonly VersionRecord[]): Promise<void> {
     const { metastore, log } = this.options;
-    const seen = metastore.table.expanded(metastore.table.versionVector());
-    const expected = theirs.filter(({ series, number }) => number <= (seen[series] ?? 0));
+    const versionVector = metastore.table.expanded(metastore.table.versionVector());
+    const expected = theirs.filter(({ series, number }) => number <= (versionVector[series] ?? 0));
     const damaged = expected.filter((version) => metastore.table.isDamaged(version));
     if (damaged.length === 0) return;
     const names = damaged.slice(0, 3).map(({ bucket, name }) => `${bucket}/${name}`);

@@ -10,6 +10,9 @@ const RETRY_MS = 200;
 /** A learner that has turned to a voter elsewhere tries one in its own failure domain again at this interval. */
 const NEAR_RETRY_MS = 10_000;
 
+/** The order in which voters are asked, lowest first. A voter is near if it is in this node's failure domain. */
+const RANK = { preferred: 0, near: 1, preferredWhileTryingNear: 2, far: 3, unhealthy: 4 } as const;
+
 export interface DelegationOptions extends ExchangeOptions {
   readonly exchange: Exchange;
   /** Whether clients use this node. */
@@ -33,15 +36,18 @@ export class Delegation {
   get canSettle(): boolean {
     const { preferred } = this;
     if (!preferred?.hasAnsweredLately || !preferred.isComplete) return false;
-    return Object.values(preferred.answers).filter(Boolean).length + 1 >= this.options.members.quorum;
+    const reachedPeerCount = Object.values(preferred.answers).filter(Boolean).length;
+    return reachedPeerCount + 1 >= this.options.members.quorum; // the voter itself counts too
   }
 
   /** Returns whether this node now has each change that was settled before the call. */
   async readBarrier(patienceMs: number): Promise<boolean> {
     const { exchange, clock } = this.options;
+    // `turn` is a logical clock. It tells fetches that began after this call from earlier ones, which may miss changes.
     const turn = ++exchange.turn;
     const askedMs = clock.nowMs();
     return this.askVoters(patienceMs, async (link) => {
+      // Have the voter run a read barrier of its own before it sends its changes.
       link.wantsCurrent = this.options.isBusy() ? "often" : "once";
       await link.fetch.run();
       if (link.currentTurn < turn) return false;
@@ -61,13 +67,18 @@ export class Delegation {
     return copies;
   }
 
+  /**
+   * Returns whether `ask` succeeded for some voter. A voter whose metadata is incomplete may succeed a moment later, so
+   * this retries while there is such a voter, all voters respond, and time is left.
+   */
   private async askVoters(patienceMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
     const { exchange, clock } = this.options;
     const endMs = clock.nowMs() + patienceMs;
     for (;;) {
-      const isBeginning = exchange.all.some((link) => !link.isComplete);
+      const isAnyIncomplete = exchange.all.some((link) => !link.isComplete);
       if (await this.askInTurn(endMs, ask)) return true;
-      if (!isBeginning || clock.nowMs() >= endMs || !exchange.all.every((link) => link.hasAnsweredLately)) return false;
+      if (!isAnyIncomplete || clock.nowMs() >= endMs) return false;
+      if (!exchange.all.every((link) => link.hasAnsweredLately)) return false;
       await clock.sleep(RETRY_MS);
     }
   }
@@ -76,25 +87,31 @@ export class Delegation {
   private async askInTurn(endMs: number, ask: (link: Link) => Promise<boolean>): Promise<boolean> {
     const { clock } = this.options;
     const asked: Promise<void>[] = [];
-    let isDone = false;
+    let hasAnySucceeded = false;
     for (const voter of this.ordered()) {
       let hasEnded = false;
-      const note = (isGood: boolean) => {
-        if (isGood && !isDone) this.preferred = voter;
-        isDone ||= isGood;
+      const onAnswer = (isSuccess: boolean) => {
+        if (isSuccess && !hasAnySucceeded) this.preferred = voter;
+        hasAnySucceeded ||= isSuccess;
         hasEnded = true;
       };
-      asked.push(ask(voter).then(note, () => note(false)));
+      asked.push(ask(voter).then(onAnswer, () => onAnswer(false)));
       const waitMs = Math.min(DOUBT_MS, Math.max(0, endMs - clock.nowMs()) / 4);
-      await untilAny(clock, waitMs, asked, () => isDone || hasEnded);
-      if (isDone) return true;
+      await untilAny(clock, waitMs, asked, () => hasAnySucceeded || hasEnded);
+      if (hasAnySucceeded) return true;
     }
-    return untilAny(this.options.exchange.lenientClock, Math.max(0, endMs - clock.nowMs()), asked, () => isDone);
+    return untilAny(
+      this.options.exchange.lenientClock,
+      Math.max(0, endMs - clock.nowMs()),
+      asked,
+      () => hasAnySucceeded,
+    );
   }
 
   /**
-   * Healthy voters come first, and among them those nearby: a slow machine must not slow down the learners of others.
-   * Each learner starts at a different one, to spread the load.
+   * Returns the voters in the order in which to ask them. Healthy ones come first, and among them the near ones, so that
+   * a slow machine does not slow down the learners on other machines. Among voters of equal rank, each learner starts at
+   * a different one, to spread the load.
    */
   private ordered(): Link[] {
     const { exchange, clock } = this.options;
@@ -105,10 +122,10 @@ export class Delegation {
     if (triesNear) this.triedNearMs = clock.nowMs();
     const rank = (link: Link) => {
       const node = view.node(link.uuid);
-      if (!node || link.isDoubtful || link.failure !== undefined || !link.isComplete) return 4;
+      if (!node || link.isDoubtful || link.failure !== undefined || !link.isComplete) return RANK.unhealthy;
       const isNear = failureDomainOf(node) === failureDomainOf(view.ownNode);
-      if (link === this.preferred) return isNear || !triesNear ? 0 : 2;
-      return isNear ? 1 : 3;
+      if (link === this.preferred) return isNear || !triesNear ? RANK.preferred : RANK.preferredWhileTryingNear;
+      return isNear ? RANK.near : RANK.far;
     };
     return [...all.slice(first), ...all.slice(0, first)].sort((a, b) => rank(a) - rank(b));
   }

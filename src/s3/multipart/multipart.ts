@@ -50,7 +50,8 @@ export async function findUpload(
     if (upload.bucket === request.bucket && upload.name === request.key) return upload;
     throw noSuchUpload();
   } catch (error) {
-    // Check the bucket last: one without settings disappears with its last object, but its uploads continue.
+    // Check that the bucket exists only after the upload was not found. A bucket without settings disappears with its
+    // last object, and the uploads that are in progress there must still work.
     if (error instanceof S3Error) await mustExist(exchange);
     throw error;
   }
@@ -66,7 +67,10 @@ function noSuchUpload(): S3Error {
   return new S3Error(404, "NoSuchUpload");
 }
 
-/** For an upload that has ended after `findUpload`, perhaps together with its bucket. Rethrows all other errors. */
+/**
+ * Handles the error of an upload that was completed or aborted after `findUpload` had found it. NOT_FOUND becomes
+ * NoSuchUpload, or NoSuchBucket if the bucket is gone too. All other errors are rethrown.
+ */
 export async function rejectIfEnded(exchange: S3Exchange, error: unknown): Promise<never> {
   if (!hasCode(error, "NOT_FOUND")) throw error;
   await mustExist(exchange);
@@ -130,21 +134,25 @@ function numberIn({ request }: S3Exchange): number {
   throw invalidArgument(`the part number must be from 1 to ${PARTS_MAX_COUNT}`);
 }
 
-/** Clean-up code also aborts uploads that it has completed. That succeeds, and the object stays. */
+/** Aborting a completed upload succeeds and leaves the object alone, because the clean-up code of clients does that. */
 export const abortUpload: Answer = async (exchange) => {
   const { context, request } = exchange;
   await abort(exchange).catch(async (error: unknown) => {
-    const hasEnded = error instanceof S3Error && error.code === "NoSuchUpload";
-    const object = hasEnded ? await context.multipart.finished(uploadIdIn(exchange)) : null;
-    if (object?.bucket !== request.bucket || object.name !== request.key) throw error;
+    const isNoSuchUpload = error instanceof S3Error && error.code === "NoSuchUpload";
+    if (!isNoSuchUpload) throw error;
+    const object = await context.multipart.finished(uploadIdIn(exchange));
+    const wasCompletedHere = object?.bucket === request.bucket && object.name === request.key;
+    if (!wasCompletedHere) throw error;
   });
   sendEmpty(exchange, 204);
 };
 
 async function abort(exchange: S3Exchange): Promise<void> {
   const { id, details } = await findUpload(exchange, "findAbortable");
-  const time = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
-  if (time < Math.floor(details.modifiedMs / 1_000) * 1_000) {
+  // Without the header, this is NaN and the comparison is false. HTTP dates have whole seconds, so round down.
+  const expectedMs = parseDate(exchange.request.headers["x-amz-if-match-initiated-time"]?.toString() ?? "");
+  const initiatedMs = Math.floor(details.modifiedMs / 1_000) * 1_000;
+  if (expectedMs < initiatedMs) {
     throw new S3Error(412, "PreconditionFailed", "the upload began at another time");
   }
   await exchange.context.multipart.abort(id).catch(asNoSuchUpload);

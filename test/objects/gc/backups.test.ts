@@ -60,20 +60,27 @@ describe("a backup", () => {
 
   test("releases its own hold and expired ones, but not that of another running backup", async () => {
     const { clock, metastore, backups } = await setUp();
-    for (const id of ["killed", "own", "other"]) await backups.hold(id).then(() => clock.advance(300_000));
+    // A hold keeps garbage collection from removing what was deleted since a minute before the hold began.
+    // These begin at 1,000, 1,300 and 1,600 seconds. At 1,900 seconds, the first is 15 minutes old and has expired.
+    for (const id of ["killed", "own", "other"]) {
+      await backups.hold(id);
+      await clock.advance(300_000);
+    }
     expect(backups.heldSinceMs()).toBe(1_240_000);
     await backups.release("own");
     expect(backups.heldSinceMs()).toBe(1_540_000);
     expect(metastore.table.verifyRecords().length).toBe(1);
   });
 
-  test("holds what ended a minute before it, for 15 minutes", async () => {
+  test("protects objects deleted since a minute before its start, until its hold expires after 15 minutes", async () => {
     const { clock, metastore, backups } = await setUp();
     await backups.hold("a");
     await clock.advance(899_999);
     expect(backups.heldSinceMs()).toBe(940_000);
     await clock.advance(1);
     expect(backups.heldSinceMs()).toBe(Number.POSITIVE_INFINITY);
+
+    // Releasing any hold also deletes the expired one, so it reports a failure of that write.
     jest.spyOn(metastore, "write").mockRejectedValue(new Error("full"));
     await expect(backups.release("another")).rejects.toThrow("full");
   });

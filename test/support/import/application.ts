@@ -12,7 +12,10 @@ export const versioning = (status: string) =>
 export const tagging = (value: string) =>
   `<Tagging><TagSet><Tag><Key>k</Key><Value>${value}</Value></Tag></TagSet></Tagging>`;
 
-/** Makes random changes of every kind that an import must bring. `record` sees all of them. */
+/**
+ * Simulates an application that makes random changes of every kind that an import must copy. Each change shows in the
+ * server state that `record` in takeover/sample.ts captures, so a test can compare source and destination.
+ */
 export class Application {
   private readonly server: Server;
   private readonly writer: Writer;
@@ -84,7 +87,9 @@ export class Application {
       { method: "PUT", query: "tagging&", body: tagging(this.random.hex(2)) },
       ...(Bucket === "vault" ? locks : []),
     ]);
-    const { Key = "", VersionId } = this.pick(query === "" ? [...Versions, ...DeleteMarkers] : Versions);
+    // A delete marker can be deleted, but has no tags or locks.
+    const deletesVersion = query === "";
+    const { Key = "", VersionId } = this.pick(deletesVersion ? [...Versions, ...DeleteMarkers] : Versions);
     const path = `/${Bucket}/${Key.split("/").map(encodeURIComponent).join("/")}?${query}versionId=${VersionId}`;
     const headers = { "content-md5": hash("md5", body, "base64"), "x-amz-bypass-governance-retention": "true" };
     await this.server.send(`${method} ${path}`, body, headers);

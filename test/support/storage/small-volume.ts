@@ -8,7 +8,10 @@ import { lastingProblem, unless } from "../machines/judge.ts";
 import type { Machine } from "../machines/machine.ts";
 import { exhaust, onVolume, type VolumeKind } from "./volume-kinds.ts";
 
-/** About half of the bytes go to segments. The count is odd, so that every second object has each size. */
+/**
+ * Objects cycle through these sizes. About half of the bytes are in objects small enough to be packed into segment files.
+ * The number of sizes is odd, so that deleting every second object deletes some of each size.
+ */
 const SIZES = [1, 8, 32, 64, 100, 150, 200, 200, 240, 240, 240, 400, 1_200].map((kib) => kib * KIB);
 
 const CLIENT_COUNT = 8;
@@ -80,7 +83,7 @@ export class SmallVolume {
     return storedBytes;
   }
 
-  /** Takes the last byte, as another program would. */
+  /** Uses up all remaining space on the volume, as another program might. */
   async exhaust(): Promise<void> {
     await exhaust(this.machine.mountPoint(1));
   }
@@ -110,7 +113,7 @@ export class SmallVolume {
     return { deletedBytes: deleted.reduce((sum, number) => sum + sizeOf(number), 0), refilledBytes };
   }
 
-  /** Kills the server if it runs. */
+  /** Kills the server if it runs, starts it, and waits until it answers S3 requests. */
   async restart(): Promise<void> {
     const { machine } = this;
     await machine.kill();
