@@ -322,7 +322,10 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .option("--dry-run", "only print what would be restored")
     .option("--exact", "restore only the object with exactly this key")
     .option("--expired", "also restore objects that would expire at once, as new objects")
-    .option("--keys", "also restore missing access keys and policies, even those that were removed on purpose")
+    .option(
+      "--keys",
+      "also restore missing access keys and policies, even those that were removed on purpose; only list those that differ or are new",
+    )
     .option("--replace", "replace newer objects and settings in the cluster")
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (from, place, given) => {

@@ -465,8 +465,8 @@ export class Cluster {
     const own: ViewNode = {
       uuid: this.uuid,
       baseUrl: this.baseUrl,
-      version: this.nodeInfo().version,
-      zone: this.nodeInfo().zone,
+      version: this.options.self.version,
+      zone: this.options.self.zone,
       machine: this.options.self.machine,
       peer: this.options.ownPeer,
       writeable,

@@ -1,5 +1,5 @@
 import type { BlobTotals } from "../../blobs/counter.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError } from "../../core/errors.ts";
 import type { Traffic } from "../../core/traffic.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import type { EndedTotals } from "../../metadata/store/versions/space.ts";
@@ -49,14 +49,13 @@ export interface ClusterSnapshot extends HealthFacts {
 }
 
 /**
- * Runs `report`, which reads the metadata. On a drive that has failed, SQLite only calls its database damaged, which a node
- * would repair by itself. So this rejects with the drive's error instead.
+ * Runs `report`, which reads the metadata. If that fails and the drive fails too, this rejects with the drive's error. SQLite's
+ * own error would mislead: it usually calls the database damaged, which a node repairs by itself.
  */
 export async function blamingDrive<T>({ writes, cluster }: StatusContext, report: () => T | Promise<T>): Promise<T> {
   try {
     return await report();
   } catch (error) {
-    if (!hasCode(error, "CORRUPT") && !hasCode(error, "STORAGE_FAILED")) throw error;
     await writes.testDrive();
     if (!writes.isFailing) throw error;
     throw new CaskError("STORAGE_FAILED", `the drive of ${nameOf(cluster.uuid)} has failed: ${writes.reason}`, error);

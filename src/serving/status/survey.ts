@@ -23,7 +23,7 @@ export interface Survey extends ClusterState {
   readonly reports: ReadonlyMap<string, NodeReport>;
   /** The overviews of the other nodes that responded, by UUID. */
   readonly overviews: ReadonlyMap<string, NodeOverview>;
-  /** The errors of the nodes that could not read their drive to make an overview, by UUID. They count as down. */
+  /** The errors of the nodes that could not read their metadata to make an overview, by UUID. They count as down. */
   readonly driveErrors: ReadonlyMap<string, string>;
 }
 

@@ -109,11 +109,11 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
       });
       await eventually(async () => {
         const { code, output } = await machine.cask("status");
-        expect(output).toMatch(/PROBLEM: .*can't read its drive\. Check the drive, or replace it.*EIO/);
+        expect(output).toMatch(/PROBLEM: .*can't read its metadata\. If that lasts, replace its drive.*EIO/);
         expect(code).toBe(1);
       });
       await eventually(async () => {
-        expect((await machine.status()).recovering).toContainEqual(expect.stringMatching(/can't read its drive$/));
+        expect((await machine.status()).recovering).toContainEqual(expect.stringMatching(/can't read its metadata$/));
       });
     } finally {
       await machine.kill();

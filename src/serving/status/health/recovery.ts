@@ -11,7 +11,7 @@ export function recoveryOfAll({ nodes, survey }: HealthFacts): string[] {
   const ofNodes = nodes
     .filter(({ uuid }) => !gone.includes(uuid))
     .flatMap((node) => {
-      if (survey.driveErrors.has(node.uuid)) return `${node.name} can't read its drive`;
+      if (survey.driveErrors.has(node.uuid)) return `${node.name} can't read its metadata`;
       const work = unfinishedWorkOf(node);
       if (work !== null) return `${node.name} ${work}`;
       if (lagging.includes(node.uuid)) return `${node.name} has not stored the latest metadata`;

@@ -40,8 +40,8 @@ export function aboutSlowNodes({ nodes }: HealthFacts): Notice[] {
 export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey }: HealthFacts): Notice[] {
   const driveError = survey.driveErrors.get(uuid);
   if (driveError !== undefined) {
-    const remedy = `Check the drive, or replace it. Asked for its state, ${driveError}.`;
-    return [{ ...notice("bad", "drive_failing", "This node can't read its drive.", remedy), subject: uuid }];
+    const remedy = `If that lasts, replace its drive. Asked for its state, ${driveError}.`;
+    return [{ ...notice("bad", "drive_failing", "This node can't read its metadata.", remedy), subject: uuid }];
   }
   const member = status.members.find((each) => each.uuid === uuid);
   if (!overview) {
