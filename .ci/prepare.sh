@@ -6,6 +6,10 @@ export PATH="$tools/python/bin:$tools/conda/bin:$tools/go:$PATH"
 export ALLOWED_SKIPS=.ci/allowed-skips
 # "npm ci" builds, so the tests and the campaigns need not.
 export SKIP_BUILD=1
+# Go compiles faster without optimizations and debug information. With the same flags, the programs that tests build
+# reuse the standard library that .ci/install-tools has compiled.
+own_go_flags=$(go env GOFLAGS 2>/dev/null || true)
+export GOFLAGS="$own_go_flags '-gcflags=all=-N -l -dwarf=false' '-ldflags=-s -w'"
 
 summary=""
 trap 'rm -rf "$tools"; printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
