@@ -13,16 +13,20 @@ export function mayPublish(access: Access, caller: Caller, { bucket, name: scope
   return may("s3:PutObject") && may("s3:PutObjectAcl");
 }
 
+export function mayCopyTags(access: Access, caller: Caller, source: ObjectLocation, to: ObjectLocation): boolean {
+  const may = (action: Action, { bucket, name: scope }: ObjectLocation) =>
+    access.may(caller, { action, bucket, scope, unlessDenied: true });
+  return may("s3:GetObjectTagging", source) && may("s3:PutObjectTagging", to);
+}
+
 export function tagsForCopy(
   access: Access,
   caller: Caller,
   source: ObjectVersion,
   to: ObjectLocation,
 ): ObjectVersion["details"]["tags"] {
-  const may = (action: Action, { bucket, name: scope }: ObjectLocation) =>
-    access.may(caller, { action, bucket, scope, unlessDenied: true });
   const { tags } = source.details;
-  return tags && may("s3:GetObjectTagging", source) && may("s3:PutObjectTagging", to) ? tags : undefined;
+  return tags && mayCopyTags(access, caller, source, to) ? tags : undefined;
 }
 
 /** Returns the version, without its public ACL if the caller may not set one. */

@@ -4,14 +4,17 @@ import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { recordQuestion } from "../metadata/record-question.ts";
 import { NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
+import type { RecordBatch } from "../metadata/store/records.ts";
+import { createRecord } from "../metadata/update-record.ts";
 import type { EventReader } from "../notifications/reader.ts";
+import { deleteBucket } from "./bucket-deletion.ts";
 import type { Buckets, SetOptions } from "./buckets.ts";
 import type { DeletedBucket } from "./deleted-buckets.ts";
 import { type ExpiryDependencies, endExpired } from "./expiry.ts";
 import { effectiveTtl } from "./lifecycle-rules.ts";
 import { haveSameAccess, strictest } from "./restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "./settings.ts";
-import { recordOf } from "./settings-records.ts";
+import { COMMON, recordOf } from "./settings-records.ts";
 
 export interface BucketRequestsOptions extends ExpiryDependencies {
   readonly replicator: Replicator;
@@ -96,9 +99,16 @@ export class BucketRequests {
     // This node may have missed that the bucket was deleted.
     const { replicator, buckets } = this.options;
     const exists = () => buckets.exists(bucket) || null;
-    const isNew = !(await replicator.read(exists, { what: "the bucket", stale: { api: "s3" } }));
-    if (isNew) await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings });
-    else await replicator.write(NO_CHANGE);
+    if (await replicator.read(exists, { what: "the bucket", stale: { api: "s3" } })) {
+      await replicator.write(NO_CHANGE);
+      return false;
+    }
+    // Of two requests that create the bucket at once, only one may succeed. The other would get a bucket without its lock.
+    let isNew = false;
+    const storeWith = async (fill: (batch: RecordBatch) => void) => {
+      isNew = !buckets.exists(bucket) && (await createRecord(this.options, COMMON, bucket, fill));
+    };
+    await this.set(bucket, { createdMs: this.options.clock.wallMs(), ...settings }, { storeWith });
     return isNew;
   }
 
@@ -147,20 +157,8 @@ export class BucketRequests {
   }
 
   /** Deletes an empty bucket, and closes its history to the next owner of the name. Nothing else ends a bucket. */
-  async remove(bucket: string, readers?: readonly string[]): Promise<void> {
-    const { replicator, buckets } = this.options;
-    const store = async () => {
-      const { files } = this.options.metastore.table.listVersions(bucket, { limit: 1 });
-      if (buckets.hasVersioning(bucket) && files.length > 0) {
-        throw new CaskError(
-          "PRECONDITION_FAILED",
-          `${bucket} has noncurrent versions or delete markers: delete them first`,
-        );
-      }
-      await endExpired(this.options, bucket, null);
-      await buckets.remove(bucket, readers);
-    };
-    await replicator.write({ needs: "current", store }); // rows that this node lacks would stay
+  remove(bucket: string, readers: readonly string[] = [], abortUploads?: () => Promise<void>): Promise<void> {
+    return deleteBucket(this.options, { bucket, readers, abortUploads });
   }
 }
 

@@ -13,10 +13,12 @@ import {
   type ObjectVersion,
   type Rule,
 } from "../metadata/object-version.ts";
+import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import { EVENT_RULES } from "../metadata/store/events/queues.ts";
 import type { BucketTotals } from "../metadata/store/lists.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import type { RecordBatch } from "../metadata/store/records.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { ObjectLocation } from "../peer/metadata-protocol.ts";
@@ -46,6 +48,10 @@ export interface SetOptions {
   readonly yields?: boolean;
   /** The settings from which the changes were derived. The write is refused if it would undo a change since then. */
   readonly basedOn?: BucketSettings;
+  /** Refuses the write with NOT_FOUND instead of creating the bucket, which may have been deleted during the request. */
+  readonly mustExist?: boolean;
+  /** Stores the records instead of `Records.atomically`. */
+  readonly storeWith?: (fill: (batch: RecordBatch) => void) => Promise<void>;
 }
 
 /** The buckets and their settings as this node knows them. `BucketRequests` adds consistency across the cluster. */
@@ -176,17 +182,21 @@ export class Buckets {
     );
   }
 
-  /** Deletes a bucket's settings, including those that only an unreachable node knows. `readers`: see `DeletedBucket`. */
-  async remove(bucket: string, readers: readonly string[] = []): Promise<void> {
-    await this.setEventRules(bucket, []);
-    await this.mutex.run(bucket, () =>
-      this.metastore.records.atomically((batch) => {
+  /**
+   * Deletes a bucket's settings, including those that only an unreachable node knows. `readers`: see `DeletedBucket`.
+   * `check` runs when no other change of the settings can come in between, and may throw to refuse the deletion.
+   */
+  remove(bucket: string, readers: readonly string[] = [], check?: () => void): Promise<void> {
+    return this.mutex.run(bucket, async () => {
+      check?.();
+      await this.setEventRules(bucket, []);
+      await this.metastore.records.atomically((batch) => {
         const settings = this.stored(bucket);
         this.deleted.add(batch, bucket, settings.corrupt.includes(POLICY) ? null : settings, readers);
         this.implicit.remove(batch, bucket);
         for (const kind of [...OF_EXISTING, ...MIRRORED]) batch.delete(kind, bucket);
-      }),
-    );
+      });
+    });
   }
 
   settings(bucket: string): BucketSettings {
@@ -338,7 +348,7 @@ export class Buckets {
   }
 
   /** Changes some settings. Resolves when this node has stored them. */
-  async set(bucket: string, changes: Partial<BucketSettings>, { yields, basedOn }: SetOptions = {}): Promise<void> {
+  async set(bucket: string, changes: Partial<BucketSettings>, how: SetOptions = {}): Promise<void> {
     checkBucket(bucket);
     for (const name of ["ttlSeconds", "maxBytes", "quotaBytes", "createdMs"] as const) {
       const value = changes[name] ?? null;
@@ -350,8 +360,13 @@ export class Buckets {
     }
     // Serialised, because each write replaces all settings of a record.
     await this.mutex.run(bucket, () => {
-      if (basedOn) this.assertNoConflict(bucket, changes, basedOn);
-      return this.write(bucket, changes, yields);
+      const { table, clock } = this.metastore;
+      // A setting that is written during a deletion would outlive it, and bring the bucket back without the others.
+      if (table.standingFences(bucket, clock.wallMs()).length > 0) throw fencedOff(bucket);
+      if (how.mustExist && !this.exists(bucket))
+        throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
+      if (how.basedOn) this.assertNoConflict(bucket, changes, how.basedOn);
+      return this.write(bucket, changes, how);
     });
   }
 
@@ -366,8 +381,9 @@ export class Buckets {
     }
   }
 
-  private async write(bucket: string, changes: Partial<BucketSettings>, yields = false): Promise<void> {
+  private async write(bucket: string, changes: Partial<BucketSettings>, how: SetOptions = {}): Promise<void> {
     const { records } = this.metastore;
+    const { yields = false, storeWith = (fill) => records.atomically(fill) } = how;
     const common = records.get(COMMON, bucket);
     const isChanged = ({ names }: SettingsRecord) => names.some((name) => name in changes);
     // The new record would replace the intact copies of peers.
@@ -381,7 +397,7 @@ export class Buckets {
     const outdated = hasMirrors(common) ? [] : MIRRORED.filter((kind) => this.has(kind, bucket));
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
     // In one transaction, so that a grant never applies without the restriction that comes with it.
-    await records.atomically((batch) => {
+    await storeWith((batch) => {
       for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {
         const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
         const more = kind === COMMON && { ttlFor: all.coversLegacyObjects ? "all" : "new" };

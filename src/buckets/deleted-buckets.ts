@@ -4,6 +4,7 @@ import { text } from "../core/json.ts";
 import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../metadata/object-version.ts";
 import { recordQuestion } from "../metadata/record-question.ts";
+import { DELETED_BUCKETS_ROW } from "../metadata/store/bucket-fence.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { idAt } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
@@ -23,7 +24,7 @@ export interface DeletedBucket {
 }
 
 const SHAPE = v.array(v.object({ id: text, settings: v.object({ acl: text }), readers: v.array(text) }));
-const DELETED = collection("deleted-buckets/", { buckets: json<DeletedBucket[]>(SHAPE) });
+const DELETED = collection(DELETED_BUCKETS_ROW, { buckets: json<DeletedBucket[]>(SHAPE) });
 const INHERITED = collection("inherited-restrictions/", { after: text });
 
 /** The earlier buckets of each name, as this node knows them. */

@@ -5,7 +5,7 @@ import { text } from "../core/json.ts";
 import type { Random } from "../core/random.ts";
 import { collection, isCorrupt, json, type Reading } from "../metadata/collection.ts";
 import type { Records } from "../metadata/store/records.ts";
-import { type RecordServices, updateRecord } from "../metadata/update-record.ts";
+import { createRecord, type RecordServices, updateRecord } from "../metadata/update-record.ts";
 import type { Sealed } from "./seal.ts";
 
 const GENERATION_BYTES = 8;
@@ -117,13 +117,17 @@ export class IamRecords {
     };
   }
 
-  async add({ name, sealed, policies = [], isDisabled, revokedMs, ...key }: SealedKey): Promise<void> {
-    if (revokedMs !== undefined && this.records.get(KEY_REVOCATIONS, name).state === "absent")
-      await this.records.put(KEY_REVOCATIONS, name, { ms: revokedMs });
-    for (const policy of policies) await this.setAttached(key.id, policy, true);
-    if (isDisabled) await this.setDisabled(key.id, true);
-    for (const [sealId, text] of Object.entries(sealed)) await this.set(SECRETS, `${key.id}/${sealId}`, text);
-    await this.records.put(KEYS, name, { value: key });
+  /** Resolves with false if the name is taken, also by a request that overlaps this one. Nothing is written then. */
+  add({ name, sealed, policies = [], isDisabled, revokedMs, ...key }: SealedKey): Promise<boolean> {
+    const { id } = key;
+    return createRecord(this.services, KEYS, name, (batch) => {
+      batch.put(KEYS, name, { value: key });
+      if (revokedMs !== undefined && this.records.get(KEY_REVOCATIONS, name).state === "absent")
+        batch.put(KEY_REVOCATIONS, name, { ms: revokedMs });
+      for (const policy of policies) batch.put(ATTACHED, `${id}/${policy}`, this.attachmentOf(policy));
+      if (isDisabled) batch.put(DISABLED, id, { value: "true" });
+      for (const [sealId, value] of Object.entries(sealed)) batch.put(SECRETS, `${id}/${sealId}`, { value });
+    });
   }
 
   /**
@@ -151,7 +155,7 @@ export class IamRecords {
       batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(key) + 1) });
       batch.delete(KEYS, name);
     });
-    for (const sealId of Object.keys(sealed)) await this.set(SECRETS, `${id}/${sealId}`, null);
+    for (const sealId of Object.keys(sealed)) await this.records.deleteObserved(SECRETS, `${id}/${sealId}`);
     for (const policy of policies) await this.setAttached(id, policy, false);
     if (isDisabled) await this.setDisabled(id, false);
   }
@@ -159,7 +163,11 @@ export class IamRecords {
   setAttached(id: string, policy: string, isAttached: boolean): Promise<void> {
     const key = `${id}/${policy}`;
     if (!isAttached) return this.records.deleteObserved(ATTACHED, key);
-    return this.records.put(ATTACHED, key, { value: policy, generation: this.generationOf(policy) ?? "" });
+    return this.records.put(ATTACHED, key, this.attachmentOf(policy));
+  }
+
+  private attachmentOf(policy: string) {
+    return { value: policy, generation: this.generationOf(policy) ?? "" };
   }
 
   setDisabled(id: string, isDisabled: boolean, actor: Actor = "administrator"): Promise<void> {
@@ -219,10 +227,6 @@ export class IamRecords {
       batch.put(POLICY_GENERATIONS, name, { value: this.random.hex(GENERATION_BYTES) });
       batch.delete(POLICIES, name);
     });
-  }
-
-  private set(kind: typeof SECRETS, key: string, value: string | null): Promise<void> {
-    return value === null ? this.records.deleteObserved(kind, key) : this.records.put(kind, key, { value });
   }
 
   private texts(kind: typeof SECRETS, below = ""): Map<string, string | null> {

@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { type AccessKey, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf, withParents } from "./account-parents.ts";
 import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
@@ -318,6 +318,14 @@ export class StoredKeys {
 
   /** For `mc admin user add`. An existing user keeps its permissions and policies. A new secret ends its sessions. */
   putUser(name: string, secret: string, isDisabled: boolean): Promise<void> {
+    return this.addOrChangeUser(name, secret, isDisabled).catch((error: unknown) => {
+      const wasAddedMeanwhile = hasCode(error, "PRECONDITION_FAILED") && !this.isConfigured(name);
+      if (!wasAddedMeanwhile) throw error;
+      return this.addOrChangeUser(name, secret, isDisabled);
+    });
+  }
+
+  private addOrChangeUser(name: string, secret: string, isDisabled: boolean): Promise<void> {
     return this.change(async (rows) => {
       const all = rows.all();
       const former = all.find((row) => row.name === name);
@@ -413,15 +421,13 @@ export class StoredKeys {
     createdMs: number,
     others: readonly SealedKey[],
   ): Promise<SealedKey> {
-    if (this.isConfigured(key.name) || others.some(({ name }) => name === key.name)) {
-      throw new CaskError("PRECONDITION_FAILED", `there is a key ${key.name} already: choose another name`);
-    }
+    if (this.isConfigured(key.name) || others.some(({ name }) => name === key.name)) throw nameTaken(key.name);
     this.checkUnused({ ...key, secret }, others);
     if (others.length >= KEYS_MAX_COUNT)
       throw new CaskError("BAD_REQUEST", `there are ${others.length} keys: remove one`);
     const sealed = this.seals.encrypt(secret, contextOf(key));
     const row = { ...key, id: this.options.random.hex(ID_BYTES), createdMs, sealed };
-    await this.rows.add(row);
+    if (!(await this.rows.add(row))) throw nameTaken(key.name);
     return row;
   }
 
@@ -542,6 +548,10 @@ export class StoredKeys {
   private isConfigured(name: string): boolean {
     return this.configured.some((key) => key.name === name);
   }
+}
+
+function nameTaken(name: string): CaskError {
+  return new CaskError("PRECONDITION_FAILED", `there is a key ${name} already: choose another name`);
 }
 
 function intact(key: StoredKey): StoredKey {

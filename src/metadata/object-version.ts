@@ -54,6 +54,12 @@ export interface VersionDetails {
   readonly uploader?: string | undefined;
 }
 
+/**
+ * The attributes that a version has taken from the one before it, each with the time of the last change that its upload
+ * knew of. Later changes are passed on to it: see `store/versions/inheritance.ts`.
+ */
+export type Inheritance = Readonly<Partial<Record<keyof ObjectAttributes, number>>>;
+
 /** The content of an object, and what its client has said about it. */
 export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly parts: readonly ObjectPart[];
@@ -78,6 +84,9 @@ export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly copyOf?: string | undefined;
   /** Restored into a versioned bucket. Such a version supersedes nothing, and takes no default retention. */
   readonly isFromBackup?: true | undefined;
+  readonly inherits?: Inheritance | undefined;
+  /** When the ACL or the tags were last changed while the version was the current one. Only such changes are inherited. */
+  readonly changedAsCurrentMs?: number | undefined;
   /** The kind of request, unless it was a PUT or a multipart upload. */
   readonly via?: "Copy" | "Post" | undefined;
   /** In the Cockatiel bucket, whose keys are used once: the id of the delete marker that the upload replaces. */
@@ -210,6 +219,14 @@ export function isProtected({ isVersioned, legalHold, retention }: VersionDetail
 export function sinceMsOf({ publication }: Version, nowMs: number): number {
   const readings = publication.clockReadingsMs;
   return readings.findLast((ms) => ms <= nowMs) ?? Math.min(...readings);
+}
+
+/** Returns since when a version has had its present ACL or tags. */
+export function attributeSinceMs(
+  { publication, attributeTimesMs }: Pick<ObjectVersion, "publication" | "attributeTimesMs">,
+  attribute: keyof ObjectAttributes,
+): number {
+  return Math.max(publication.atMs, attributeTimesMs?.[attribute] ?? 0);
 }
 
 /** CASK_STALE_READS. */

@@ -4,6 +4,7 @@ import { SYSTEM_BUCKET } from "./object-version.ts";
 import type { MetadataServices } from "./replication/replicator.ts";
 import type { RecordUpdate } from "./store/record-updates.ts";
 import type { RecordBatch } from "./store/records.ts";
+import type { NewVersion } from "./store/stored-row.ts";
 
 const ATTEMPTS_MAX_COUNT = 20;
 
@@ -20,7 +21,7 @@ export async function updateRecord<T extends object>(
   key: string,
   modify: (value: T, batch: RecordBatch) => NoInfer<T>,
 ): Promise<boolean> {
-  const { metastore } = services;
+  const { metastore, replicator } = services;
   const { records } = metastore;
   const name = kind.prefix + key;
   for (let attempt = 0; attempt < ATTEMPTS_MAX_COUNT; attempt++) {
@@ -32,19 +33,56 @@ export async function updateRecord<T extends object>(
     if (record.state === "absent") return false;
 
     const rows = records.rowsOf((batch) => batch.put(kind, key, modify(record.value, batch)));
-    await Promise.all(rows.map((row) => metastore.write("beginRecord", row)));
-    if (await commit(services, { name, expected, recordIds: rows.map(({ id }) => id) })) return true;
-    await Promise.all(rows.map(({ id }) => metastore.write("abandon", id)));
+    // Without consensus, an update still can't undo a deletion, but one of two concurrent updates may be lost.
+    const usesDecider = !replicator.isAlone && replicator.nodesLacking("recordUpdates").length === 0;
+    if (await tryWrite(services, { name, expected, rows, usesDecider })) return true;
   }
-  throw new CaskError("DONT_KNOW", `nothing was changed, because other requests keep changing ${name}: try again`);
+  throw contended(name);
+}
+
+/**
+ * Writes a batch of records, on the condition that one of them does not exist. Resolves with false if it does. Without a
+ * majority, only this node checks the condition. As after `Records.put`, the caller settles the change.
+ */
+export async function createRecord(
+  services: RecordServices,
+  kind: Collection<unknown>,
+  key: string,
+  fill: (batch: RecordBatch) => void,
+): Promise<boolean> {
+  const { metastore, replicator } = services;
+  const { records } = metastore;
+  const name = kind.prefix + key;
+  const usesDecider = await replicator.canDecide();
+  for (let attempt = 0; attempt < ATTEMPTS_MAX_COUNT; attempt++) {
+    const expected = records.revision(kind, key);
+    const record = records.get(kind, key);
+    if (record.state === "present" || isCorrupt(record)) return false;
+    if (await tryWrite(services, { name, expected, rows: records.rowsOf(fill), usesDecider })) return true;
+  }
+  throw contended(name);
+}
+
+function contended(name: string): CaskError {
+  return new CaskError("DONT_KNOW", `nothing was changed, because other requests keep changing ${name}: try again`);
+}
+
+interface Attempt extends Omit<RecordUpdate, "recordIds"> {
+  readonly rows: readonly NewVersion[];
+  readonly usesDecider: boolean;
 }
 
 /** Resolves with whether the condition held. Either way, this node then has the record's new value. */
-async function commit({ metastore, replicator }: RecordServices, update: RecordUpdate): Promise<boolean> {
-  // Without consensus, an update still can't undo a deletion, but one of two concurrent updates may be lost.
-  if (replicator.isAlone || replicator.nodesLacking("recordUpdates").length > 0)
-    return metastore.write("updateRecord", update);
+async function tryWrite(services: RecordServices, { name, expected, rows, usesDecider }: Attempt): Promise<boolean> {
+  const { metastore } = services;
+  await Promise.all(rows.map((row) => metastore.write("beginRecord", row)));
+  const update = { name, expected, recordIds: rows.map(({ id }) => id) };
+  const isDone = await (usesDecider ? decide(services, update) : metastore.write("updateRecord", update));
+  if (!isDone) await Promise.all(rows.map(({ id }) => metastore.write("abandon", id)));
+  return isDone;
+}
 
+async function decide({ replicator }: RecordServices, update: RecordUpdate): Promise<boolean> {
   let isDone = true;
   try {
     await replicator.decide({ ...update, bucket: SYSTEM_BUCKET, id: update.recordIds[0] as string });

@@ -10,6 +10,7 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { Erasure } from "../objects/gc/erasure.ts";
 import { FullDisk } from "../objects/gc/full-disk.ts";
 import { Orphans } from "../objects/gc/orphans.ts";
+import { isOfLiveVersion } from "../objects/gc/replica-footers.ts";
 import { SpaceReclaimer } from "../objects/gc/space-reclaimer.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
@@ -175,6 +176,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...replicas,
     cluster: members.cluster,
     pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
+    isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     settings: config,
     scrubPlace: {

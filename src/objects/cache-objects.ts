@@ -6,6 +6,7 @@ import type { Key } from "../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
+import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import type { NewVersion } from "../metadata/store/stored-row.ts";
 import type { NewObject } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
@@ -87,10 +88,10 @@ export class CacheObjects {
     }
   }
 
-  private async publish({ id }: NewVersion): Promise<void> {
+  private async publish({ id, bucket }: NewVersion): Promise<void> {
     const { metastore, replicator } = this.options;
     const isPublished = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
-    if (!isPublished) throw new CaskError("INTERNAL", "the upload has ended");
+    if (!isPublished) throw fencedOff(bucket);
     const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that peers find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }

@@ -1,6 +1,13 @@
 import { createHash } from "node:crypto";
 import { partsOf } from "../metadata/internal-objects.ts";
-import type { Lock, ObjectAttributes, ObjectDetails, ObjectPart, ObjectVersion } from "../metadata/object-version.ts";
+import type {
+  Inheritance,
+  Lock,
+  ObjectAttributes,
+  ObjectDetails,
+  ObjectPart,
+  ObjectVersion,
+} from "../metadata/object-version.ts";
 import { encodeDetails, storedFormOf } from "../metadata/store/codec.ts";
 import { type ImportedFields, importedFieldsOf } from "../metadata/store/recovery-codec.ts";
 import type { NewVersion } from "../metadata/store/stored-row.ts";
@@ -28,6 +35,13 @@ export interface NewObject extends UploadAttributes {
   readonly sha1?: string | undefined;
   /** Makes the write conditional on the current version. */
   readonly expected?: Expected | undefined;
+  /** See `ObjectDetails.inherits`. `Uploads` adds the ACL by itself. */
+  readonly inherits?: Inheritance | undefined;
+  /**
+   * The current version that this upload is derived from. The upload is published only on top of that, and otherwise fails
+   * with PRECONDITION_FAILED. The caller must have checked any `expected` against that version.
+   */
+  readonly edits?: ObjectVersion | undefined;
   /** Called with the id of the version before the body is read. */
   readonly onBegin?: (id: string) => void;
   /** Repeats a check that the caller has made on the local metadata. If it rejects, the object is not published. */
@@ -56,6 +70,8 @@ export function footerOf(object: NewObject, description: Description): Uint8Arra
     copyOf,
     uploader,
     via,
+    inherits,
+    edits,
     ...attributes
   } = object;
   const { isFromBackup, retention } = object;
@@ -90,6 +106,7 @@ export function rowOf(
     deletion,
     uploader: object.uploader,
     via: object.via,
+    inherits: object.inherits,
   };
   return { id, bucket: object.bucket, name, expiresMs: object.expiresMs, sizeBytes, details: encodeDetails(details) };
 }

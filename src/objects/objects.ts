@@ -14,6 +14,7 @@ import { checkObjectKey } from "../metadata/object-key.ts";
 import type { Api, DeleteMarker, ObjectAttributes, ObjectVersion } from "../metadata/object-version.ts";
 import { type Known, NO_CHANGE, type Replicator } from "../metadata/replication/replicator.ts";
 import type { BackupItem, BackupQuery } from "../metadata/store/backup-listing.ts";
+import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import type { Listing } from "../metadata/store/lists.ts";
 import { allPages } from "../metadata/store/steps.ts";
 import { ChangeFeed } from "../notifications/change-feed.ts";
@@ -246,18 +247,20 @@ export class Objects {
 
   /**
    * Changes the ACL or tags of the version that `find` returns. That has no effect if unreachable nodes have
-   * overwritten it. A cluster with a low quorum accepts that risk, except for the ACL `private`.
+   * overwritten it. A cluster with a low quorum accepts that risk, except for the ACL `private`. `isById`: the client has
+   * named a version, instead of asking for the current one.
    */
-  async setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes): Promise<void> {
-    const changed = await this.storeAttributes(find, attributes);
+  async setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes, isById = false): Promise<void> {
+    const changed = await this.storeAttributes(find, attributes, isById);
     const parts = { ...this.options, keyring: this.keyring };
-    if (changed && (await wasRewritten(parts, changed))) await this.storeAttributes(find, attributes);
+    if (changed && (await wasRewritten(parts, changed))) await this.storeAttributes(find, attributes, isById);
   }
 
   /** Returns the version that it has changed, unless too many nodes are unreachable. */
   private async storeAttributes(
     find: () => Promise<ObjectVersion>,
     attributes: ObjectAttributes,
+    isById: boolean,
   ): Promise<ObjectVersion | undefined> {
     const { metastore, replicator, clock } = this.options;
     let changed: ObjectVersion | undefined;
@@ -269,7 +272,7 @@ export class Objects {
         const object = await find();
         if (object.id === refusedId) break;
         if (hasAttributes(object, attributes) && silent.length === 0) return;
-        if (await metastore.write("setAttributes", object.id, attributes)) {
+        if (await metastore.write("setAttributes", object.id, attributes, !isById)) {
           if (silent.length === 0) changed = object;
           return;
         }
@@ -317,7 +320,7 @@ export class Objects {
       const mayBeThere = silent.length > 0 || metastore.table.find(bucket, name) !== null;
       if (!mayBeThere && !(marksAbsent && this.buckets.hasVersioning(bucket))) return;
       markerId = metastore.newId();
-      await metastore.write("putDeleteMarker", bucket, name, markerId, by);
+      if (!(await metastore.write("putDeleteMarker", bucket, name, markerId, by))) throw fencedOff(bucket);
     };
     if (expected === undefined) await replicator.write({ needs: "order", store });
     else {

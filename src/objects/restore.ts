@@ -176,6 +176,13 @@ function publisherAt(placement: Placement, { acl }: Restorable, { objects, place
   return ({ upload }: PublishRequest) =>
     (placer ?? restored).publish(placement, async (known) => {
       const { id, bucket, name, expiresMs, sizeBytes, details } = restored.finished((await upload(known)).id);
-      return { id, bucket, name, expiresMs, sizeBytes, details: encodeDetails({ ...details, acl }) };
+      return {
+        id,
+        bucket,
+        name,
+        expiresMs,
+        sizeBytes,
+        details: encodeDetails({ ...details, acl, inherits: undefined }),
+      };
     });
 }

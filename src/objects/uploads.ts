@@ -3,12 +3,14 @@ import type { Expiry } from "../buckets/expiry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
-import { type Acl, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
+import { COCKATIEL_BUCKET, exactVersionCondition, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
 import type { Begun, Known } from "../metadata/replication/replicator.ts";
+import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import { decodeObject, liveColumnsOf } from "../metadata/store/codec.ts";
 import { DeferredRows } from "../metadata/store/deferred-rows.ts";
 import { withPendingAcl } from "../metadata/store/details-updates.ts";
 import type { NewVersion } from "../metadata/store/stored-row.ts";
+import { inheritedAcl } from "../metadata/store/versions/inheritance.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
 import { encryptedSize } from "../replica/cipher.ts";
@@ -54,12 +56,15 @@ interface Prepared {
 interface PendingUpload {
   readonly object: NewObject;
   readonly row: NewVersion;
-  readonly guessedAcl: Acl | undefined;
+  readonly guessed: InitialAcl;
   /** The last deletion of the bucket that this node knew when the upload began. */
   readonly bucketDeletionId: string | undefined;
 }
 
-type AclSubject = Pick<NewObject, "acl" | "bucket" | "name" | "expected">;
+type AclSubject = Pick<NewObject, "acl" | "bucket" | "name" | "expected" | "inherits">;
+
+/** The ACL with which a version is published, and what it has inherited. */
+type InitialAcl = Pick<NewObject, "acl" | "inherits">;
 
 type SizedObject = Pick<NewVersion, "bucket" | "name" | "sizeBytes">;
 
@@ -89,8 +94,9 @@ export class Uploads {
    * The read barrier runs while the data is stored, which saves a round trip. Until it has passed, the local metadata may
    * lack acknowledged writes, so whatever `prepare` and `store` derive from it is only a guess. `finalize` has the last word.
    */
-  async write(object: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
+  async write(asked: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     const { replicator, metastore, buckets, lookup, keyring, keySelector } = this.options;
+    const object = asked.edits ? await this.guardEdit(asked, asked.edits) : asked;
     const { bucket, name, expected } = object;
     const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
     const needs = expected !== undefined ? "decider" : unconditionalNeeds;
@@ -113,13 +119,11 @@ export class Uploads {
     let isRefused = false;
     const admitted = async () => {
       const known = await replicator.admit(begun);
-      await this.finalize({ object, row, guessedAcl: upload.object.acl, bucketDeletionId }, known).catch(
-        (error: unknown) => {
-          isRefused = true;
-          throw error;
-        },
-      );
-      return this.commit(row, expected);
+      await this.finalize({ object, row, guessed: upload.object, bucketDeletionId }, known).catch((error: unknown) => {
+        isRefused = true;
+        throw error;
+      });
+      return this.commit(row, object);
     };
     const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {
       this.deferred.failed(row.id);
@@ -132,6 +136,12 @@ export class Uploads {
     return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
   }
 
+  /** Makes an edit a conditional write. Without a majority, `commit` checks the condition on this node instead. */
+  private async guardEdit(object: NewObject, source: ObjectVersion): Promise<NewObject> {
+    const usesDecider = object.expected !== undefined || (await this.options.replicator.canDecide());
+    return usesDecider ? { ...object, expected: exactVersionCondition(source) } : object;
+  }
+
   /** Rejects before the body is read if the object can't be stored. */
   private async prepare(object: NewObject, { sizeBytes = 0 }: Upload, begun: Begun): Promise<Prepared> {
     const { metastore } = this.options;
@@ -140,8 +150,8 @@ export class Uploads {
     object.onBegin?.(id);
     if (this.needsExactTime(bucket)) metastore.clock.assertExact();
     if (typeof name === "string") await this.checkQuotaEarly(object, { bucket, name, sizeBytes }, begun);
-    const mayDeferRow = object.expected === undefined && object.nonce === undefined;
-    return { id, object: { ...object, acl: this.aclUnguarded(object) }, mayDeferRow };
+    const mayDeferRow = object.expected === undefined && object.edits === undefined && object.nonce === undefined;
+    return { id, object: { ...object, ...this.aclUnguarded(object) }, mayDeferRow };
   }
 
   /** Saves the transfer of an object that does not fit. A refusal awaits the barrier, which may bring deletions. */
@@ -163,7 +173,7 @@ export class Uploads {
    * Decides again what the upload has derived from stored state, now that the read barrier has passed. Versioning and
    * default retention are not among that, because the transaction that publishes the row applies them.
    */
-  private async finalize({ object, row, guessedAcl, bucketDeletionId }: PendingUpload, known: Known): Promise<void> {
+  private async finalize({ object, row, guessed, bucketDeletionId }: PendingUpload, known: Known): Promise<void> {
     const { metastore, buckets, keySelector } = this.options;
     await object.afterBarrier?.();
     if (!hasEncryption(row.details)) keySelector.assertOptional(row.bucket);
@@ -174,9 +184,11 @@ export class Uploads {
     if (this.needsExactTime(row.bucket)) metastore.clock.assertExact();
     this.checkQuota(object, row);
 
-    const acl = this.aclOf(object, known);
-    if (acl === guessedAcl) return;
-    const corrected = { ...row, details: withPendingAcl(row.details, acl) };
+    // If only the time in `inherits` differs, the row can stay: the store passes on whatever has changed since then.
+    const initial = this.aclOf(object, known);
+    const isHeir = ({ inherits }: InitialAcl) => inherits?.acl !== undefined;
+    if (initial.acl === guessed.acl && isHeir(initial) === isHeir(guessed)) return;
+    const corrected = { ...row, details: withPendingAcl(row.details, initial) };
     if (!this.deferred.replace(corrected)) await metastore.write("finish", row.id, corrected);
   }
 
@@ -251,7 +263,7 @@ export class Uploads {
   }
 
   /** Makes an admitted upload the current version. `copies`: how many nodes have its metadata. */
-  private async commit({ bucket, name, id }: OpenRow, expected: Expected | undefined) {
+  private async commit({ bucket, name, id }: OpenRow, { expected, edits }: Pick<NewObject, "expected" | "edits">) {
     const { metastore, replicator, expiry, buckets } = this.options;
     await buckets.retain({ bucket, id });
     if (expected !== undefined) {
@@ -259,21 +271,34 @@ export class Uploads {
       const row = metastore.table.version(id);
       return { version: row?.kind === "object" ? row : null, isNew, copies };
     }
-    const published = await metastore.write("publish", id, this.deferred.rowOf(id));
-    if (!published) {
-      if (!metastore.table.hasDeleteMarker(bucket, name)) throw new CaskError("INTERNAL", "the upload has ended");
-      throw new CaskError("NAME_DELETED", "an object with this key was deleted meanwhile; upload it under another key");
-    }
+    const published = edits
+      ? await metastore.write("publishEdit", id, exactVersionCondition(edits))
+      : await metastore.write("publish", id, this.deferred.rowOf(id));
+    if (published === "overtaken") throw new CaskError("PRECONDITION_FAILED", "the object was changed meanwhile");
+    if (!published) throw this.refusalOf({ bucket, name, id });
     this.deferred.published(id);
     const isNew = !published.replaced || expiry.isOver(published.replaced);
     const copies = await replicator.settle();
     return { version: decodeObject(liveColumnsOf(published.row, published.changedMs)), isNew, copies };
   }
 
+  /** Explains why the store has not published an upload. */
+  private refusalOf({ bucket, name, id }: OpenRow): CaskError {
+    const { table } = this.options.metastore;
+    if (bucket === COCKATIEL_BUCKET && table.hasDeleteMarker(bucket, name)) {
+      return new CaskError(
+        "NAME_DELETED",
+        "an object with this key was deleted meanwhile; upload it under another key",
+      );
+    }
+    const isPending = this.deferred.rowOf(id) !== undefined || table.version(id)?.state === "open";
+    return isPending ? fencedOff(bucket) : new CaskError("DONT_KNOW", "the upload has ended meanwhile: try again");
+  }
+
   async publish({ expected, upload }: PublishRequest): Promise<void> {
     const { replicator } = this.options;
     const begun = await replicator.begin({ needs: expected === undefined ? "order" : "decider" });
-    await this.commit(await upload(await replicator.admit(begun)), expected);
+    await this.commit(await upload(await replicator.admit(begun)), { expected });
   }
 
   /** Makes a conditional write. With versioning, the response describes the new version, so its row is pulled. */
@@ -285,7 +310,7 @@ export class Uploads {
   }
 
   /** The ACL of a new version, once its write is admitted. In a public bucket, an object that was made private stays so. */
-  aclOf(object: AclSubject, { silent }: Known): Acl | undefined {
+  aclOf(object: AclSubject, { silent }: Known): InitialAcl {
     // A conditional write is admitted even if the barrier has failed, because its decider may reach more nodes.
     const mayReplace = object.expected !== undefined && object.expected !== "absent";
     if (mayReplace && silent.length > 0 && this.inheritsAcl(object)) {
@@ -295,10 +320,13 @@ export class Uploads {
     return this.aclUnguarded(object);
   }
 
-  private aclUnguarded(object: AclSubject): Acl | undefined {
-    if (!this.inheritsAcl(object)) return object.acl;
-    const replaced = this.options.lookup.findUnguarded(object.bucket, object.name);
-    return replaced?.details.acl === "private" ? "private" : undefined;
+  private aclUnguarded(object: AclSubject): InitialAcl {
+    const { metastore, lookup } = this.options;
+    if (!this.inheritsAcl(object)) return { acl: object.acl, inherits: object.inherits };
+    // The time is read first. If the writer thread changes the ACL between the two reads, the change counts as unseen.
+    const seenMs = metastore.table.lastAclChangeMs(object.bucket, object.name);
+    const replaced = lookup.findUnguarded(object.bucket, object.name);
+    return { acl: inheritedAcl(replaced?.details), inherits: { ...object.inherits, acl: seenMs } };
   }
 
   private inheritsAcl(object: AclSubject): object is AclSubject & { readonly name: string } {

@@ -19,7 +19,7 @@ import type { RepairQueue } from "./repair-queue.ts";
 import { Scrub, type ScrubCheckpoint } from "./scrub.ts";
 import { Trim } from "./trim.ts";
 
-export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover"> {
+export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover" | "isInUse"> {
   readonly backend: Inventory;
   readonly localPeer: LocalPeer;
   readonly queue: RepairQueue;
@@ -127,8 +127,8 @@ export class AntiEntropy {
 
   private build() {
     const { backend, identity, settings, scrubPlace, counters, clock, random, log, cluster } = this.options;
-    const { localPeer: own, foreground, queue, rates } = this.options;
-    const shared = { view: () => cluster.view(), clock, random, log };
+    const { localPeer: own, foreground, queue, rates, isInUse } = this.options;
+    const shared = { view: () => cluster.view(), isInUse, clock, random, log };
     const trim: Trim = new Trim({
       ...shared,
       localPeer: own,

@@ -1,9 +1,9 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import { IdleTimeout } from "../core/async/clock.ts";
-import { abortable } from "../core/async/deadlines.ts";
+import { abortable, withTimeout } from "../core/async/deadlines.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { VOUCH_MIN_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../core/limits.ts";
+import { LOCAL_READ_TIMEOUT_MS, VOUCH_MIN_BYTES_PER_MS, VOUCH_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import type { Services } from "../core/services.ts";
 import type { ReplicaStatus } from "../peer/peer.ts";
@@ -42,6 +42,39 @@ export async function askForReplicas(
   });
   await Promise.all(asks);
   signal.throwIfAborted();
+  return byKey;
+}
+
+/** Whether this node's replica of a blob belongs to a version that is live here. Rejects if that is unknown. */
+export type IsInUse = (key: Key) => Promise<boolean>;
+
+/**
+ * Like `askForReplicas`, for a node that decides whether its own replicas are safe elsewhere.
+ *
+ * A peer that has garbage-collected a blob needs no replica of it, and usually this node is about to collect its own. But
+ * a rebuild from footers can bring back a version that the peer has collected. If this node took the peer's word then, it
+ * would report the last replica of a live object as fully replicated, and let its drain finish. So while the version is live
+ * here, or if that is unknown, the peer simply lacks the blob.
+ */
+export async function askOwners(
+  keys: readonly Key[],
+  nodesOf: NodesOf<Key>,
+  { isInUse, clock, log, signal }: Services & { readonly isInUse: IsInUse; readonly signal: AbortSignal },
+): Promise<ReadonlyMap<Key, ReplicaStatuses>> {
+  const byKey = new Map(await askForReplicas(keys, nodesOf, { log, signal }));
+  for (const [key, statuses] of byKey) {
+    const collecting = [...statuses].filter(([, { deleted }]) => deleted === "collected");
+    if (collecting.length === 0) continue;
+    const asking = withTimeout(clock, LOCAL_READ_TIMEOUT_MS, isInUse(key), () => new Error("the disk is slow"));
+    const mayBeInUse = await asking.catch((error: unknown) => {
+      log.debug({ key, err: error }, "could not look up whether a blob is still in use");
+      return true;
+    });
+    signal.throwIfAborted();
+    if (!mayBeInUse) continue;
+    const lacking = collecting.map(([uuid, { deleted: _doubted, ...status }]) => [uuid, status] as const);
+    byKey.set(key, new Map([...statuses, ...lacking]));
+  }
   return byKey;
 }
 

@@ -10,7 +10,7 @@ import type { Services } from "../core/services.ts";
 import { isShortOf } from "../core/space-policy.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
-import { askForReplicas, askForVouches } from "./ask-nodes.ts";
+import { askForVouches, askOwners, type IsInUse } from "./ask-nodes.ts";
 import { drainRefusal } from "./drain-refusal.ts";
 import type { Repair } from "./repair.ts";
 import { ownersOf } from "./repair-plan.ts";
@@ -28,6 +28,7 @@ export interface DrainOptions extends Services {
   readonly inventory: Pick<Inventory, "keysIn" | "count" | "ready">;
   readonly own: Pick<LocalPeer, "has" | "activeCommits">;
   readonly store: string;
+  readonly isInUse: IsInUse;
   readonly repair: Pick<Repair, "repair">;
   /** The start of the drain, kept on disk; null if the node is not draining. */
   readonly sinceMs: () => number | null;
@@ -179,7 +180,7 @@ export class Drain {
       if (status?.state === "present") sizes.set(key, status.sizeBytes ?? 0);
       else if (status?.state === "absent") good.add(key);
     }
-    const { clock, random, log, store: ownStore } = this.options;
+    const { clock, random, log, isInUse, store: ownStore } = this.options;
     const nodesOf = (key: Key) =>
       ownersOf(view.repairOrder(key), view.replication).filter(
         (node) => node.live && node.uuid !== view.self && !node.peer.isGo,
@@ -198,10 +199,10 @@ export class Drain {
       });
       for (const key of vouches.confirmedBy(view.replication)) good.add(key);
 
-      // An owner that has garbage-collected a blob never takes it again. Waiting for this node's own collection would
+      // An owner that has garbage-collected the blob of an ended version takes no replica. Waiting for this node's own collection would
       // not help, because under steady deletions each pass meets other such blobs.
       const unconfirmed = group.map(([key]) => key).filter((key) => !good.has(key));
-      for (const [key, answers] of await askForReplicas(unconfirmed, nodesOf, { log, signal })) {
+      for (const [key, answers] of await askOwners(unconfirmed, nodesOf, { isInUse, clock, log, signal })) {
         const collectedCount = [...answers.values()].filter(({ deleted }) => deleted === "collected").length;
         if (vouches.confirmedBy(view.replication - collectedCount).has(key)) good.add(key);
       }

@@ -7,7 +7,7 @@ import { DIGEST_RANGES_MAX_COUNT, HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import type { Deletion, Peer } from "../peer/peer.ts";
-import { askForReplicas, groupByNode } from "./ask-nodes.ts";
+import { askOwners, groupByNode, type IsInUse } from "./ask-nodes.ts";
 import {
   compareKeys,
   type Difference,
@@ -35,6 +35,7 @@ export interface ReconcileOptions extends Services {
   readonly own: Pick<Peer, "digests" | "keysIn">;
   /** What this node's own metadata says about a blob. */
   readonly deletionOf: (key: Key) => Deletion | null;
+  readonly isInUse: IsInUse;
   /** Whether this node is receiving a blob, or sending the replicas of its upload. */
   readonly isInTransit: (key: Key) => boolean;
   readonly isReady: () => boolean;
@@ -434,7 +435,7 @@ export class Reconcile {
    * collects garbage by its own timer, so the inventories of a healthy cluster differ most of the time.
    */
   private async confirm(pass: Pass, lacking: LackingOwners, shortfallOf: ShortfallOf, signal: AbortSignal) {
-    const { deletionOf, isInTransit, log } = this.options;
+    const { deletionOf, isInUse, isInTransit, clock, log } = this.options;
     const confirmed: Discrepancy[] = [];
     let hasDismissed = false;
     let missingCount = pass.missing;
@@ -448,7 +449,7 @@ export class Reconcile {
       const asked = found.filter(isWorthAsking).map(({ key }) => key);
       const sending = new Set(asked.filter((key) => isInTransit(key))); // first, because uploads may end meanwhile
       const ownersLacking = (key: Key) => lacking.get(key) ?? [];
-      for (const [key, statuses] of await askForReplicas(asked, ownersLacking, { log, signal })) {
+      for (const [key, statuses] of await askOwners(asked, ownersLacking, { isInUse, clock, log, signal })) {
         const ownDeletion = deletionOf(key);
         const nodes = ownersLacking(key).filter(({ uuid }) => needsReplica(statuses.get(uuid), ownDeletion));
         hasDismissed ||= nodes.length < ownersLacking(key).length;

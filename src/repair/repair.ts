@@ -157,7 +157,7 @@ export class Repair {
         sent.sentBytes += source.sizeBytes;
         this.options.log.debug({ key, node: node.uuid, outcome }, "sent a replica");
       } catch (error) {
-        if (hasCode(error, "DELETED")) return; // this node removes its replica soon, too
+        if (hasCode(error, "DELETED")) return; // the next comparison tells whether the replica is still missing
         if (hasCode(error, "NO_SPACE")) this.options.refusals.note(key, node, purpose);
         if (hasCode(error, "KEY_COLLISION"))
           this.options.log.error({ key, err: error }, `two blobs have the key ${key}`);

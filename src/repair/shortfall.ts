@@ -56,7 +56,7 @@ export function plannedShortfall(
 /**
  * Whether an owner still needs a replica, given its answer, if any, and what this node knows about the blob.
  *
- * Garbage collection is final, so the owner's word suffices. A ban can be lifted, and an owner that is behind may not
+ * For garbage collection, the owner's word suffices, because `askOwners` has checked it. A ban can be lifted, and an owner that is behind may not
  * know that yet. Its replica therefore counts as missing unless this node considers the blob deleted, too.
  */
 export function needsReplica(owner: ReplicaStatus | undefined, ownDeletion: Deletion | null): boolean {

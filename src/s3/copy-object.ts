@@ -1,14 +1,14 @@
 import { copyAs, onlyAdds } from "../access/add-only.ts";
-import { tagsForCopy } from "../access/copies.ts";
+import { mayCopyTags, tagsForCopy } from "../access/copies.ts";
 import { checkBucket } from "../core/bucket-name.ts";
-import { hasCode } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { hasherOf } from "../core/hashing/hashers.ts";
 import { asTransfer } from "../core/memory/transfers.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
-import { needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
+import { checkNow, needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
-import type { ObjectVersion } from "../metadata/object-version.ts";
+import { attributeSinceMs, type ObjectVersion } from "../metadata/object-version.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { ContentObserver } from "../objects/new-object.ts";
 import {
@@ -22,7 +22,7 @@ import {
 } from "./attributes/encryption.ts";
 import { STORAGE_CLASS } from "./attributes/storage-class.ts";
 import { admitRead } from "./auth/admit-read.ts";
-import { mustExist } from "./buckets/buckets.ts";
+import { mustExist, mustStillExist } from "./buckets/buckets.ts";
 import {
   CHECKSUM_PREFIX,
   type Checksums,
@@ -50,6 +50,8 @@ const CHANGES = [...NOT_COPIED, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 
 /** S3's size limit for a single copy request. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
+
+const EDIT_ATTEMPTS_MAX_COUNT = 3;
 
 /** A copy uploads nothing, so a low CASK_MAX_UPLOAD_SIZE does not limit it. */
 export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void {
@@ -124,7 +126,18 @@ export function partObserver({
   return mode ? checksumObserver(mode.algorithm) : undefined;
 }
 
+/**
+ * A copy onto itself is how clients edit an object, so it replaces only the version that it has read. If another request
+ * overtakes it, it begins again. Once the response has begun, or after a few attempts, it leaves that to the client.
+ */
 export const copyObject: Answer = async (exchange) => {
+  for (let attempt = 1; (await tryCopy(exchange)) === "overtaken"; attempt++) {
+    if (attempt < EDIT_ATTEMPTS_MAX_COUNT && !exchange.response.headersSent) continue;
+    throw new CaskError("DONT_KNOW", "nothing was changed, because the object changed during the copy: try again");
+  }
+};
+
+async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> {
   const { context, request } = exchange;
   const replaces = isReplaced(exchange, "x-amz-metadata-directive");
   const replacesTags = isReplaced(exchange, "x-amz-tagging-directive");
@@ -138,7 +151,8 @@ export const copyObject: Answer = async (exchange) => {
   // Copying a version onto its own object key restores it.
   const isBack =
     context.objects.buckets.hasVersioning(source.bucket) && sourceIn(String(request.headers[SOURCE])).versionId;
-  const isSame = source.bucket === request.bucket && source.name === request.key && !isBack;
+  const isOwnKey = source.bucket === request.bucket && source.name === request.key;
+  const isSame = isOwnKey && !isBack;
   const isChange = replaces || algorithm !== null || CHANGES.some((name) => request.headers[name] !== undefined);
   if (isSame && !isChange) throw new S3Error(400, "InvalidRequest", COPY_TO_ITSELF);
   const copied = { ...source.details, headers: copiedHeaders(source, described) };
@@ -146,7 +160,15 @@ export const copyObject: Answer = async (exchange) => {
   const tags = replacesTags
     ? described.tags
     : (described.tags ?? tagsForCopy(context.access, exchange, source, described));
-  const object = { ...described, ...lock, type, headers, metadata, tags, expected: await expectedOf(exchange) };
+  const expected = await expectedOf(exchange);
+  const edits = isSame && !onlyAdds(exchange, described) ? source : undefined;
+  if (edits && expected !== undefined) await checkNow(context.objects, source, request.headers);
+  const isOfCurrent =
+    isSame || (isOwnKey && context.objects.findUnguarded(source.bucket, source.name)?.id === source.id);
+  const keepsTags = !replacesTags && !described.tags && mayCopyTags(context.access, exchange, source, described);
+  const inherits = isOfCurrent && keepsTags ? { tags: attributeSinceMs(source, "tags") } : undefined;
+  const afterBarrier = () => mustStillExist(exchange);
+  const object = { ...described, ...lock, type, headers, metadata, tags, expected, edits, inherits, afterBarrier };
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
   const uploader = { ...asking, requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined) };
@@ -158,7 +180,10 @@ export const copyObject: Answer = async (exchange) => {
     );
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
-  const onBegin = (id: string) => keepAlive(exchange, () => confirm(id));
+  let stopKeepAlive: (() => void) | undefined;
+  const onBegin = (id: string) => {
+    stopKeepAlive = keepAlive(exchange, () => confirm(id));
+  };
   const copy = async (expected: typeof object.expected) => {
     const { signal, requested } = uploader;
     const opened = await context.objects.content(source, customerKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
@@ -169,11 +194,19 @@ export const copyObject: Answer = async (exchange) => {
     });
   };
   const stored = copyAs(uploader, source, object, (expected) => asTransfer(source.sizeBytes, () => copy(expected)));
-  const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));
+  const result = await stored.catch((error: unknown) =>
+    edits && hasCode(error, "PRECONDITION_FAILED") ? null : noSuchKey(exchange, error),
+  );
+  if (result === null) {
+    stopKeepAlive?.();
+    return "overtaken";
+  }
+  const { version } = result;
   sendSlowResult(exchange, "CopyObjectResult", copyResult(unlocked(exchange, version)), () =>
     confirmStored(exchange, version),
   );
-};
+  return "answered";
+}
 
 /** Sets the headers for a copy that is not stored yet. `copy` has the details of its source. */
 function confirmAhead(exchange: S3Exchange, copy: ObjectVersion, tags: ObjectVersion["details"]["tags"]): void {

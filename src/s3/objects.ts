@@ -9,7 +9,7 @@ import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption, encryptionIn, kmsHeadersIn, unlocked } from "./attributes/encryption.ts";
 import { storageClassIn } from "./attributes/storage-class.ts";
 import { tagsIn } from "./attributes/tags.ts";
-import { mustExist } from "./buckets/buckets.ts";
+import { mustExist, mustStillExist } from "./buckets/buckets.ts";
 import { bodyOf } from "./content/body.ts";
 import { type ChecksumMode, FULL_OBJECT } from "./content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "./context.ts";
@@ -50,7 +50,7 @@ export async function storeObject(exchange: S3Exchange): Promise<ObjectVersion> 
   const uploader = uploaderOf(exchange);
   const stored = putAs(
     uploader,
-    { ...object, ...(await lockIn(exchange)), expected },
+    { ...object, ...(await lockIn(exchange)), expected, afterBarrier: () => mustStillExist(exchange) },
     { ...upload, complete, requested: uploader.requested },
   );
   const { version } = await stored.catch((error: unknown) => noSuchKey(exchange, error));

@@ -11,9 +11,10 @@ const keptAlive = new WeakSet<ServerResponse>();
 
 /**
  * Sends the status 200 and then spaces until the response ends, as S3 does during a long copy. A response that is
- * ready within the first interval is sent as usual. `setHeaders` is called before the status is sent.
+ * ready within the first interval is sent as usual. `setHeaders` is called before the status is sent. Returns
+ * a function that stops it.
  */
-export function keepAlive({ context, response }: S3Exchange, setHeaders: () => void): void {
+export function keepAlive({ context, response }: S3Exchange, setHeaders: () => void): () => void {
   const send = () => {
     if (response.writableEnded || response.destroyed) return;
     if (response.headersSent) response.write(" ");
@@ -27,6 +28,7 @@ export function keepAlive({ context, response }: S3Exchange, setHeaders: () => v
   };
   let cancel = context.clock.timer(SPACE_EVERY_MS, send);
   response.once("close", () => cancel());
+  return () => cancel();
 }
 
 /** Whether `keepAlive` has sent the status, so that the result or error must go into the body. */

@@ -55,6 +55,7 @@ async function setUp() {
     queue,
     foreground: new ForegroundLoad(clock),
     pendingHandover: async () => null,
+    isInUse: async () => false,
     identity: {
       incomplete: false,
       drainingSinceMs: null,

@@ -31,6 +31,7 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
   const handover = { pendingHandover: jest.fn().mockResolvedValue(null), markDrained: jest.fn() };
   const drain = () =>
     new Drain({
+      isInUse: async () => false,
       view,
       ...handover,
       inventory: {

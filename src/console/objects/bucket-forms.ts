@@ -60,8 +60,8 @@ export async function deleteBucket({ context, req, res }: ObjectExchange, bucket
   const { files } = await context.objects.history.list(bucket, { limit: 1 });
   if (files.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
-  await context.multipart.abortAll(bucket);
-  await context.objects.bucketRequests.remove(bucket, context.access.history.readersOf(bucket));
+  const readers = context.access.history.readersOf(bucket);
+  await context.objects.bucketRequests.remove(bucket, readers, () => context.multipart.abortAll(bucket));
   redirect(res, pathTo("buckets"));
 }
 

@@ -65,6 +65,7 @@ export class MetadataAntiEntropy {
     metastore.records.assertNoneLost();
 
     const page = await this.page(this.after, ROWS_PER_PAGE);
+    await this.reviveBlobs(page);
     const last = page.length === ROWS_PER_PAGE ? (page.at(-1) as VersionRecord) : null;
     const until = last && { bucket: last.bucket, name: last.name };
     // Digests can match although a record is corrupt: the page is read through an index, which has its own copy of
@@ -119,6 +120,13 @@ export class MetadataAntiEntropy {
       location = pausedAfter;
       await pacer.pause();
     }
+  }
+
+  /** The merge does this when a row arrives. This finds the others, such as rows that an older release has stored. */
+  private async reviveBlobs(page: readonly VersionRecord[]): Promise<void> {
+    const { metastore } = this.options;
+    const revived = page.filter((row) => metastore.table.hasCollectedBlobs(row));
+    await Promise.all(revived.map(({ id }) => metastore.write("reviveBlobs", id)));
   }
 
   /** Replaces corrupt and missing rows. Rows beyond this node's version vector are merely not replicated yet. */

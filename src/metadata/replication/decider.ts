@@ -258,7 +258,8 @@ export class Decider {
 
 function answer({ resolve, reject }: Waiting, verdict: Verdict, copies: number): void {
   if (verdict === "done" || verdict === "repeated") resolve(copies);
-  else if (verdict === "ended") reject(new CaskError("DONT_KNOW", "the upload is not known any more"));
+  else if (verdict === "ended")
+    reject(new CaskError("DONT_KNOW", "the upload has ended, or its bucket is being deleted: try again"));
   else if ("refusal" in verdict) reject(new CaskError("PRECONDITION_FAILED", verdict.refusal));
   else {
     const shown = verdict.etag === null ? "there is no such object" : `the object has the ETag "${verdict.etag}"`;

@@ -31,6 +31,8 @@ import { type Need, Sync } from "./sync-state.ts";
 /** The dashboard and `/readyz` mention stale answers for this time. */
 const STALE_SHOWN_MS = 60_000;
 
+const EXCHANGE_RETRY_MS = 200;
+
 export interface ReplicatorOptions
   extends MembersOptions,
     ExchangeHooks,
@@ -321,6 +323,34 @@ export class Replicator {
     });
     if (!(await untilAny(this.options.clock, PATIENCE_MS, [exchanging], () => hasAnswered))) return [node.baseUrl];
     return link.answer?.hasMetadata ? [] : this.pull("all");
+  }
+
+  /** Like `exchangeWith`, for all nodes that gossip reports as running. It gives up on one after `patienceMs`. */
+  async exchangeWithRunning(patienceMs: number): Promise<void> {
+    const { view, clock } = this.options;
+    const endMs = clock.nowMs() + patienceMs;
+    const exchanges = this.members.everyone.map(async ({ uuid }) => {
+      while (view().node(uuid)?.live && clock.nowMs() < endMs) {
+        const silent = await this.exchangeWith(uuid);
+        if (silent.length === 0) return;
+        await clock.sleep(EXCHANGE_RETRY_MS);
+      }
+    });
+    await Promise.all(exchanges);
+  }
+
+  /**
+   * Whether `decide` would probably find its majority now. A write that is only *better* with a condition asks this first,
+   * and otherwise checks its condition on this node alone, so that it keeps working wherever a plain write does.
+   */
+  async canDecide(): Promise<boolean> {
+    if (this.isAlone || this.nodesLacking("recordUpdates").length > 0) return false;
+    const hasMajority = await this.settling.assertReachable("ballot").then(
+      () => true,
+      () => false,
+    );
+    // With a low quorum, a majority may still lack acknowledged rows.
+    return hasMajority && (!this.members.isQuorumLow || (await this.freshness.pull("deciding")).length === 0);
   }
 
   /** On clock skew, asks more nodes for their time, so that they can outvote the wrong clock. */

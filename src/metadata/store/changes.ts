@@ -2,7 +2,14 @@
 
 import { hash } from "node:crypto";
 import { partsOf } from "../internal-objects.ts";
-import { type ObjectAttributes, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import {
+  exactVersionCondition,
+  type ObjectAttributes,
+  type ObjectVersion,
+  type Order,
+  SYSTEM_BUCKET,
+} from "../object-version.ts";
+import { isFencedOff } from "./bucket-fence.ts";
 import { isIntact } from "./checksum.ts";
 import {
   decodeDetails,
@@ -18,7 +25,7 @@ import {
 } from "./codec.ts";
 import { publishedDetails, readingsToStore, withAccessTime, withAttributes } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
-import { after, knownDeletion, lastRows, version } from "./lists.ts";
+import { after, find, knownDeletion, lastRows, version } from "./lists.ts";
 import { beginEpoch } from "./local-state.ts";
 import { compareOrders, idAt, orderAfter } from "./order.ts";
 import { COUNTED, IS_OBJECT, LAST_USE, LIVE_OF_KEY } from "./predicates.ts";
@@ -28,6 +35,7 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import { type CheckedColumns, GONE, LIVE, type NewVersion, NONCURRENT, OPEN, type VersionRow } from "./stored-row.ts";
 import { nextChange } from "./version-vectors.ts";
 import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
+import { applyInheritance } from "./versions/inheritance.ts";
 import { isVersioned, versioningDetailsFor, versioningOf } from "./versions/versioning.ts";
 
 /** Changes that share one transaction. */
@@ -47,15 +55,15 @@ export interface Published {
 
 /**
  * Makes a pending version current. Without versioning, this ends all other versions that this node knows. Returns null
- * if the upload is unknown or has ended. `deferred`: its row, if `begin` was skipped.
+ * if the upload is unknown, has ended, or is fenced off. `deferred`: its row, if `begin` was skipped.
  */
-export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Published | null {
+export function publish(db: SqliteFile, id: string, deferred?: NewVersion, order?: Order): Published | null {
   const isNew = deferred && isUnclaimed(rowOf(db, id));
   const upload = isNew
     ? mayPublish(db, deferred.bucket, deferred.name, { size: deferred.sizeBytes, details: deferred.details }) &&
       deferred
     : publishable(db, id);
-  if (!upload) return null;
+  if (!upload || isFencedOff(db, upload)) return null;
   const { bucket, name } = upload;
   const earlier = lastRows(db, bucket, name);
   const fixed = versioningDetailsFor(db, upload);
@@ -64,6 +72,7 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   const change = nextChange(db);
   const details = publishedDetails(upload, {
     atMs,
+    order,
     isVersioned: fixed.isVersioned,
     retention: fixed.retention,
     clockReadingsMs: readingsToStore(db, atMs),
@@ -72,9 +81,26 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion): Publ
   if (isNew) put(db, { ...upload, details }, LIVE, change);
   else update(db, id, { state: LIVE, details }, "TRUE", change);
   if (earlier.length > 0 || isOfHistory(details)) keepLatest(db, bucket, name);
+  if (earlier.length > 0) applyInheritance(db, { id, details });
   const current = earlier.find(({ state }) => state === LIVE);
   const replaced = current && !isMarkerRow(current) ? decodeObject(current, withoutParts(current.details)) : null;
   return { row: { ...upload, details }, changedMs: db.changedMs, replaced };
+}
+
+/**
+ * Publishes a copy of an object onto itself without a decider, if this node still has the version that was copied as the
+ * current one. `expected` is its `exactVersionCondition`.
+ *
+ * The copy takes the order of its source, and only its greater id places it after that. So every write that this node has not
+ * seen yet supersedes the copy, even a conditional one, as if it had come second.
+ */
+export function publishEdit(db: SqliteFile, id: string, expected: string): Published | "overtaken" | null {
+  const upload = publishable(db, id);
+  if (!upload) return null;
+  const source = find(db, upload.bucket, upload.name);
+  if (!source || exactVersionCondition(source) !== expected) return "overtaken";
+  const { order } = source.publication;
+  return publish(db, id, undefined, id > source.id ? order : orderAfter(order));
 }
 
 /** Whether a deferred upload may write its row. An orphan scan may have found its blob and written one meanwhile. */
@@ -95,6 +121,7 @@ export function publishable(db: SqliteFile, id: string): NewVersion | null {
 export function publishOrdered(db: SqliteFile, row: NewVersion): void {
   put(db, row, LIVE);
   keepLatest(db, row.bucket, row.name);
+  applyInheritance(db, row);
 }
 
 /** In the Cockatiel bucket, a deletion wins against any upload that did not know of it. */
@@ -146,10 +173,10 @@ export function remove(db: SqliteFile, bucket: string, name: string): number {
 
 /**
  * Publishes a delete marker, which also supersedes earlier versions that this node has not seen. Without versioning,
- * the marker ends when all members have it.
+ * the marker ends when all members have it. Returns false if it is fenced off.
  */
-export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): void {
-  publish(db, id, markerOf({ id, bucket, name }, by));
+export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id: string, by?: string): boolean {
+  return publish(db, id, markerOf({ id, bucket, name }, by)) !== null;
 }
 
 /** Publishes records or their delete markers, and drops the corrupt rows that they replace. */
@@ -246,9 +273,15 @@ export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
   for (const [id, accessMs] of uses) updateDetails(db, id, (row) => withAccessTime(row, accessMs));
 }
 
-/** Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. */
-export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes): boolean {
-  return updateDetails(db, id, (row) => withAttributes(row, attributes, db.nowMs));
+/**
+ * Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. `wasCurrent`: the
+ * client has asked for the current version, although an upload may have made this one noncurrent since.
+ */
+export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes, wasCurrent = false): boolean {
+  const change = (row: VersionRow) => withAttributes(row, attributes, db.nowMs, wasCurrent || row.state === LIVE);
+  if (!updateDetails(db, id, change)) return false;
+  applyInheritance(db, rowOf(db, id) as VersionRow);
+  return true;
 }
 
 function updateDetails(db: SqliteFile, id: string, newDetailsOf: (row: VersionRow) => string): boolean {

@@ -174,6 +174,11 @@ export function withoutParts(details: string): string {
   return details.slice(0, begin) + details.slice(details.indexOf("]", begin));
 }
 
+/** False if no attribute of a row has changed since its upload. It is much faster than decoding the row. */
+export function hasChangedAttributes(details: string): boolean {
+  return details.includes('"setMs":');
+}
+
 /** Encodes the details of a pending row. Their fields keep the order in which the caller has listed them. */
 export function encodeDetails(details: Partial<ObjectDetails>): string {
   return JSON.stringify(details);

@@ -13,6 +13,7 @@ import {
   SYSTEM_BUCKET,
   type Version,
 } from "../object-version.ts";
+import { isFencedOff } from "./bucket-fence.ts";
 import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
 import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./codec.ts";
 import { publishedDetails, readingsToStore } from "./details-updates.ts";
@@ -60,7 +61,7 @@ export interface Condition {
   readonly expiredMs: number;
 }
 
-/** `repeated`: the write has taken effect before. `ended`: its upload was aborted. `etag`, `refusal`: it is refused. */
+/** `repeated`: the write has taken effect before. `ended`: its upload was aborted, or its bucket is deleted. `etag`, `refusal`: it is refused. */
 export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null } | { readonly refusal: string };
 
 /** A batch of writes that stay invisible until the proposal is chosen. */
@@ -92,9 +93,9 @@ export function hasOpenProposal(db: SqliteFile): boolean {
   return proposalIn(db)?.isChosen === false;
 }
 
-/** Whether choosing the open proposal would change records. */
-export function proposesRecords(db: SqliteFile): boolean {
-  return proposalIn(db)?.rows.some(({ bucket }) => bucket === SYSTEM_BUCKET) ?? false;
+/** Whether choosing the open proposal would add rows to a bucket. */
+export function proposesRowsIn(db: SqliteFile, bucket: string): boolean {
+  return proposalIn(db)?.rows.some((row) => row.bucket === bucket) ?? false;
 }
 
 /** Returns the number of the open proposal, or null. */
@@ -187,7 +188,7 @@ function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal
 function rowFor(db: SqliteFile, condition: Condition, examined: Current, ballot: Ballot | null): NewVersion | "ended" {
   const { id, bucket, name, isDeletion } = condition;
   const row = isDeletion ? markerOf({ id, bucket, name }, condition.by) : publishable(db, id);
-  if (!row || row.bucket !== bucket || row.name !== name) return "ended";
+  if (!row || row.bucket !== bucket || row.name !== name || isFencedOff(db, row)) return "ended";
   const order = ballot ? orderAfter(examined.order) : undefined;
   const atMs = Math.max(db.nowMs, examined.publishedMs + 1, lastPublishedMs(db, bucket, name) + 1);
   // The stamp is part of the proposal, because several deciders may choose that, and all must report the same event.

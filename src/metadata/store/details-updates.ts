@@ -57,39 +57,50 @@ export function readingsToStore({ timesMs }: SqliteFile, atMs: number): readonly
 /** Sets stored fields. The mutable ones move to the end, so that the text does not depend on the order of changes. */
 export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row.details);
-  const { acl, tags, retention, legalHold, setMs, usedMs, ...details } = { ...former, ...changes };
+  const { acl, tags, retention, legalHold, setMs, usedMs, changedAsCurrentMs, ...details } = { ...former, ...changes };
   const times = setMs && Object.fromEntries(MUTABLE_ATTRIBUTES.map((attribute) => [attribute, setMs[attribute]]));
-  return withChecksum(row, JSON.stringify({ ...details, acl, tags, retention, legalHold, setMs: times, usedMs }));
+  const mutable = { changedAsCurrentMs, acl, tags, retention, legalHold, setMs: times, usedMs };
+  return withChecksum(row, JSON.stringify({ ...details, ...mutable }));
 }
 
-/** Changes attributes. Their modification time exceeds all earlier ones, even under clock skew. */
-export function withAttributes(row: CheckedColumns, attributes: ObjectAttributes | Lock, nowMs: number): string {
-  const setMs = { ...decodeHistory(row).attributeTimesMs };
-  const lastMs = Math.max(0, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
+/**
+ * Changes attributes. Their modification time exceeds the publication and all earlier changes, even under clock skew.
+ * `isCurrent`: the client means the current version, so heirs get the change too (`versions/inheritance.ts`).
+ */
+export function withAttributes(
+  row: CheckedColumns,
+  attributes: ObjectAttributes | Lock,
+  nowMs: number,
+  isCurrent = false,
+): string {
+  const { attributeTimesMs, publication } = decodeHistory(row);
+  const setMs = { ...attributeTimesMs };
+  const lastMs = Math.max(publication.atMs, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
+  const changeMs = Math.max(nowMs, lastMs + 1);
   for (const attribute of MUTABLE_ATTRIBUTES) {
-    if (attribute in attributes) setMs[attribute] = Math.max(nowMs, lastMs + 1);
+    if (attribute in attributes) setMs[attribute] = changeMs;
   }
-  return updatedDetails(row, { ...attributes, setMs });
+  return updatedDetails(row, { ...attributes, setMs, ...(isCurrent && { changedAsCurrentMs: changeMs }) });
 }
 
 /** Takes each attribute, with its modification time, from the copy that `sourceOf` chooses. */
 export function withAttributesFrom(
   row: CheckedColumns,
   sourceOf: (attribute: MutableAttribute) => RowHistory,
-  downloadedMs: number | undefined,
+  latest: Pick<StoredDetails, "usedMs" | "changedAsCurrentMs">,
 ): string {
   const values = MUTABLE_ATTRIBUTES.map((attribute) => [attribute, sourceOf(attribute).details[attribute]]);
   const times = MUTABLE_ATTRIBUTES.map((attribute) => [attribute, sourceOf(attribute).attributeTimesMs?.[attribute]]);
-  return updatedDetails(row, { ...Object.fromEntries(values), setMs: Object.fromEntries(times), usedMs: downloadedMs });
+  return updatedDetails(row, { ...Object.fromEntries(values), setMs: Object.fromEntries(times), ...latest });
 }
 
 /**
  * Gives a pending version another ACL. A peer may have pulled the former row, and would publish that if it decides the
  * write. Of two pending copies, the merge keeps the one that was modified later, so this one gains a millisecond.
  */
-export function withPendingAcl(details: string, acl: ObjectAttributes["acl"]): string {
+export function withPendingAcl(details: string, { acl, inherits }: Pick<ObjectDetails, "acl" | "inherits">): string {
   const former = decodeDetails(details);
-  return encodeDetails({ ...former, acl, modifiedMs: former.modifiedMs + 1 });
+  return encodeDetails({ ...former, acl, inherits, modifiedMs: former.modifiedMs + 1 });
 }
 
 export function withAccessTime(row: CheckedColumns, accessMs: number): string {

@@ -8,7 +8,7 @@ import type { VersionRecord, VersionState } from "../../peer/replication-protoco
 import { isProtected, type Publication } from "../object-version.ts";
 import { isIntact, isPlausible } from "./checksum.ts";
 import { decodeHistory, kindOfSize, type RowHistory } from "./codec.ts";
-import { type MutableAttribute, withAttributesFrom } from "./details-updates.ts";
+import { MUTABLE_ATTRIBUTES, type MutableAttribute, withAttributesFrom } from "./details-updates.ts";
 import { compareTexts } from "./order.ts";
 import { type CheckedColumns, GONE, LIVE, NONCURRENT, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 
@@ -120,8 +120,35 @@ function isSamePublication(a: RowHistory, b: RowHistory): boolean {
 export function mergedDetails(row: CheckedColumns, theirDetails: string): string {
   const own = decodeHistory(row);
   const theirs = decodeHistory({ id: row.id, details: theirDetails });
-  const downloadedMs = Math.max(own.downloadedMs ?? 0, theirs.downloadedMs ?? 0) || undefined;
-  return withAttributesFrom(row, (attribute) => lastWriterOf(attribute, own, theirs), downloadedMs);
+  return withAttributesFrom(row, (attribute) => lastWriterOf(attribute, own, theirs), {
+    usedMs: laterOf(own.downloadedMs, theirs.downloadedMs),
+    changedAsCurrentMs: laterOf(own.details.changedAsCurrentMs, theirs.details.changedAsCurrentMs),
+  });
+}
+
+/**
+ * Returns the details of the copy that has won as a whole, with the ACL and the tags of the other copy where those were
+ * set later. Returns null if the winner lacks nothing. Both copies must be intact and published.
+ *
+ * A copy wins as a whole because it has ended or was published again, which says nothing about its attributes. If it dropped
+ * them, an acknowledged PutObjectAcl would be lost to a repeated completion, or to an overwrite, whose new version inherits
+ * from the ended one.
+ */
+export function withLaterAttributes(winner: CheckedColumns, loserDetails: string): string | null {
+  const own = decodeHistory(winner);
+  const lost = decodeHistory({ id: winner.id, details: loserDetails });
+  const isLater = (attribute: MutableAttribute) =>
+    (attribute === "acl" || attribute === "tags") &&
+    (lost.attributeTimesMs?.[attribute] ?? 0) > (own.attributeTimesMs?.[attribute] ?? 0);
+  if (own.details.nonce !== lost.details.nonce || !MUTABLE_ATTRIBUTES.some(isLater)) return null;
+  return withAttributesFrom(winner, (attribute) => (isLater(attribute) ? lost : own), {
+    usedMs: own.downloadedMs,
+    changedAsCurrentMs: laterOf(own.details.changedAsCurrentMs, lost.details.changedAsCurrentMs),
+  });
+}
+
+function laterOf(aMs = 0, bMs = 0): number | undefined {
+  return Math.max(aMs, bMs) || undefined;
 }
 
 /** If both changes have the same time, the greater value wins, so that all nodes choose alike. */

@@ -305,7 +305,7 @@ export class MetadataStore {
     const { changesRecords } = WRITES[name];
     if (changesRecords === "system") return firstArgument === SYSTEM_BUCKET;
     if (changesRecords === "conditions") return (firstArgument as Condition[]).some(({ recordIds }) => recordIds);
-    if (changesRecords === "proposal") return this.table.proposesRecords();
+    if (changesRecords === "proposal") return this.table.proposesRowsIn(SYSTEM_BUCKET);
     return changesRecords === "always";
   }
 

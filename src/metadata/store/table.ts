@@ -1,5 +1,6 @@
 import { backlogState, clearStaged } from "./backlog/staged.ts";
 import { assertKnowsChangesSince, listForBackup } from "./backup-listing.ts";
+import { isFencedOff, standingFences } from "./bucket-fence.ts";
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
 import { hasPurgedEvents, trackPurgedEvents } from "./events/purged-events.ts";
@@ -11,6 +12,7 @@ import * as localState from "./local-state.ts";
 import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
+import { hasCollectedBlobs } from "./revived-blobs.ts";
 import * as rowRepair from "./row-repair.ts";
 import { FORMAT, HALF_APPLIED_FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile, type SqliteFileOptions } from "./sqlite-file.ts";
@@ -19,6 +21,7 @@ import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import * as imported from "./versions/imported.ts";
+import { lastAclChangeMs } from "./versions/inheritance.ts";
 import * as placing from "./versions/placing.ts";
 import * as past from "./versions/point-in-time.ts";
 import { isUntrackedContent } from "./versions/rewrites.ts";
@@ -37,7 +40,7 @@ const QUERIES = {
   ...pick(outgoing, "answer", "changes"),
   ...pick(rowRepair, "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
-  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRecords"),
+  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRowsIn"),
   ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion", "countVersions"),
@@ -48,6 +51,10 @@ const QUERIES = {
   ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
   isUntrackedContent,
+  hasCollectedBlobs,
+  isFencedOff,
+  standingFences,
+  lastAclChangeMs,
   checkRecords: recordRows.checkRecords,
   idAhead: lists.idAhead,
   rearrangedBy,

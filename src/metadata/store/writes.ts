@@ -9,6 +9,7 @@ import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
 import * as localState from "./local-state.ts";
 import { updateRecord } from "./record-updates.ts";
+import { reviveBlobs } from "./revived-blobs.ts";
 import { restoreDamaged } from "./row-repair.ts";
 import { leavingRoomForCheckpoint, requireRoom } from "./row-space.ts";
 import { end } from "./rows.ts";
@@ -75,6 +76,7 @@ export const WRITES = {
   note: write(changes.begin, ADDS_DATA, LOCAL, { isSynced: false, isOfUploads: true }),
   finish: write(changes.finish, ADDS_DATA),
   publish: write(changes.publish, ADDS_DATA, { isOfUploads: true }),
+  publishEdit: write(changes.publishEdit, ADDS_DATA),
   restore: write(changes.restore, ADDS_DATA),
   discardFound: write(changes.discardFound),
   place: write(place, ADDS_DATA),
@@ -112,6 +114,7 @@ export const WRITES = {
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
+  reviveBlobs: write(reviveBlobs, LOCAL),
   requireRoom: write(requireRoom, ADDS_DATA, LOCAL, ANY_TIME, { renewsToken: false }),
   resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),

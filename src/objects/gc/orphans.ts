@@ -14,17 +14,13 @@ import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 import { type RecoveredRow, rowFromFooter } from "../../metadata/store/recovery-codec.ts";
 import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import type { ForegroundLoad } from "../../repair/foreground-load.ts";
-import { endsWithFooter, type Footer, readFooter } from "../../replica/footer.ts";
-import { copiesOf } from "../../replica/opened.ts";
+import type { Footer } from "../../replica/footer.ts";
 import type { Inventory } from "../../storage/inventory.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
+import { readReplicaFooter } from "./replica-footers.ts";
 
 const BATCH_COUNT = 200;
 const CHECK_RETRY_MS = 60_000;
-
-/** Most footers fit into the short tail of a blob, and all fit into the long one. */
-const TAIL_BYTES = 4_096;
-const LONG_TAIL_BYTES = 131_072;
 
 /** How often and at which interval members that do not respond are asked again. */
 const ASK_COUNT = 5;
@@ -208,9 +204,12 @@ export class Orphans {
 
   /** Returns null if the replica has no footer, or was deleted in the meantime. */
   private async read(key: Key, signal: AbortSignal): Promise<FoundVersion | null | "unreadable"> {
+    const { backend, rate } = this.options;
     try {
-      const found = await this.readTail(key, TAIL_BYTES, signal);
-      const isSidecar = found && ALL_SIDECARS.keyOf(found) !== null;
+      const read = await readReplicaFooter(backend, key, (lengthBytes) => rate.take(lengthBytes, signal));
+      if (!read) return null;
+      const found = { ...rowFromFooter(read.footer, key, read.blobBytes), key };
+      const isSidecar = ALL_SIDECARS.keyOf(found) !== null;
       return isSidecar ? await this.readSidecar(found, signal) : found;
     } catch (error) {
       signal.throwIfAborted();
@@ -226,26 +225,6 @@ export class Orphans {
     await rate.take(sidecar.sizeBytes, signal);
     const row = await sidecars.read(sidecar, signal);
     return { ...row, key: sidecar.key, sidecar };
-  }
-
-  private async readTail(key: Key, length: number, signal: AbortSignal): Promise<FoundVersion | null> {
-    const { backend, rate } = this.options;
-    await rate.take(length, signal);
-    const blob = await backend.get(key);
-    if (!blob) return null;
-    const { sizeBytes } = blob;
-    const parts: Uint8Array[] = [];
-    try {
-      for await (const chunk of copiesOf(blob.chunks(Math.max(0, sizeBytes - length)))) parts.push(chunk);
-    } finally {
-      blob.close();
-    }
-    const tail = Buffer.concat(parts);
-    if (!endsWithFooter(tail)) return null;
-    const footer = readFooter(tail);
-    if (footer) return { ...rowFromFooter(footer, key, sizeBytes), key };
-    if (length === TAIL_BYTES) return this.readTail(key, LONG_TAIL_BYTES, signal);
-    throw new CaskError("CORRUPT", "the footer is damaged");
   }
 }
 

@@ -20,6 +20,7 @@ import {
   type UnfinishedUpload,
 } from "../../metadata/object-version.ts";
 import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
+import { fencedOff } from "../../metadata/store/bucket-fence.ts";
 import { encodeDetails, encodeUnfinishedUpload } from "../../metadata/store/codec.ts";
 import { compareKeys, type UploadCursor } from "../../metadata/store/lists.ts";
 import { allUploads } from "../../metadata/store/steps.ts";
@@ -136,7 +137,14 @@ export class MultipartUploads {
     const id = reservedId ?? metastore.newId();
     const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
     const version = encodeUnfinishedUpload({ id, bucket, name }, details);
-    await replicator.write({ needs: "nothing", store: () => metastore.write("begin", version) });
+    const store = async () => {
+      await metastore.write("begin", version);
+      // The deletion of the bucket aborts the uploads that come before its fence. A restored upload has an old id.
+      if (reservedId !== undefined || !metastore.table.isFencedOff(version, metastore.clock.wallMs())) return;
+      await metastore.write("abandon", id);
+      throw fencedOff(bucket);
+    };
+    await replicator.write({ needs: "nothing", store });
     return id;
   }
 
@@ -358,7 +366,7 @@ export class MultipartUploads {
       ...(attributes.encryption ? encryptedContent(content, rows, key, random) : content),
       modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
       deletion: metastore.table.knownDeletion(bucket, name),
-      acl: objects.uploads.aclOf({ acl: attributes.acl, bucket, name, expected }, { silent }),
+      ...objects.uploads.aclOf({ acl: attributes.acl, bucket, name, expected }, { silent }),
     };
     return metastore.write("finish", id, { sizeBytes, details: encodeDetails(details), expiresMs: null });
   }

@@ -3,7 +3,7 @@ import { ignoresPublicAcls } from "../../buckets/settings.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { type Acl, etagOf, type ObjectAttributes, type ObjectVersion } from "../../metadata/object-version.ts";
 import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
-import { bodyXml, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
+import { bodyXml, changeSettings, currentSettings, mustExist, ownerOf } from "../buckets/buckets.ts";
 import { checkPublicAcl } from "../buckets/public-access.ts";
 import { checksumElements, checksumsOfPart } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -39,7 +39,8 @@ async function givenAcl(exchange: S3Exchange): Promise<Acl> {
 }
 
 function setAttributes(exchange: S3Exchange, attributes: ObjectAttributes): Promise<void> {
-  return exchange.context.objects.setAttributes(() => findObject(exchange), attributes);
+  const isById = exchange.request.query.has("versionId");
+  return exchange.context.objects.setAttributes(() => findObject(exchange), attributes, isById);
 }
 
 export const putObjectAcl: Answer = async (exchange) => {
@@ -57,7 +58,7 @@ export const getObjectAcl: Answer = async (exchange) => {
 export const putBucketAcl: Answer = async (exchange) => {
   await mustExist(exchange);
   const acl = await givenAcl(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { acl });
+  await changeSettings(exchange, { acl });
   sendEmpty(exchange, 200);
 };
 
@@ -98,13 +99,13 @@ export const getBucketTagging: Answer = async (exchange) => {
 export const putBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
   const tags = tagsInXml(await bodyXml(exchange, "Tagging"));
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { tags });
+  await changeSettings(exchange, { tags });
   sendEmpty(exchange, 200);
 };
 
 export const deleteBucketTagging: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { tags: null });
+  await changeSettings(exchange, { tags: null });
   sendEmpty(exchange, 204);
 };
 
@@ -130,7 +131,6 @@ export const putEncryption: Answer = async (exchange) => {
   const [rule] = listOf((await bodyXml(exchange, "ServerSideEncryptionConfiguration"))["Rule"]);
   const [byDefault] = listOf(rule?.["ApplyServerSideEncryptionByDefault"]);
   if (!byDefault) throw malformed();
-  const { objects } = exchange.context;
   const { bucket } = exchange.request;
   if (checkEncryption(byDefault["SSEAlgorithm"] ?? "", exchange.context)) {
     const [blocked] = listOf(rule?.["BlockedEncryptionTypes"]);
@@ -138,7 +138,7 @@ export const putEncryption: Answer = async (exchange) => {
       throw notImplemented("BlockedEncryptionTypes: use a policy");
     const algorithm = byDefault["SSEAlgorithm"];
     const keyId = textIn(byDefault["KMSMasterKeyID"]);
-    await objects.bucketRequests.set(bucket, await encryptionChange(exchange.context, bucket, algorithm, keyId));
+    await changeSettings(exchange, await encryptionChange(exchange.context, bucket, algorithm, keyId));
   }
   sendEmpty(exchange, 200);
 };
@@ -149,7 +149,7 @@ export const deleteEncryption: Answer = async (exchange) => {
   const { bucketRequests } = exchange.context.objects;
   const { bucket } = exchange.request;
   if ((await bucketRequests.settings(bucket)).isEncrypted)
-    await bucketRequests.set(bucket, { isEncrypted: undefined, kmsKeyId: undefined });
+    await changeSettings(exchange, { isEncrypted: undefined, kmsKeyId: undefined });
   sendEmpty(exchange, 204);
 };
 

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { OWNERSHIPS } from "../../buckets/setting-values.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { Pacer } from "../../core/async/steps.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -104,8 +104,13 @@ export const deleteBucket: Answer = async (exchange) => {
   const { bucket } = exchange.request;
   const { files: some } = await objects.history.list(bucket, { limit: 1, signal: closeSignal(exchange.response) });
   if (some.length > 0) throw new S3Error(409, "BucketNotEmpty");
-  await multipart.abortAll(bucket);
-  await objects.bucketRequests.remove(bucket, exchange.context.access.history.readersOf(bucket));
+  const readers = exchange.context.access.history.readersOf(bucket);
+  await objects.bucketRequests
+    .remove(bucket, readers, () => multipart.abortAll(bucket))
+    .catch((error: unknown) => {
+      if (hasCode(error, "PRECONDITION_FAILED")) throw new S3Error(409, "BucketNotEmpty");
+      throw hasCode(error, "NOT_FOUND") ? noSuchBucket() : error;
+    });
   sendEmpty(exchange, 204);
 };
 
@@ -115,6 +120,21 @@ export function exists({ context, request }: S3Exchange, bucket = request.bucket
 
 export async function mustExist(exchange: S3Exchange, bucket = exchange.request.bucket): Promise<void> {
   if (!(await exists(exchange, bucket))) throw noSuchBucket();
+}
+
+/** Repeats `mustExist` after a read barrier, which may have brought the bucket's deletion. It usually asks no peer. */
+export async function mustStillExist(exchange: S3Exchange): Promise<void> {
+  if (!exchange.context.objects.buckets.exists(exchange.request.bucket)) await mustExist(exchange);
+}
+
+/** Changes settings of the request's bucket, unless that has been deleted meanwhile. */
+export async function changeSettings(
+  { context, request }: Pick<S3Exchange, "context" | "request">,
+  changes: Partial<BucketSettings>,
+): Promise<void> {
+  await context.objects.bucketRequests.set(request.bucket, changes, { mustExist: true }).catch((error: unknown) => {
+    throw hasCode(error, "NOT_FOUND") ? noSuchBucket() : error;
+  });
 }
 
 /** Returns the bucket settings. Rejects with DONT_KNOW if this node's copy may be stale. */

@@ -11,7 +11,7 @@ import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkCount, checkElements, listOf, malformed } from "../xml.ts";
-import { bodyXml, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
+import { bodyXml, changeSettings, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
 
 export const getCors: Answer = async (exchange) => {
   const { cors } = await currentSettings(exchange);
@@ -30,9 +30,8 @@ export const getCors: Answer = async (exchange) => {
 
 export const putCors: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { context, request } = exchange;
   const cors = corsIn(await bodyXml(exchange, "CORSConfiguration"));
-  await context.objects.bucketRequests.set(request.bucket, { cors });
+  await changeSettings(exchange, { cors });
   sendEmpty(exchange, 200);
 };
 
@@ -47,7 +46,7 @@ export function corsIn(body: Readonly<Record<string, unknown>>): CorsRule[] {
 
 export const deleteCors: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, { cors: [] });
+  await changeSettings(exchange, { cors: [] });
   sendEmpty(exchange, 204);
 };
 

@@ -4,7 +4,7 @@ import { policyChange, shownPolicy } from "../../serving/rules/bucket-access.ts"
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { aclChangeBy, policyFor } from "../minio/acl-as-policy.ts";
-import { bodyText, currentSettings, mustExist } from "./buckets.ts";
+import { bodyText, changeSettings, currentSettings, mustExist } from "./buckets.ts";
 
 export const putPolicy: Answer = async (exchange) => {
   const former = await currentSettings(exchange);
@@ -26,8 +26,8 @@ export const deletePolicy: Answer = async (exchange) => {
   sendEmpty(exchange, 204);
 };
 
-function setPolicy({ context, request }: S3Exchange, policy: StoredPolicy): Promise<void> {
-  return context.objects.bucketRequests.set(request.bucket, { ...policy, ...aclChangeBy(request) });
+function setPolicy(exchange: S3Exchange, policy: StoredPolicy): Promise<void> {
+  return changeSettings(exchange, { ...policy, ...aclChangeBy(exchange.request) });
 }
 
 async function policyOf(exchange: S3Exchange): Promise<string> {

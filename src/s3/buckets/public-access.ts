@@ -5,11 +5,11 @@ import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { checkElements, listOf, malformed } from "../xml.ts";
-import { bodyXml, currentSettings, mustExist } from "./buckets.ts";
+import { bodyXml, changeSettings, currentSettings, mustExist } from "./buckets.ts";
 
 async function set(exchange: S3Exchange, changes: Partial<BucketSettings>, status: number): Promise<void> {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, changes);
+  await changeSettings(exchange, changes);
   sendEmpty(exchange, status);
 }
 

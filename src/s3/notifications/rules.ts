@@ -1,6 +1,6 @@
 import type { EventRule } from "../../metadata/store/events/event.ts";
 import { checkAddedRules, checkEventRules, EVENT_RULES_MAX_COUNT } from "../../serving/rules/notifications.ts";
-import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
+import { bodyXml, changeSettings, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument } from "../errors.ts";
 import { checkCount, checkElements, elementsIn, listOf, textIn } from "../xml.ts";
@@ -19,11 +19,11 @@ export const getNotification: Answer = async (exchange) => {
 
 export const putNotification: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { objects, log } = exchange.context;
+  const { log } = exchange.context;
   const { bucket } = exchange.request;
   const rules = eventRulesIn(await bodyXml(exchange, "NotificationConfiguration"));
   const silent = checkAddedRules(exchange.context, bucket, rules);
-  await objects.bucketRequests.set(bucket, { eventRules: rules.length > 0 ? rules : undefined });
+  await changeSettings(exchange, { eventRules: rules.length > 0 ? rules : undefined });
   if (silent)
     log.info({ bucket }, `a rule of ${bucket} asks for ${silent}, but reads make no events: see CASK_AUDIT_LOG`);
   sendEmpty(exchange, 200);

@@ -14,7 +14,7 @@ import { httpDate, isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { KEY_MAX_CHARS, OBJECT_TAGS_MAX_COUNT, VALUE_MAX_CHARS } from "../../http/transfer/tag-rules.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 import type { MultipartUpload, ObjectVersion } from "../../metadata/object-version.ts";
-import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
+import { bodyXml, changeSettings, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { checkCount, checkElements, elementsIn, listOf, malformed, textIn, type XmlElements } from "../xml.ts";
@@ -87,7 +87,7 @@ export const getLifecycle: Answer = async (exchange) => {
  */
 export const putLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
-  const { context, request, response } = exchange;
+  const { request, response } = exchange;
   const minimumSize = String(request.headers[MINIMUM_SIZE] ?? MINIMUM_SIZES[0]);
   if (!MINIMUM_SIZES.includes(minimumSize))
     throw invalidArgument(`${MINIMUM_SIZE}: expected ${MINIMUM_SIZES.join(" or ")}`);
@@ -102,7 +102,7 @@ export const putLifecycle: Answer = async (exchange) => {
   if (new Set(all.map(({ id }) => id)).size < all.length) throw invalidArgument("Rule ID must be unique");
   const rules = all.filter((rule) => !isWrittenBack(rule, ofTtl));
   checkCount(rules, RULES_MAX_COUNT, "rules");
-  await context.objects.bucketRequests.set(request.bucket, {
+  await changeSettings(exchange, {
     lifecycle: rules.length > 0 ? { rules, minimumSize } : undefined,
     ...(rules.length === all.length && { ttlSeconds: null }),
   });
@@ -112,7 +112,7 @@ export const putLifecycle: Answer = async (exchange) => {
 
 export const deleteLifecycle: Answer = async (exchange) => {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, {
+  await changeSettings(exchange, {
     lifecycle: undefined,
     ttlSeconds: null,
   });

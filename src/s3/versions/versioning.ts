@@ -12,7 +12,7 @@ import {
 } from "../../metadata/object-version.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { checkAccess } from "../auth/check-access.ts";
-import { bodyXml, currentSettings, mustExist } from "../buckets/buckets.ts";
+import { bodyXml, changeSettings, currentSettings, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import { checkElements, malformed } from "../xml.ts";
@@ -41,7 +41,7 @@ export const getVersioning: Answer = async (exchange) => {
 /** Answers a request that changes versioning or object lock. */
 export async function configure(exchange: S3Exchange, changes: Partial<BucketSettings>): Promise<void> {
   await mustExist(exchange);
-  await exchange.context.objects.bucketRequests.set(exchange.request.bucket, changes).catch((error: unknown) => {
+  await changeSettings(exchange, changes).catch((error: unknown) => {
     throw hasCode(error, "PRECONDITION_FAILED") ? new S3Error(409, "InvalidBucketState", messageOf(error)) : error;
   });
   sendEmpty(exchange, 200);

@@ -33,6 +33,7 @@ export const IDLE = {
   reconcile: {
     refusals: NO_REFUSALS,
     deletionOf: () => null,
+    isInUse: async () => false,
     isInTransit: () => false,
     onCaughtUp: () => undefined,
     isRebuilding: () => false,

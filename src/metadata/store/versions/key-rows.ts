@@ -76,6 +76,16 @@ export function latestRow(db: SqliteFile, sets: readonly RowSet[], location: Obj
   return readBatch(db, sets, { ...location, below: TOP }, 1).rows[0];
 }
 
+/** Yields the other rows of a row's object on one side of it, the nearest first. Nothing may be written until it has ended. */
+export function neighborsOf(
+  db: SqliteFile,
+  sets: readonly RowSet[],
+  { bucket, name, rank }: RankedRow,
+  side: "earlier" | "later",
+): Iterable<RankedRow> {
+  return db.iterate<RankedRow>(selectRows(db, sets, "*", side), { bucket, name, from: rank });
+}
+
 interface RowCursor extends ObjectLocation {
   readonly below: string;
 }
@@ -84,7 +94,7 @@ interface RowCursor extends ObjectLocation {
 function readBatch(db: SqliteFile, sets: readonly RowSet[], { bucket, name, below }: RowCursor, limit: number) {
   const rows: RankedRow[] = [];
   let chars = 0;
-  for (const row of db.iterate<RankedRow>(selectRows(db, sets, "*"), { bucket, name, below })) {
+  for (const row of db.iterate<RankedRow>(selectRows(db, sets, "*"), { bucket, name, from: below })) {
     rows.push(row);
     chars += row.details.length;
     if (rows.length === limit || chars > STEP_CHARS) return { rows, lastRank: row.rank };
@@ -101,7 +111,7 @@ function* skipRows(
 ): Generator<MayPause, string> {
   const sql = selectRows(db, sets, condition.sql);
   for (;;) {
-    const values = { ...condition.values, bucket, name, below };
+    const values = { ...condition.values, bucket, name, from: below };
     let count = 0;
     for (const [isMet, rank] of db.iterateColumns<[isMet: number | null, rank: string]>(sql, values)) {
       if (!isMet) break;
@@ -113,12 +123,14 @@ function* skipRows(
   }
 }
 
-function selectRows(db: SqliteFile, sets: readonly RowSet[], columns: string): string {
+function selectRows(db: SqliteFile, sets: readonly RowSet[], columns: string, side = "earlier"): string {
+  const comparison = side === "earlier" ? "<" : ">";
+  const direction = side === "earlier" ? "DESC" : "ASC";
   const hasEnded = sets.some(({ state }) => state === GONE);
   const selects = sets.map(({ state, where, indexIn }) => {
     const rank = hasEnded && state !== NONCURRENT ? ENDED_RANK : RANK;
     return `SELECT ${columns}, ${rank} AS rank FROM versions INDEXED BY ${indexIn(db)}
-      WHERE ${where} AND bucket = :bucket AND name = :name AND ${rank} < :below`;
+      WHERE ${where} AND bucket = :bucket AND name = :name AND ${rank} ${comparison} :from`;
   });
-  return `${selects.join(" UNION ALL ")} ORDER BY rank DESC`;
+  return `${selects.join(" UNION ALL ")} ORDER BY rank ${direction}`;
 }
