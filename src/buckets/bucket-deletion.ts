@@ -24,9 +24,6 @@ import type { ListOptions } from "../metadata/store/lists.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import { Expiry, type ExpiryDependencies, endExpired } from "./expiry.ts";
 
-/** How long a node that gossip reports as running may take to confirm the fence. */
-const CONFIRM_MAX_MS = 5_000;
-
 export interface DeletionServices extends ExpiryDependencies {
   readonly replicator: Replicator;
 }
@@ -71,7 +68,7 @@ export async function deleteBucket(services: DeletionServices, deletion: BucketD
 
   try {
     await replicator.write({ needs: "current", store: putUpFence });
-    await replicator.exchangeWithRunning(CONFIRM_MAX_MS);
+    await replicator.exchangeWithRunning();
     await replicator.write({ needs: "current", store: dropSettings });
   } catch (error) {
     await takeDownFence(services, fenceKey).catch(() => undefined); // it lapses anyway

@@ -99,6 +99,14 @@ export function dueForNoncurrent(
   });
 }
 
+/** Whether a rule that selects by tags may delete this version by a time, as the current or as a noncurrent one. */
+export function mayBeDueByTags(rules: readonly LifecycleRule[], version: ObjectVersion, atMs: number): boolean {
+  const byTags = rules.filter(({ tags = [] }) => tags.length > 0);
+  const asCurrent = expiryByRules(byTags, version);
+  const asNoncurrent = dueForNoncurrent(byTags, version, version.publication.atMs, Number.POSITIVE_INFINITY);
+  return [asCurrent, asNoncurrent].some((due) => due !== null && due.atMs <= atMs);
+}
+
 /** When a delete marker that is its object's only version is removed. As in S3, a rule with `days` removes it too. */
 export function endOfMarker(rules: readonly LifecycleRule[], marker: DeleteMarker): Due | null {
   return earliest(rules, subjectOf(marker), ({ endsMarkers, days }) =>

@@ -367,7 +367,8 @@ export class StoredKeys {
       const revokedMs = newSecret === undefined ? undefined : this.options.metastore.clock.wallMs();
       return { fields, sealed: this.seals.encrypt(secret, contextOf(key)), revokedMs };
     });
-    if (!exists) throw noSuchAccessKey(former.name);
+    // The right answer depends on the request: one that adds a user would now create it, and an edit would find none.
+    if (!exists) throw new CaskError("DONT_KNOW", `the key ${former.name} was removed meanwhile: try again`);
   }
 
   setDisabled(name: string, isDisabled: boolean): Promise<void> {

@@ -91,7 +91,8 @@ export class CacheObjects {
   private async publish({ id, bucket }: NewVersion): Promise<void> {
     const { metastore, replicator } = this.options;
     const isPublished = (await metastore.write("publish", id)) || metastore.table.version(id)?.state === "live";
-    if (!isPublished) throw fencedOff(bucket);
+    if (!isPublished && metastore.table.version(id)?.state === "open") throw fencedOff(bucket);
+    if (!isPublished) throw new CaskError("INTERNAL", "the upload has ended");
     const spreading = replicator.write({ needs: "nothing", quorum: 1 }).catch(() => undefined); // so that peers find the entry
     await this.inTime(() => spreading).catch(() => undefined);
   }

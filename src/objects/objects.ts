@@ -2,11 +2,9 @@ import type { Get } from "../blobs/get.ts";
 import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
-import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError } from "../core/errors.ts";
 import { asTransfer } from "../core/memory/transfers.ts";
-import { wasRewritten } from "../encryption/conditions.ts";
 import { asStored, hasCustomerKey } from "../encryption/hashes.ts";
 import { KeySelector } from "../encryption/key-selector.ts";
 import { Keyring } from "../encryption/keyring.ts";
@@ -22,6 +20,7 @@ import { EventReader } from "../notifications/reader.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 import type { Cipher } from "../replica/cipher.ts";
 import { closeOpened, type Opened } from "../replica/opened.ts";
+import { changeAttributes } from "./attribute-changes.ts";
 import { type Expected, observe } from "./conditional-writes.ts";
 import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
@@ -245,46 +244,9 @@ export class Objects {
     return { ...this.keyring.reveal(version), expiresMs: null };
   }
 
-  /**
-   * Changes the ACL or tags of the version that `find` returns. That has no effect if unreachable nodes have
-   * overwritten it. A cluster with a low quorum accepts that risk, except for the ACL `private`. `isById`: the client has
-   * named a version, instead of asking for the current one.
-   */
-  async setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes, isById = false): Promise<void> {
-    const changed = await this.storeAttributes(find, attributes, isById);
-    const parts = { ...this.options, keyring: this.keyring };
-    if (changed && (await wasRewritten(parts, changed))) await this.storeAttributes(find, attributes, isById);
-  }
-
-  /** Returns the version that it has changed, unless too many nodes are unreachable. */
-  private async storeAttributes(
-    find: () => Promise<ObjectVersion>,
-    attributes: ObjectAttributes,
-    isById: boolean,
-  ): Promise<ObjectVersion | undefined> {
-    const { metastore, replicator, clock } = this.options;
-    let changed: ObjectVersion | undefined;
-    const store = async ({ silent }: Known) => {
-      const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
-      let refusedId: string | null = null;
-      // Another write may replace the version before it is changed. The request then applies to the new one.
-      while (clock.nowMs() < deadlineMs) {
-        const object = await find();
-        if (object.id === refusedId) break;
-        if (hasAttributes(object, attributes) && silent.length === 0) return;
-        if (await metastore.write("setAttributes", object.id, attributes, !isById)) {
-          if (silent.length === 0) changed = object;
-          return;
-        }
-        refusedId = object.id;
-      }
-      throw new CaskError(
-        "DONT_KNOW",
-        "the object was replaced or deleted meanwhile, or its entry is damaged: try again",
-      );
-    };
-    await replicator.write({ needs: attributes.acl === "private" ? "current" : "order", store });
-    return changed;
+  /** See `changeAttributes`. */
+  setAttributes(find: () => Promise<ObjectVersion>, attributes: ObjectAttributes, isById = false): Promise<void> {
+    return changeAttributes({ ...this.options, keyring: this.keyring }, { find, attributes, isById });
   }
 
   /** Needs no quorum: a backup matters most while nodes are down. Resolves with how many nodes know it. */
@@ -333,8 +295,4 @@ export class Objects {
     if (marker?.kind === "deleteMarker") await this.options.sidecars?.add(marker);
     return marker ?? { id: markerId, bucket, name, details: {} };
   }
-}
-
-function hasAttributes({ details }: ObjectVersion, attributes: ObjectAttributes): boolean {
-  return Object.entries(attributes).every(([name, value]) => details[name as keyof ObjectAttributes] === value);
 }

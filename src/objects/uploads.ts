@@ -285,14 +285,11 @@ export class Uploads {
   /** Explains why the store has not published an upload. */
   private refusalOf({ bucket, name, id }: OpenRow): CaskError {
     const { table } = this.options.metastore;
-    if (bucket === COCKATIEL_BUCKET && table.hasDeleteMarker(bucket, name)) {
-      return new CaskError(
-        "NAME_DELETED",
-        "an object with this key was deleted meanwhile; upload it under another key",
-      );
-    }
     const isPending = this.deferred.rowOf(id) !== undefined || table.version(id)?.state === "open";
-    return isPending ? fencedOff(bucket) : new CaskError("DONT_KNOW", "the upload has ended meanwhile: try again");
+    const wasDeleted = table.hasDeleteMarker(bucket, name);
+    if (isPending && !(bucket === COCKATIEL_BUCKET && wasDeleted)) return fencedOff(bucket);
+    if (!wasDeleted) return new CaskError("INTERNAL", "the upload has ended");
+    return new CaskError("NAME_DELETED", "an object with this key was deleted meanwhile; upload it under another key");
   }
 
   async publish({ expected, upload }: PublishRequest): Promise<void> {

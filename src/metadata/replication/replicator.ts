@@ -31,6 +31,8 @@ import { type Need, Sync } from "./sync-state.ts";
 /** The dashboard and `/readyz` mention stale answers for this time. */
 const STALE_SHOWN_MS = 60_000;
 
+/** How long, and at which interval, `exchangeWithRunning` tries a node that gossip reports as running. */
+const EXCHANGE_MAX_MS = 5_000;
 const EXCHANGE_RETRY_MS = 200;
 
 export interface ReplicatorOptions
@@ -325,10 +327,10 @@ export class Replicator {
     return link.answer?.hasMetadata ? [] : this.pull("all");
   }
 
-  /** Like `exchangeWith`, for all nodes that gossip reports as running. It gives up on one after `patienceMs`. */
-  async exchangeWithRunning(patienceMs: number): Promise<void> {
+  /** Like `exchangeWith`, for all nodes that gossip reports as running. It gives up on those that stay silent. */
+  async exchangeWithRunning(): Promise<void> {
     const { view, clock } = this.options;
-    const endMs = clock.nowMs() + patienceMs;
+    const endMs = clock.nowMs() + EXCHANGE_MAX_MS;
     const exchanges = this.members.everyone.map(async ({ uuid }) => {
       while (view().node(uuid)?.live && clock.nowMs() < endMs) {
         const silent = await this.exchangeWith(uuid);

@@ -18,6 +18,7 @@ import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
 import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./codec.ts";
 import { publishedDetails, readingsToStore } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
+import { isExactly } from "./lists.ts";
 import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { rowsOfUpdate } from "./record-updates.ts";
 import { put, rowOf, update } from "./rows.ts";
@@ -30,6 +31,9 @@ import { versioningDetailsFor } from "./versions/versioning.ts";
 
 /** The id of the single row that holds the proposal. Replication keeps its greatest value (see `isGreater`). */
 export const PROPOSAL_ID = "00000000000070726f706f73616c0000";
+
+/** The `expected` of a change to an existing version that does not depend on its tags or its ACL. */
+export const ANY_STATE = "version";
 
 /** A proposal takes no further changes when their details have so many characters. */
 const PROPOSAL_MAX_CHARS = 2 ** 20;
@@ -48,7 +52,7 @@ export interface Condition {
   /** The id of the pending version to publish, or a new id for a delete marker. */
   readonly id: string;
   readonly isDeletion: boolean;
-  /** If set, the existing version `id` is permanently deleted or gets another lock, and `expected` is ignored. */
+  /** If set, the existing version `id` is permanently deleted or gets another lock. `expected` is then `ANY_STATE` or exact. */
   readonly ofVersion?: VersionChange | undefined;
   /** If set, the write is a `RecordUpdate`. */
   readonly recordIds?: readonly string[] | undefined;
@@ -93,9 +97,10 @@ export function hasOpenProposal(db: SqliteFile): boolean {
   return proposalIn(db)?.isChosen === false;
 }
 
-/** Whether choosing the open proposal would add rows to a bucket. */
+/** Whether choosing the open proposal would add or change rows in a bucket. */
 export function proposesRowsIn(db: SqliteFile, bucket: string): boolean {
-  return proposalIn(db)?.rows.some((row) => row.bucket === bucket) ?? false;
+  const { rows = [], amended: changed = [] } = proposalIn(db) ?? {};
+  return [...rows, ...changed].some((row) => row.bucket === bucket);
 }
 
 /** Returns the number of the open proposal, or null. */
@@ -148,7 +153,7 @@ export function propose(db: SqliteFile, conditions: readonly Condition[], ballot
     const examined = () => current.get(path) ?? currentOf(latestVersionOf(db, bucket, name));
     const isTaken = rows.some((row) => row.id === id);
     const result = ofVersion
-      ? amended(db, id, ofVersion, expiredMs, condition.by)
+      ? (refusalOfChanged(db, condition) ?? amended(db, id, ofVersion, expiredMs, condition.by))
       : (refusalOf(condition, examined()) ?? (isTaken ? "ended" : rowFor(db, condition, examined(), ballot)));
     verdicts.push(isRow(result) ? "done" : result);
     if (!isRow(result)) continue;
@@ -248,6 +253,10 @@ function isRow(result: Verdict | NewVersion): result is NewVersion {
 function currentOf(top: Version | null): Current {
   if (!top) return { version: null, order: LOWEST_ORDER, publishedMs: 0 };
   return { version: isDeleteMarker(top) ? null : top, order: top.publication.order, publishedMs: top.publication.atMs };
+}
+
+function refusalOfChanged(db: SqliteFile, { id, expected }: Condition): Verdict | undefined {
+  return expected === ANY_STATE || isExactly(db, id, expected) ? undefined : { refusal: "the version has changed" };
 }
 
 /** Returns undefined if the condition holds. */

@@ -14,7 +14,7 @@ import { blobsOf, decodeDetails, decodeObject, decodeRow, isMarkerRow, newVersio
 import { hasOpenProposal } from "./decisions.ts";
 import { withoutContentHashes } from "./details-updates.ts";
 import { unneededRows } from "./events/purging.ts";
-import { after, list, version } from "./lists.ts";
+import { after, isExactly, list, version } from "./lists.ts";
 import { indexOr } from "./optional-indexes.ts";
 import { idAt } from "./order.ts";
 import {
@@ -153,9 +153,14 @@ function idsOf(
   return ids;
 }
 
-/** Expires versions, and aborts uploads together with their parts. */
-export function endAll(db: SqliteFile, ids: readonly string[]): void {
+/**
+ * Expires versions, and aborts uploads together with their parts. `conditions` has the `exactVersionCondition` of those
+ * that were chosen by their attributes. Such a version stays if a client has changed it since.
+ */
+export function endAll(db: SqliteFile, ids: readonly string[], conditions?: ReadonlyMap<string, string>): void {
   for (const id of ids) {
+    const expected = conditions?.get(id);
+    if (expected !== undefined && !isExactly(db, id, expected)) continue;
     expire(db, id);
     while (!endParts(db, id));
   }

@@ -4,6 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import {
   COCKATIEL_BUCKET,
+  exactVersionCondition,
   type MetadataRow,
   type ObjectVersion,
   SYSTEM_BUCKET,
@@ -125,6 +126,12 @@ export function top(db: SqliteFile, bucket: string, name: string): Version | nul
 export function version(db: SqliteFile, id: string): MetadataRow | null {
   const row = db.get<VersionRow>("SELECT * FROM versions WHERE id = ?", id);
   return row ? db.checked(() => decodeRow(row)) : null;
+}
+
+/** Whether a version still meets an `exactVersionCondition` that was taken from it. */
+export function isExactly(db: SqliteFile, id: string, expected: string): boolean {
+  const found = version(db, id);
+  return found?.kind === "object" && exactVersionCondition(found) === expected;
 }
 
 /** Returns an object's live rows in the order of `find`, its last ended row, and its latest noncurrent version. */

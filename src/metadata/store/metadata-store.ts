@@ -324,15 +324,16 @@ export class MetadataStore {
 
   /**
    * Ends expired objects. Uploads wait for each transaction, so these are short, but grow to keep up with many uploads.
+   * `conditions`: see `endAll`.
    */
-  async endObjects(ids: readonly string[]): Promise<void> {
+  async endObjects(ids: readonly string[], conditions?: ReadonlyMap<string, string>): Promise<void> {
     const rest = [...ids];
     const { uploadWrites } = this;
     for (let before = uploadWrites.count; rest.length > 0; ) {
       const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
       const count = isUploading ? SLICE_COUNT + 2 * (uploadWrites.count - before) : rest.length;
       before = uploadWrites.count;
-      await this.write("endAll", rest.splice(0, count));
+      await this.write("endAll", rest.splice(0, count), conditions);
     }
   }
 

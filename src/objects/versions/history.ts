@@ -13,6 +13,7 @@ import {
   type Version,
 } from "../../metadata/object-version.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
+import { ANY_STATE } from "../../metadata/store/decisions.ts";
 import type { Listing, ListStep } from "../../metadata/store/lists.ts";
 import { allPages, inSteps } from "../../metadata/store/steps.ts";
 import type { KeyScope } from "../../metadata/store/version-vectors.ts";
@@ -216,9 +217,12 @@ export class History {
     );
   }
 
-  /** Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that. */
-  async change({ bucket, name, id }: VersionAddress, ofVersion: VersionChange, by?: string): Promise<void> {
-    const change = { bucket, name, id, expected: "version", ofVersion, ...(by && { by }) };
+  /**
+   * Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that, or if it no longer
+   * meets `expected`, which is an `exactVersionCondition`.
+   */
+  async change({ bucket, name, id }: VersionAddress, ofVersion: VersionChange, by?: string, expected = ANY_STATE) {
+    const change = { bucket, name, id, expected, ofVersion, ...(by && { by }) };
     await this.options.replicator.decide(change).catch((error: unknown) => {
       throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
     });

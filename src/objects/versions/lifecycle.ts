@@ -10,7 +10,7 @@ import { LIFECYCLE } from "../../buckets/settings-records.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { ignoring } from "../../core/errors.ts";
 import { DAY_MS } from "../../core/limits.ts";
-import { isDeleteMarker, lockOf, sinceMsOf } from "../../metadata/object-version.ts";
+import { exactVersionCondition, isDeleteMarker, lockOf, sinceMsOf } from "../../metadata/object-version.ts";
 import { allUploads } from "../../metadata/store/steps.ts";
 import { refusalByLock } from "../../metadata/store/versions/locks.ts";
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
@@ -101,13 +101,14 @@ export class LifecycleWorker {
     const rules = this.rulesOf(bucket);
     const isDue = (due: Due | null) => due !== null && due.atMs <= nowMs;
     const { expired, old, markers } = dueVersions(page, pass, { rules, isDue, nowMs });
+    const conditions = conditionsOf(page);
     if (done) expired.push(...(await this.uploadsOf(bucket, (upload) => isDue(endOfUpload(rules, upload)))));
     if (expired.length > 0) {
-      await metastore.endObjects(expired);
+      await metastore.endObjects(expired, conditions);
       await replicator.write({ needs: "nothing", quorum: 1 }); // so that no node falls behind
     }
-    await this.destroy(old, "old", nowMs);
-    await this.destroy(markers, "alone", nowMs);
+    await this.destroy(old, "old", { nowMs, conditions });
+    await this.destroy(markers, "alone", { nowMs, conditions });
   }
 
   /** Returns the uploads to abort, but none while a peer is unreachable: it may have completed one. */
@@ -122,12 +123,26 @@ export class LifecycleWorker {
     return metastore.table.hasOpenProposal() ? [] : ids.filter((id) => metastore.table.version(id)?.state === "open");
   }
 
-  private async destroy(versions: readonly ListedVersion[], onlyIf: "old" | "alone", nowMs: number): Promise<void> {
+  private async destroy(
+    versions: readonly ListedVersion[],
+    onlyIf: "old" | "alone",
+    { nowMs, conditions }: { readonly nowMs: number; readonly conditions: Conditions },
+  ): Promise<void> {
     const change = { kind: "destroy", mayBypass: false, onlyIf } as const;
     const unlocked = versions.filter((version) => refusalByLock(lockOf(version), change, nowMs) === null);
     const { history } = this.options;
-    await Promise.all(unlocked.map((version) => history.change(version, change).catch(ignoring("FORBIDDEN"))));
+    const destroy = (version: ListedVersion) => history.change(version, change, undefined, conditions.get(version.id));
+    await Promise.all(unlocked.map((version) => destroy(version).catch(ignoring("FORBIDDEN"))));
   }
+}
+
+/** By version id. */
+type Conditions = ReadonlyMap<string, string>;
+
+/** A rule may have chosen a version by a tag that a client removes before the deletion is stored. */
+function conditionsOf(page: readonly ListedVersion[]): Conditions {
+  const tagged = page.flatMap((version) => (version.kind === "object" && version.details.tags ? version : []));
+  return new Map(tagged.map((version) => [version.id, exactVersionCondition(version)]));
 }
 
 interface RuleContext {
