@@ -143,6 +143,7 @@ describe("outside metadata/", () => {
       "objects/uploads.ts": "it decides again after the barrier",
       "objects/versions/lifecycle.ts": "it has caught up with a majority",
       "objects/versions/sidecars.ts": "it has caught up with a majority",
+      "s3/copy-object.ts": "it has just passed the barrier",
       "s3/probes.ts": "a health check must not wait for peers",
       "s3/versions/versioning.ts": "it has just passed the barrier",
       "serving/earlier-files.ts": "it has just passed the barrier",

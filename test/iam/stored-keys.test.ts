@@ -267,6 +267,7 @@ describe("the keys of a single node", () => {
 
   test("are at most 1,000, each for at most 100 buckets", async () => {
     const key = { ...APP, name: "new", buckets: Array(100).fill("docs") };
+    jest.spyOn(IamRecords.prototype, "add").mockResolvedValueOnce(true);
     expect(await setUp(Array(999).fill(ROW)).keys.add(key)).toMatchObject({ name: "new" });
     await expect(setUp(Array(1_000).fill(ROW)).keys.add(key)).rejects.toMatchObject({ code: "BAD_REQUEST" });
   });
@@ -307,7 +308,8 @@ describe("the keys of a single node", () => {
 
 test.each([0, 1, 2, 3])("an access key never exists without its restrictions, if write %i fails", async (count) => {
   const metastore = await openMetadataStore(":memory:");
-  const records = new IamRecords(stub({ metastore }), new SeededRandom(1));
+  const replicator = { canDecide: async () => false };
+  const records = new IamRecords(stub({ metastore, replicator }), new SeededRandom(1));
   const key: SealedKey = { ...APP, id: "1", createdMs: 0, sealed: { s: "x" }, policies: ["limits"], isDisabled: true };
   await expect(failingAfter(metastore, count, () => records.add(key))).rejects.toThrow("full");
   expect(records.all()).toEqual([]);

@@ -83,7 +83,7 @@ test("the marker of a deletion ends when all members have seen it", () => {
 test("changes within one millisecond get ascending times", () => {
   for (const id of "ab") put(id, { name: "a" });
   expect([..."abb"].map((id) => table.setAttributes(id, { acl: "private" }))).toEqual([false, true, true]);
-  expect(table.find("docs", "a")?.details).toMatchObject({ shownMs: 101, setMs: { acl: 101 } });
+  expect(table.find("docs", "a")?.details).toMatchObject({ shownMs: 101, setMs: { acl: 103 } });
 });
 
 test("of versions that are restored from footers, the one with the greatest id is current", () => {

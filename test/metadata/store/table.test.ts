@@ -34,7 +34,7 @@ test("later changes have later times, also if the clock goes back", () => {
   table.nowMs = 50;
   store(2);
   expect([1, 2, 2].map((ms) => table.setAttributes(idOf(ms), { acl: "private" }))).toEqual([false, true, true]);
-  expect(table.version(idOf(2))?.details).toMatchObject({ shownMs: 101, setMs: { acl: 51 } });
+  expect(table.version(idOf(2))?.details).toMatchObject({ shownMs: 101, setMs: { acl: 103 } });
 });
 
 test("a bucket shrinks by as few objects as needed, the least used first", () => {

@@ -15,6 +15,7 @@ export const EVENTS = [
   "stop refused during a backlog",
   "no warning while garbage was partly collected",
   "returned with collected data",
+  "collected object revived",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

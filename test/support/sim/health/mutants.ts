@@ -1,4 +1,9 @@
 const HIDE_DELETIONS = { file: "src/replica/local-peer.ts", from: ", ...(deleted && { deleted })", to: "" };
+const REFUSE_REVIVED = {
+  file: "src/metadata/store/revived-blobs.ts",
+  from: "if (!row || !isIntact(row)) return;",
+  to: "if (row || !row) return;",
+};
 
 /** The ways in which cask can misjudge its own health. */
 export const HEALTH_MUTANTS = [
@@ -96,5 +101,17 @@ export const HEALTH_MUTANTS = [
       HIDE_DELETIONS,
       { file: "src/serving/status/health/node-notices.ts", from: "if (reconcile.missingCopies)", to: "if (false)" },
     ],
+  },
+  {
+    name: "collected-is-final",
+    what: "a holder believes that its peers need no replica of a revived object, and they refuse it",
+    hunter: "health",
+    edits: [REFUSE_REVIVED, { file: "src/repair/ask-nodes.ts", from: "if (!mayBeInUse) continue;", to: "continue;" }],
+  },
+  {
+    name: "revived-is-refused",
+    what: "nodes refuse the replicas of a revived object for ever",
+    hunter: "health",
+    edits: [REFUSE_REVIVED],
   },
 ] as const;

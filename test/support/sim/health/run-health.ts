@@ -5,6 +5,7 @@ import type { Host } from "../sim-cluster.ts";
 import { Clients } from "./clients.ts";
 import { GARBAGE_KINDS, Garbage } from "./garbage.ts";
 import { type GoAhead, Judge } from "./judge.ts";
+import { reviveCollectedObject } from "./revival.ts";
 import { Site, Violation } from "./site.ts";
 
 const ROUNDS_COUNT = 3;
@@ -27,7 +28,8 @@ const FAULTS = [
 
 /**
  * The cluster first works without faults. Then, in each round, a fault leaves uploads short of replicas, or a machine
- * short of metadata. An operator asks cask, and stops a machine if it agrees.
+ * short of metadata. An operator asks cask, and stops a machine if it agrees. At the end, a rebuild revives an object that
+ * all nodes have garbage-collected.
  */
 export async function runHealth(seed: number) {
   const site = new Site(seed);
@@ -44,6 +46,8 @@ export async function runHealth(seed: number) {
       await rounds.askAndStop();
       await rounds.recover();
     }
+    site.cluster.say("== revival");
+    await rounds.revival();
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     problem = error.message;
@@ -165,6 +169,13 @@ class Rounds {
     for (const host of machine) host.startAtMs = 0;
     await cluster.pass(500);
     if (site.holdsCollectedData(machine)) site.note("returned with collected data");
+  }
+
+  /** The other nodes have collected the blob, so they must learn to accept it again, and health must wait for that. */
+  async revival(): Promise<void> {
+    const { site, clients, judge } = this;
+    await reviveCollectedObject(site, clients, this.nodeOf(site.cluster.hosts));
+    await site.complete("cask wait", judge.wait(this.nodeOf(site.cluster.hosts)));
   }
 
   async askAndStop(): Promise<void> {
