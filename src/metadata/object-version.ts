@@ -221,12 +221,17 @@ export function sinceMsOf({ publication }: Version, nowMs: number): number {
   return readings.findLast((ms) => ms <= nowMs) ?? Math.min(...readings);
 }
 
-/** Returns since when a version has had its present ACL or tags. */
-export function attributeSinceMs(
-  { publication, attributeTimesMs }: Pick<ObjectVersion, "publication" | "attributeTimesMs">,
-  attribute: keyof ObjectAttributes,
-): number {
-  return Math.max(publication.atMs, attributeTimesMs?.[attribute] ?? 0);
+type AttributeHistory = Pick<ObjectVersion, "publication" | "attributeTimesMs"> & {
+  readonly details: Pick<ObjectDetails, "inherits">;
+};
+
+/**
+ * Returns the time of the write from which a version has its ACL or its tags. An inherited value is as old as it was in the
+ * earlier version, so that a change which several uploads in a row have missed is still news to the last of them.
+ */
+export function attributeSinceMs(version: AttributeHistory, attribute: keyof ObjectAttributes): number {
+  const initialMs = version.details.inherits?.[attribute] ?? version.publication.atMs;
+  return Math.max(initialMs, version.attributeTimesMs?.[attribute] ?? 0);
 }
 
 /** CASK_STALE_READS. */

@@ -29,9 +29,10 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
     return batch.map((key) => ({ key, result: "repaired", copies: 3, sentBytes: 1, error: null }));
   };
   const handover = { pendingHandover: jest.fn().mockResolvedValue(null), markDrained: jest.fn() };
+  const isInUse = jest.fn().mockResolvedValue(false);
   const drain = () =>
     new Drain({
-      isInUse: async () => false,
+      isInUse,
       view,
       ...handover,
       inventory: {
@@ -64,6 +65,7 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
     extra,
     handedOver,
     commits,
+    isInUse,
     ...handover,
     drain,
   };
@@ -343,3 +345,17 @@ test.each([
     expect(draining.status().state).toBe(state);
   },
 );
+
+test.each([
+  ["is live on this node", async () => true],
+  ["can't be looked up", () => Promise.reject(new Error("EIO"))],
+])("a drain waits for an owner that has collected a blob, if its version %s", async (_, lookUp) => {
+  const { peers, drain, isInUse } = setUp({ keys: 1 });
+  isInUse.mockImplementation(lookUp);
+  peers[1].has = async () => [{ state: "absent", deleted: "collected" }];
+  peers[1].onVouch = () => ({ vouched: false, reason: "has no replica" });
+  const draining = drain();
+  await draining.begin();
+  await run(draining);
+  expect(draining.status().state).toBe("draining");
+});

@@ -1,5 +1,6 @@
 import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../../src/core/errors.ts";
+import { keyOfBytes } from "../../../src/core/key.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
@@ -174,4 +175,15 @@ test("on a slow disk, it pauses within a page, and still finds only real differe
   jest.spyOn(other, "pacer").mockReturnValue(stub(pacer));
   damage("size = 4", "f");
   expect([await comparison.step(), asked, own.table.find("docs", "f")?.sizeBytes]).toEqual(["idle", [0, 7], 0]);
+});
+
+test("a pass makes a node accept the blobs of a live row that it still takes for collected", async () => {
+  const { own, comparison } = await setUp([]);
+  const key = keyOfBytes(Buffer.from("revived"));
+  const details = JSON.stringify({ parts: [{ key, sizeBytes: 1, blobBytes: 2 }], sha1: "", modifiedMs: 1 });
+  await own.write("restore", { id: own.newId(), bucket: "docs", name: "a", expiresMs: null, sizeBytes: 1, details });
+  own.table.run("INSERT INTO deleted_blobs VALUES (?, 0)", key);
+  expect(own.deletionOf(key)).toBe("collected");
+  await comparison.step();
+  expect(own.deletionOf(key)).toBeNull();
 });

@@ -102,7 +102,7 @@ function inheritableChangeMs(version: RowHistory, attribute: Attribute): number 
   // client's own PutObjectAcl makes an heir public. Rows that a restore, an import or a rebuild inserts into the past
   // have overlapped nothing.
   const isOfRequest = publication.eventStamp !== undefined && publication.restoreReadingsMs === undefined;
-  return attribute === "acl" && details.acl === "private" && isOfRequest ? publication.atMs : 0;
+  return attribute === "acl" && details.acl === "private" && isOfRequest ? attributeSinceMs(version, attribute) : 0;
 }
 
 function hasAnythingToPassOn(row: RankedRow): boolean {
