@@ -1,3 +1,4 @@
+import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError } from "../core/errors.ts";
 import { isPlainPolicy } from "../iam/policy/bucket-policy.ts";
 import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
@@ -24,6 +25,7 @@ export interface BucketRequestsOptions extends ExpiryDependencies {
 /** Reads and changes buckets for clients. Methods reject with DONT_KNOW if unreachable nodes may have newer changes. */
 export class BucketRequests {
   private readonly options: BucketRequestsOptions;
+  private readonly mutex = new KeyedMutex();
 
   constructor(options: BucketRequestsOptions) {
     this.options = options;
@@ -131,7 +133,8 @@ export class BucketRequests {
       // it, so that every write that takes effect after the response does send one.
       if (changes.eventRules) await this.options.events.decided();
     };
-    await replicator.write({ needs: "current", store });
+    // One at a time, because each change is checked against the other settings.
+    await replicator.write({ needs: "current", store: () => this.mutex.run(bucket, store) });
   }
 
   /**

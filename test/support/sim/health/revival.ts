@@ -34,10 +34,7 @@ export async function reviveCollectedObject(site: Site, clients: Clients, throug
   await cluster.pass(10_000);
   const returned = runOf(holder);
   await site.succeed("putting the replica back", returned.localPeer.put(key, sourceOfBytes(bytes), NEVER));
-  await site.succeed(
-    "the rebuild",
-    Array.fromAsync(returned.parts.orphans.scan({ restore: true, bucket: null }, NEVER)),
-  );
+  await site.succeed("the rebuild", rebuild(returned));
   if (!returned.shownVersion(BUCKET, upload.name)) throw new Violation(`the rebuild did not find ${upload.name}`);
   clients.acknowledged.push(upload);
   site.note("collected object revived");
@@ -53,6 +50,10 @@ async function forget({ cluster }: Site, { name }: Upload): Promise<void> {
     for (const run of cluster.running()) run.worker("removal").wake();
     await cluster.pass(3_000);
   }
+}
+
+async function rebuild({ parts }: NodeRun): Promise<void> {
+  for await (const _progress of parts.orphans.scan({ restore: true, bucket: null }, NEVER));
 }
 
 function runOf({ run, uuid }: Host): NodeRun {

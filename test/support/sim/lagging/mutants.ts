@@ -4,7 +4,10 @@ export const LAGGING_MUTANTS = [
     name: "acl-from-stale-row",
     what: "a private object becomes public when it is overwritten through a node that is behind",
     hunter: "lagging",
-    edits: [{ file: "src/objects/uploads.ts", from: "if (acl === guessedAcl) return;", to: "return;" }],
+    edits: [
+      { file: "src/objects/uploads.ts", from: "if (initial.acl === guessed.acl && ", to: "if (" },
+      { file: "src/metadata/store/versions/inheritance.ts", from: "if (!MAY_BE_CONCERNED.test(details)) ", to: "" },
+    ],
   },
   {
     name: "batch-delete-hides-policies",
