@@ -62,6 +62,12 @@ interface KeyChanges extends Pick<NewKey, "isUser" | "endsMs"> {
   readonly account?: Pick<ServiceAccount, "policy" | "label" | "description">;
 }
 
+interface Addition {
+  readonly createdMs: number;
+  readonly needsPermissions: boolean;
+  readonly check?: (() => void) | undefined;
+}
+
 interface Snapshot {
   /** `MetadataStore.recordChanges` when the rows were read. */
   readonly asOf: number;
@@ -262,11 +268,15 @@ export class StoredKeys {
     return iamRevision(this.options.metastore.records);
   }
 
-  /** Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. */
-  async add(key: NewKey, secret?: string): Promise<AccessKey> {
+  /**
+   * Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. `check` runs on
+   * current records, while this node changes no other key or policy, and may throw to refuse the key.
+   */
+  async add(key: NewKey, secret?: string, check?: () => void): Promise<AccessKey> {
     const { random, metastore } = this.options;
     const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
-    await this.store(made, { createdMs: metastore.clock.wallMs(), needsPermissions: !key.policies && !key.isUser });
+    const needsPermissions = !key.policies && !key.isUser;
+    await this.store(made, { createdMs: metastore.clock.wallMs(), needsPermissions, check });
     return made;
   }
 
@@ -434,13 +444,15 @@ export class StoredKeys {
 
   private async store(
     key: AccessKey & Pick<SealedKey, "revokedMs">,
-    { createdMs, needsPermissions }: { readonly createdMs: number; readonly needsPermissions: boolean },
+    { createdMs, needsPermissions, check }: Addition,
   ): Promise<void> {
     this.checkSettings();
     checkKey(key, needsPermissions);
     checkSecret(key.secret, key);
     await this.mutex.run(ALL, async () => {
-      const row = await this.addRow(key, createdMs, await this.current());
+      const others = await this.current();
+      check?.();
+      const row = await this.addRow(key, createdMs, others);
       await this.acknowledged("The key was not added").catch(async (error: unknown) => {
         await this.rows.remove(row, this.options.metastore.clock.wallMs()); // nobody learns its secret
         throw error;

@@ -165,7 +165,10 @@ async function create(context: OperatorContext, res: Response, given: Record<str
   const { req } = res;
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
   const wanted = await wantedKey(context, given);
-  const key = await context.storedKeys.add(wanted, secret);
+  const checkPolicies = () => {
+    if (wanted.policies) context.policies.checkAttachable(wanted, wanted.policies); // one may have been removed meanwhile
+  };
+  const key = await context.storedKeys.add(wanted, secret, checkPolicies);
   context.log.warn({}, `an operator added the access key ${key.name}`);
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
   const missing = [...named].filter((bucket) => !context.objects.buckets.exists(bucket));
