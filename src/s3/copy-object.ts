@@ -199,6 +199,7 @@ async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> 
   );
   if (result === null) {
     stopKeepAlive?.();
+    if (!exchange.response.headersSent) exchange.response.removeHeader(`${SOURCE}-version-id`);
     return "overtaken";
   }
   const { version } = result;

@@ -223,8 +223,14 @@ export class History {
    */
   async change({ bucket, name, id }: VersionAddress, ofVersion: VersionChange, by?: string, expected = ANY_STATE) {
     const change = { bucket, name, id, expected, ofVersion, ...(by && { by }) };
-    await this.options.replicator.decide(change).catch((error: unknown) => {
-      throw hasCode(error, "PRECONDITION_FAILED") ? new CaskError("FORBIDDEN", messageOf(error)) : error;
+    await this.options.replicator.decide(change).catch(async (error: unknown) => {
+      if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
+      // A lock that has lost to the deletion of its version is not forbidden. The next attempt gets 404, or another version.
+      const hasEnded = () => this.options.metastore.table.version(id)?.state !== "live";
+      if (ofVersion.kind !== "destroy" && (await this.read({ bucket, name }, hasEnded))) {
+        throw new CaskError("DONT_KNOW", "nothing was changed, because the version was deleted meanwhile: try again");
+      }
+      throw new CaskError("FORBIDDEN", messageOf(error));
     });
     if (ofVersion.kind === "destroy") await this.options.sidecars?.remove(id);
   }
