@@ -34,6 +34,7 @@ const replicator = {
   pull: async () => [],
   write: async () => 9,
   mayBeNewer: () => false,
+  canDecide: async () => false,
 };
 
 export type RecordNode = ReturnType<typeof openNode>;
