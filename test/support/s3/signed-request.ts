@@ -19,6 +19,8 @@ export interface ToSend {
   readonly body?: string | Uint8Array;
   /** Signs the parameters as they are, as MinIO's clients do with a repeated one. */
   readonly keepsOrder?: boolean;
+  /** Makes a slow client: the headers are sent at once, and the body when this has resolved. */
+  readonly beforeBody?: () => Promise<void>;
 }
 
 export interface Answered {
@@ -106,7 +108,7 @@ export function sendSigned(url: string, toSend: ToSend, credentials: Credentials
 
 export function sendRaw(
   url: string,
-  { method, path, headers = {}, body = "" }: ToSend,
+  { method, path, headers = {}, body = "", beforeBody }: ToSend,
   transport: Pick<RequestOptions, "agent" | "createConnection"> = { agent: false },
 ): Promise<Answered> {
   const { hostname, port } = new URL(url);
@@ -126,6 +128,10 @@ export function sendRaw(
       const headerNames = answer.rawHeaders.filter((_, i) => i % 2 === 0);
       resolve({ status: answer.statusCode ?? 0, headers: answer.headers, headerNames, body: text, bytes, code });
     });
-    sent.on("error", reject).end(body);
+    sent.on("error", reject);
+    if (beforeBody) {
+      sent.flushHeaders();
+      beforeBody().then(() => sent.end(body), reject);
+    } else sent.end(body);
   });
 }

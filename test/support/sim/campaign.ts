@@ -1,4 +1,4 @@
-import { parseArgs } from "node:util";
+import { type ParseArgsOptionsConfig, parseArgs } from "node:util";
 
 /** Fewer seeds need not have all events. */
 const ALL_EVENTS_SEEDS_COUNT = 100;
@@ -9,12 +9,20 @@ interface Outcome {
   readonly events: ReadonlyMap<string, number>;
 }
 
-/** Runs the seeds that the command line names. Sets the exit code if one has a violation, or an event never happens. */
-export async function runCampaign(runSeed: (seed: number) => Promise<Outcome>, expectedEvents: readonly string[]) {
+/**
+ * Runs the seeds that the command line names. Sets the exit code if one has a violation, or an event never happens.
+ * `ownOptions` are the further options that the caller reads from the command line.
+ */
+export async function runCampaign(
+  runSeed: (seed: number) => Promise<Outcome>,
+  expectedEvents: readonly string[],
+  ownOptions: ParseArgsOptionsConfig = {},
+) {
   Error.stackTraceLimit = 0; // thousands of errors are expected
 
   const { values } = parseArgs({
     options: {
+      ...ownOptions,
       seeds: { type: "string", default: "100" },
       from: { type: "string", default: "1" },
       seed: { type: "string" },

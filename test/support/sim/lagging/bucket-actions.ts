@@ -2,7 +2,12 @@ import { allow, deny, forEverybody, policy } from "../../access/policies.ts";
 import type { Action, Bucket } from "./bucket.ts";
 import { deleteBatch, tagging } from "./object-actions.ts";
 
-const PUBLIC_ACCESS_FLAGS = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"];
+export const PUBLIC_ACCESS_FLAGS = [
+  "BlockPublicAcls",
+  "IgnorePublicAcls",
+  "BlockPublicPolicy",
+  "RestrictPublicBuckets",
+];
 const OBJECT_PERMISSIONS = ["GetObject", "PutObject", "GetObject PutObject DeleteObject"];
 
 export const createBucket: Action = (bucket) => bucket.s3(`PUT /${bucket.name}`);
@@ -96,6 +101,6 @@ function sendJson(bucket: Bucket, line: string, fields: object) {
 }
 
 /** Wraps the content in nested XML elements, such as "Outer/Inner". */
-function element(path: string, content: string): string {
+export function element(path: string, content: string): string {
   return path.split("/").reduceRight((inner, name) => `<${name}>${inner}</${name}>`, content);
 }

@@ -11,7 +11,7 @@ import type { Site } from "./site.ts";
 export const KEY = "doc";
 export const OTHER_KEY = "other";
 
-type Details = Partial<Pick<Request, "who" | "headers" | "body">>;
+export type Details = Partial<Pick<Request, "who" | "headers" | "body">>;
 
 /** One or a few requests to a bucket. Resolves with the last answer, or with null if there is none. */
 export type Action = (bucket: Bucket) => Promise<Outcome | null>;
@@ -66,7 +66,7 @@ export class Bucket {
 export function requestOf(port: Request["port"], line: string, details: Details = {}): Request {
   const [method = "", path = ""] = line.split(" ");
   const { who = BOSS, headers = {}, body = "" } = details;
-  const needsMd5 = port === "s3" && body.startsWith("<");
+  const needsMd5 = port === "s3" && typeof body === "string" && body.startsWith("<");
   const checksum = needsMd5 && { "content-md5": hash("md5", body, "base64") };
   return { port, method, path, who, body, headers: { ...headers, ...checksum } };
 }

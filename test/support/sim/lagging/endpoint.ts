@@ -21,7 +21,6 @@ export interface Request extends ToSend {
   readonly port: "s3" | "main";
   /** Null for an anonymous request. */
   readonly who: Credentials | null;
-  readonly body?: string;
 }
 
 /** The production handlers and access layer of a simulated node, behind HTTP connections in memory. */

@@ -94,7 +94,7 @@ export class Judge {
 }
 
 /** A batch delete and a slow copy report their errors in the body of a 200. */
-function isUnavailable({ status, body }: Answered): boolean {
+export function isUnavailable({ status, body }: Answered): boolean {
   return status === 503 || body.includes("<Code>ServiceUnavailable</Code>");
 }
 

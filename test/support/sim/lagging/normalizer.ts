@@ -4,7 +4,9 @@ import { WALL_START_MS } from "../sim-clock.ts";
 import type { Request } from "./endpoint.ts";
 
 /** Version and upload ids begin with their time, whose first digits stay the same throughout a simulation. */
-const ID = new RegExp(`\\b${WALL_START_MS.toString(16).padStart(12, "0").slice(0, 4)}[0-9a-f]{28}\\b`, "g");
+const ID_START = WALL_START_MS.toString(16).padStart(12, "0").slice(0, 4);
+/** The id of the delete marker of an expired version has zeros instead of a time. */
+const ID = new RegExp(`\\b(?:${ID_START}[0-9a-f]{28}|0{12}[0-9a-f]{20})\\b`, "g");
 const LABEL = /@id(\d+)/g;
 const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z|\w{3}, \d\d \w{3} \d{4} [\d:]+ GMT/g;
 const NODE_URL = /http:\/\/n\d+/g;

@@ -1,9 +1,15 @@
 import { DAY_MS } from "../../../../src/core/limits.ts";
-import { dateOf, scopeOf, signerOf } from "../../s3/signed-request.ts";
+import { type Credentials, dateOf, scopeOf, signerOf } from "../../s3/signed-request.ts";
 import { WALL_START_MS } from "../sim-clock.ts";
-import { type Action, type Bucket, KEY, OTHER_KEY } from "./bucket.ts";
+import { type Action, type Bucket, type Details, KEY, OTHER_KEY } from "./bucket.ts";
 
 const BOUNDARY = "form-boundary";
+
+interface Form {
+  readonly bucket: string;
+  readonly who: Credentials | null;
+  readonly nowMs: number;
+}
 
 interface ChangedObject {
   readonly name: string;
@@ -37,12 +43,8 @@ export const copyOntoItself: Action = (bucket) => {
 };
 
 export const postForm: Action = (bucket) => {
-  const part = (disposition: string, value: string) =>
-    `--${BOUNDARY}\r\nContent-Disposition: form-data; ${disposition}\r\n\r\n${value}\r\n`;
-  const fields = Object.entries(formFields(bucket)).map(([name, value]) => part(`name="${name}"`, value));
-  const body = `${fields.join("")}${part('name="file"; filename="file"', content(bucket))}--${BOUNDARY}--\r\n`;
-  const headers = { "content-type": `multipart/form-data; boundary=${BOUNDARY}` };
-  return bucket.s3(`POST /${bucket.name}`, { who: null, headers, body });
+  const { name, who, site } = bucket;
+  return bucket.s3(`POST /${name}`, formUpload({ bucket: name, who, nowMs: site.clock.wallMs() }, content(bucket)));
 };
 
 export const beginUpload: Action = async (bucket) => {
@@ -132,6 +134,15 @@ export const rollBack: Action = async (bucket) => {
   return outcome;
 };
 
+/** A browser's upload of `KEY`. The signature is in the form, so the request itself is anonymous. */
+export function formUpload(form: Form, file: string): Details {
+  const part = (disposition: string, value: string) =>
+    `--${BOUNDARY}\r\nContent-Disposition: form-data; ${disposition}\r\n\r\n${value}\r\n`;
+  const fields = Object.entries(formFields(form)).map(([name, value]) => part(`name="${name}"`, value));
+  const body = `${fields.join("")}${part('name="file"; filename="file"', file)}--${BOUNDARY}--\r\n`;
+  return { who: null, headers: { "content-type": `multipart/form-data; boundary=${BOUNDARY}` }, body };
+}
+
 export function deletionOf(keys: readonly string[]): string {
   return `<Delete>${keys.map((key) => `<Object><Key>${key}</Key></Object>`).join("")}</Delete>`;
 }
@@ -155,17 +166,17 @@ function uploadHeaders(bucket: Bucket): Record<string, string> {
   });
 }
 
-function formFields({ site, name, who }: Bucket): Record<string, string> {
+function formFields({ bucket, who, nowMs }: Form): Record<string, string> {
   if (!who) return { key: KEY };
-  const date = dateOf(site.clock.wallMs());
+  const date = dateOf(nowMs);
   const fields = {
     key: KEY,
     "x-amz-algorithm": "AWS4-HMAC-SHA256",
     "x-amz-credential": `${who.name}/${scopeOf(date)}`,
     "x-amz-date": date,
   };
-  const expiration = new Date(site.clock.wallMs() + DAY_MS).toISOString();
-  const policy = btoa(JSON.stringify({ expiration, conditions: [{ bucket: name }, fields] }));
+  const expiration = new Date(nowMs + DAY_MS).toISOString();
+  const policy = btoa(JSON.stringify({ expiration, conditions: [{ bucket }, fields] }));
   return { ...fields, policy, "x-amz-signature": signerOf(who.secret, date)(policy) };
 }
 
