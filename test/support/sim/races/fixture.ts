@@ -3,7 +3,6 @@ import { KEY, OTHER_KEY } from "../lagging/bucket.ts";
 export interface Upload {
   readonly id: string;
   readonly partEtag: string;
-  readonly partSha1: string;
 }
 
 /**

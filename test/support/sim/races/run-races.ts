@@ -51,9 +51,14 @@ export async function runRaces(seed: number, selection: Selection = {}) {
   return { problem: problems.length > 0 ? problems.join("\n") : null, log, events };
 }
 
-async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selection): AsyncGenerator<string> {
+/** Waits for the nodes. Lifecycle rules then apply only when a trial runs the worker. */
+export async function startSite(site: Site): Promise<void> {
   await site.clock.sleep(START_MS);
   for (const host of [site.reference, ...site.listening]) pauseWorker(host, "lifecycle");
+}
+
+async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selection): AsyncGenerator<string> {
+  await startSite(site);
   const distant = site.chance(0.3) ? addDistantNode(site) : undefined;
   const racesCount = selection.racesCount ?? (selection.pair ? RACES_PER_STAGE_IF_CHOSEN : RACES_PER_STAGE);
   let bucketsCount = 0;

@@ -47,7 +47,7 @@ export const SETTING_CHANGES: readonly Operation[] = [
     name: "PutBucketAcl",
     needs: ["bucket"],
     request: ({ bucket }, side) =>
-      s3(`PUT /${bucket}?acl`, { headers: { "x-amz-acl": side === "a" ? "private" : "public-read" } }),
+      s3(`PUT /${bucket}?acl`, { headers: { "x-amz-acl": side === "a" ? "public-read" : "private" } }),
   },
   {
     name: "PutBucketVersioning:enabled",

@@ -42,7 +42,7 @@ const MINIO_API: readonly Operation[] = [
     name: "admin:set-user-policy",
     needs: ["key"],
     request: ({ accessKey, policy, otherPolicy }, side) =>
-      admin(`PUT set-user-or-group-policy?userOrGroup=${accessKey}&policyName=${side === "a" ? policy : otherPolicy}`),
+      admin(`PUT set-user-or-group-policy?userOrGroup=${accessKey}&policyName=${side === "a" ? otherPolicy : policy}`),
   },
   {
     name: "admin:add-canned-policy",

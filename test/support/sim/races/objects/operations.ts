@@ -11,8 +11,8 @@ import { addExpiryByTag, addOtherObject, addSecondUpload, addUpload, findFirstVe
 const UPLOADS: readonly Operation[] = [
   { name: "PutObject", request: (fixture, side) => put(fixture, side, {}) },
   {
-    name: "PutObject:private",
-    request: (fixture, side) => put(fixture, side, { "x-amz-acl": "private", "x-amz-tagging": `team=${side}` }),
+    name: "PutObject:with-attributes",
+    request: (fixture, side) => put(fixture, side, { "x-amz-acl": "public-read", "x-amz-tagging": `team=${side}` }),
   },
   {
     name: "PutObject:if-none-match",
@@ -93,7 +93,7 @@ const MULTIPART: readonly Operation[] = [
     name: "http:complete",
     prepare: [addSecondUpload],
     request: ({ object, secondUpload }) =>
-      json(`POST /files${object}?upload=${secondUpload?.id}`, { parts: [secondUpload?.partSha1] }),
+      json(`POST /files${object}?upload=${secondUpload?.id}`, { parts: [secondUpload?.partEtag.slice(1, -1)] }),
   },
   {
     name: "AbortMultipartUpload",

@@ -1,4 +1,3 @@
-import { hash } from "node:crypto";
 import { allow, forEverybody } from "../../../access/policies.ts";
 import { KEY } from "../../lagging/bucket.ts";
 import { element } from "../../lagging/bucket-actions.ts";
@@ -12,20 +11,19 @@ const POLICIES = ["public", "closed"] as const;
 
 type BucketKind = (typeof BUCKET_KINDS)[number];
 
-const PRIVATE = { "x-amz-acl": "private" };
 const TAGGED = { "x-amz-tagging": "team=start" };
 
 /** How the object comes about, and the traits that this gives the state. */
 const OBJECTS: Readonly<Record<string, { readonly traits: readonly string[]; readonly steps: readonly Step[] }>> = {
   absent: { traits: ["no object"], steps: [] },
   deleted: { traits: ["no object", "history", "deleted"], steps: [put("first"), remove] },
-  "deleted-private": { traits: ["no object", "history", "deleted"], steps: [put("first", PRIVATE), remove] },
+  "deleted-private": { traits: ["no object", "history", "deleted"], steps: [put("first"), makePrivate, remove] },
   plain: { traits: ["object"], steps: [put("first")] },
-  private: { traits: ["object"], steps: [put("first", PRIVATE)] },
+  private: { traits: ["object"], steps: [put("first"), makePrivate] },
   tagged: { traits: ["object"], steps: [put("first", TAGGED)] },
   multipart: { traits: ["object", "multipart"], steps: [uploadInParts] },
   overwritten: { traits: ["object", "history"], steps: [put("first"), put("second", TAGGED)] },
-  "overwritten-private": { traits: ["object", "history"], steps: [put("first"), put("second", PRIVATE)] },
+  "overwritten-private": { traits: ["object", "history"], steps: [put("first"), put("second"), makePrivate] },
 };
 
 /** Every combination of a kind of bucket, a bucket policy and an object, such as "versioned/public/private". */
@@ -92,6 +90,10 @@ function put(content: string, attributes: Record<string, string> = {}): Step {
   };
 }
 
+async function makePrivate(client: Client, { object }: Fixture): Promise<void> {
+  await client.must(s3(`PUT ${object}?acl`, { headers: { "x-amz-acl": "private" } }));
+}
+
 async function remove(client: Client, fixture: Fixture): Promise<void> {
   const deleted = await client.must(s3(`DELETE ${fixture.object}`));
   fixture.latestVersionId = String(deleted.headers["x-amz-version-id"] ?? "null");
@@ -110,5 +112,5 @@ async function beginUpload(client: Client, { object }: Fixture, name: string): P
   const id = /<UploadId>(.*?)</.exec(created.body)?.[1] as string;
   const body = `part of the ${name} upload`;
   const part = await client.must(s3(`PUT ${object}?partNumber=1&uploadId=${id}`, { body }));
-  return { id, partEtag: String(part.headers["etag"]), partSha1: hash("sha1", body) };
+  return { id, partEtag: String(part.headers["etag"]) };
 }
