@@ -1,3 +1,5 @@
+import { EXCEPTIONS } from "./exceptions.ts";
+
 /** What a campaign counts. Each must happen, or it proves nothing about that case. */
 export const EVENTS = [
   "pair judged",
@@ -10,7 +12,7 @@ export const EVENTS = [
   "overlap ended as b, then a",
   "race with a 503",
   "race with a peer left behind",
-  "exception applied",
+  ...EXCEPTIONS.map(({ name }) => `excepted as "${name}"` as const),
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

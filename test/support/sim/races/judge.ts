@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type Site, Violation } from "../lagging/site.ts";
 import { describeDifferences, differencesBetween, type SerialOutcome } from "./comparison.ts";
 import type { Event } from "./events.ts";
-import { exceptionFor } from "./exceptions.ts";
+import { exceptionsFor } from "./exceptions.ts";
 import type { Pair } from "./pairs.ts";
 import type { Stage } from "./stages.ts";
 import { SIDES, type Side, type State } from "./subject.ts";
@@ -109,10 +109,13 @@ export class PairJudge {
     if (isOverlap && matches.join() === "b, then a") this.note("overlap ended as b, then a");
     if (matches.length > 0) return [];
 
-    const [exception] = comparisons.flatMap(({ differences }) => exceptionFor(this.pair, differences) ?? []);
-    if (exception) {
-      this.site.cluster.say(`${trial.fixture.bucket} is an accepted exception: ${exception.name}`);
-      this.note("exception applied");
+    for (const { differences } of comparisons) {
+      const exceptions = exceptionsFor(this.pair, stage.name === "cluster", differences);
+      if (!exceptions) continue;
+      for (const { name } of exceptions) {
+        this.site.cluster.say(`${trial.fixture.bucket} shows an accepted exception: ${name}`);
+        this.note(`excepted as "${name}"`);
+      }
       return [];
     }
     const details = comparisons.flatMap(({ order, differences }) => [

@@ -56,7 +56,7 @@ export function isPairOf({ a, b }: Pair, some: readonly string[], others: readon
   return (isAmong(a.name, some) && isAmong(b.name, others)) || (isAmong(b.name, some) && isAmong(a.name, others));
 }
 
-export function isAmong(name: string, patterns: readonly string[]): boolean {
+function isAmong(name: string, patterns: readonly string[]): boolean {
   return patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
 }
 
