@@ -6,6 +6,7 @@ import { HEALTH_MUTANTS } from "./sim/health/mutants.ts";
 import { LAGGING_MUTANTS } from "./sim/lagging/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
+import { RACE_MUTANTS } from "./sim/races/mutants.ts";
 
 /** Replaces `from`, which must occur exactly once in `file`. */
 export interface Edit {
@@ -32,7 +33,10 @@ export interface Mutant {
     | "capacity"
     | "backup"
     | "health"
-    | "lagging";
+    | "lagging"
+    | "races";
+  /** Further command-line options for the hunter. */
+  readonly options?: readonly string[];
   /** The test file that must find the defect, if the simulators reach the situation rarely or never. */
   readonly test?: string;
 }
@@ -488,6 +492,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BACKUP_MUTANTS,
   ...HEALTH_MUTANTS,
   ...LAGGING_MUTANTS,
+  ...RACE_MUTANTS,
 ];
 
 /** Returns the file with the defect. Throws if the code to be replaced has changed. */

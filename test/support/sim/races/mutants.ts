@@ -1,0 +1,52 @@
+/** The ways in which one of two overlapping requests can be lost. Each names its pairs, because a seed has few of all. */
+export const RACE_MUTANTS = [
+  {
+    name: "unconditional-self-copy",
+    what: "a copy of an object onto itself undoes an upload or a deletion that overlaps it",
+    hunter: "races",
+    options: ["--pair", "CopyObject:onto-itself+PutObject,CopyObject:onto-itself+DeleteObject"],
+    edits: [
+      {
+        file: "src/s3/copy-object.ts",
+        from: "const edits = isSame && !onlyAdds(exchange, described) ? source : undefined;",
+        to: "const edits = undefined;",
+      },
+    ],
+  },
+  {
+    name: "acl-not-passed-on",
+    what: "an object stays public if it is made private during an overwrite",
+    hunter: "races",
+    options: ["--pair", "PutObject+PutObjectAcl:private"],
+    edits: [
+      {
+        file: "src/metadata/store/versions/inheritance.ts",
+        from: "if (!MAY_BE_CONCERNED.test(details)) return;",
+        to: "return;",
+      },
+    ],
+  },
+  {
+    name: "bucket-deleted-without-fence",
+    what: "DeleteBucket and an upload both succeed, and the bucket lives on without its settings",
+    hunter: "races",
+    options: ["--pair", "PutObject+DeleteBucket"],
+    edits: [
+      { file: "src/buckets/bucket-deletion.ts", from: "await metastore.records.put(FENCES, fenceKey, {});", to: "" },
+      { file: "src/buckets/bucket-deletion.ts", from: "await replicator.exchangeWithRunning(CONFIRM_MAX_MS);", to: "" },
+    ],
+  },
+  {
+    name: "key-created-twice",
+    what: "two nodes both create an access key of one name, and one of the secrets does not work",
+    hunter: "races",
+    options: ["--pair", "http:add-key+http:add-key"],
+    edits: [
+      {
+        file: "src/metadata/update-record.ts",
+        from: "const usesDecider = await replicator.canDecide();",
+        to: "const usesDecider = false;",
+      },
+    ],
+  },
+] as const;
