@@ -17,7 +17,7 @@ test("docs/consistency.md lists exactly the exceptions that the judge for races 
 });
 
 test("each operation that an exception names is in one of its pairs", () => {
-  const unused = EXCEPTIONS.flatMap(({ operations, against }) => [
+  const unused = EXCEPTIONS.flatMap(({ pairs }) => pairs).flatMap(({ operations, against }) => [
     ...operations.filter((name) => !PAIRS.some((pair) => isPairOf(pair, [name], against))),
     ...against.filter((name) => !PAIRS.some((pair) => isPairOf(pair, operations, [name]))),
   ]);

@@ -1,10 +1,14 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Outcome } from "../lagging/normalizer.ts";
 import type { Difference } from "./comparison.ts";
 import { isPairOf, type Pair } from "./pairs.ts";
+import { SIDES } from "./subject.ts";
 
 /** One aspect, as the overlap has left it and as a serial order has. */
 interface Deviation {
   readonly aspect: string;
+  /** The name of the operation, if the aspect is its answer. */
+  readonly answerOf: string | undefined;
   readonly actual: Outcome;
   readonly expected: Outcome;
 }
@@ -13,9 +17,8 @@ interface Deviation {
 export interface Exception {
   readonly name: string;
   readonly reason: string;
-  /** One operation of the pair is among these, and the other is among `against`. */
-  readonly operations: readonly string[];
-  readonly against: readonly string[];
+  /** One operation of a pair is among `operations`, and the other is among `against`. */
+  readonly pairs: readonly { readonly operations: readonly string[]; readonly against: readonly string[] }[];
   readonly onlyOnCluster?: boolean;
   readonly covers: (deviation: Deviation) => boolean;
 }
@@ -34,43 +37,71 @@ const INHERITING_UPLOADS = [
 const OBJECT_DELETIONS = ["DeleteObject*", "http:delete", "lifecycle"];
 const OBJECT_WRITES = [...INHERITING_UPLOADS, "PutObject:with-attributes", "http:undelete", ...OBJECT_DELETIONS];
 const BUCKET_DELETIONS = ["DeleteBucket", "http:delete-bucket"];
+const LIMIT_CHANGES = ["http:set-limits", "admin:set-bucket-quota", "PutBucketLifecycle*", "DeleteBucketLifecycle"];
 const KEY_REMOVALS = ["http:remove-key", "admin:remove-user"];
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
     name: "An overwrite stays private",
     reason: "The upload has seen a private object, and only PutObjectAcl makes what it has stored public.",
-    operations: INHERITING_UPLOADS,
-    against: [...OBJECT_DELETIONS, "PutObject:with-attributes"],
+    pairs: [{ operations: INHERITING_UPLOADS, against: [...OBJECT_DELETIONS, "PutObject:with-attributes"] }],
     covers: isMorePrivate,
   },
   {
     name: "Created or replaced",
     reason: "An unconditional write tells what its node saw. To know more, it would need a round trip.",
-    operations: ["http:put", "http:restore"],
-    against: OBJECT_WRITES,
-    covers: ({ aspect, actual, expected }) =>
-      isAnswer(aspect) && actual.status < 300 && expected.status < 300 && actual.body === expected.body,
+    pairs: [{ operations: ["http:put", "http:restore"], against: OBJECT_WRITES }],
+    covers: ({ answerOf, actual, expected }) =>
+      answerOf !== undefined && isDeepStrictEqual({ ...actual, status: actual.status === 200 ? 201 : 200 }, expected),
   },
   {
     name: "An object is deleted twice",
     reason: "An unconditional deletion tells what its node saw. To know more, it would need a round trip.",
-    operations: ["http:delete"],
-    against: OBJECT_DELETIONS,
+    pairs: [{ operations: ["http:delete"], against: OBJECT_DELETIONS }],
     covers: (deviation) => succeedsInsteadOf404(deviation) || differsOnlyInDeleteMarkers(deviation),
   },
   {
     name: "A bucket is deleted twice",
     reason: "Buckets can be deleted without a majority, so no node decides which request was first.",
-    operations: BUCKET_DELETIONS,
-    against: BUCKET_DELETIONS,
+    pairs: [{ operations: BUCKET_DELETIONS, against: BUCKET_DELETIONS }],
     covers: succeedsInsteadOf404,
+  },
+  {
+    name: "An access key is removed twice",
+    reason: "Removing a key is idempotent, and each request tells what its node saw.",
+    pairs: [
+      { operations: ["http:remove-key"], against: KEY_REMOVALS },
+      { operations: ["admin:delete-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
+    ],
+    covers: (deviation) => succeedsInsteadOf404(deviation) || claimsRemoval(deviation),
+  },
+  {
+    name: "A different 404",
+    reason: "The request has passed one check before the deletion, and fails at the next.",
+    pairs: [
+      { operations: ["UploadPart", "CompleteMultipartUpload"], against: BUCKET_DELETIONS },
+      { operations: ["PutObjectAcl*", "PutObjectTagging", "DeleteObjectTagging"], against: OBJECT_DELETIONS },
+      { operations: ["admin:update-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
+    ],
+    covers: ({ answerOf, actual, expected }) => answerOf !== undefined && actual.status === 404 && expected.status === 404,
+  },
+  {
+    name: "A part comes too late",
+    reason: "Parts are stored without consensus. The object has exactly the parts that its completion lists.",
+    pairs: [{ operations: ["UploadPart*"], against: ["CompleteMultipartUpload"] }],
+    covers: (deviation) => Boolean(deviation.answerOf?.startsWith("UploadPart")) && succeedsInsteadOf404(deviation),
+  },
+  {
+    name: "The response shows later limits",
+    reason: "The response is read after the change, and so may include the next one.",
+    pairs: [{ operations: ["http:set-limits"], against: LIMIT_CHANGES }],
+    covers: ({ answerOf, actual, expected }) =>
+      answerOf === "http:set-limits" && actual.status === 200 && expected.status === 200,
   },
   {
     name: "A service account outlives its parent",
     reason: "They are separate records. The account is bound to its parent's id, so it never works.",
-    operations: ["http:add-service-account"],
-    against: KEY_REMOVALS,
+    pairs: [{ operations: ["http:add-service-account"], against: KEY_REMOVALS }],
     onlyOnCluster: true,
     covers: ({ aspect, actual }) => aspect === "keys" && actual.body.includes("is disabled or gone"),
   },
@@ -79,21 +110,20 @@ export const EXCEPTIONS: readonly Exception[] = [
 /** Returns the exceptions that together cover all differences from one serial order, or null if one is left over. */
 export function exceptionsFor(pair: Pair, isCluster: boolean, differences: readonly Difference[]): Exception[] | null {
   const candidates = EXCEPTIONS.filter(
-    ({ operations, against, onlyOnCluster }) => isPairOf(pair, operations, against) && (isCluster || !onlyOnCluster),
+    ({ pairs, onlyOnCluster }) =>
+      pairs.some(({ operations, against }) => isPairOf(pair, operations, against)) && (isCluster || !onlyOnCluster),
   );
   const applied = new Set<Exception>();
   for (const { aspect, actual, expected } of differences) {
     if (actual === undefined || expected === undefined) return null;
-    const deviation = { aspect, actual: JSON.parse(actual), expected: JSON.parse(expected) };
+    const side = SIDES.find((each) => aspect === `answer ${each}`);
+    const answerOf = side && pair[side].name;
+    const deviation = { aspect, answerOf, actual: JSON.parse(actual), expected: JSON.parse(expected) };
     const exception = candidates.find(({ covers }) => covers(deviation));
     if (!exception) return null;
     applied.add(exception);
   }
   return [...applied];
-}
-
-function isAnswer(aspect: string): boolean {
-  return aspect.startsWith("answer ");
 }
 
 function isMorePrivate({ aspect, actual, expected }: Deviation): boolean {
@@ -102,8 +132,12 @@ function isMorePrivate({ aspect, actual, expected }: Deviation): boolean {
   return aspect.startsWith("acl") && actual.status === 200 && !isPublic(actual) && isPublic(expected);
 }
 
-function succeedsInsteadOf404({ aspect, actual, expected }: Deviation): boolean {
-  return isAnswer(aspect) && actual.status < 400 && expected.status === 404;
+function succeedsInsteadOf404({ answerOf, actual, expected }: Deviation): boolean {
+  return answerOf !== undefined && actual.status < 400 && expected.status === 404;
+}
+
+function claimsRemoval({ answerOf, actual, expected }: Deviation): boolean {
+  return answerOf !== undefined && actual.body === expected.body.replace('"removed":false', '"removed":true');
 }
 
 /** A further delete marker also shifts the labels of the version ids. */

@@ -60,6 +60,11 @@ function isAmong(name: string, patterns: readonly string[]): boolean {
   return patterns.some((pattern) => (pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern));
 }
 
+/** Each operation then writes the values of the other side. */
+export function swapped({ subject, a, b }: Pair): Pair {
+  return { name: `${b.name}+${a.name}`, subject, a: b, b: a };
+}
+
 export function needsMasterKey({ a, b }: Pair): boolean {
   return Boolean(a.needsMasterKey || b.needsMasterKey);
 }

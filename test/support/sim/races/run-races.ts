@@ -2,7 +2,7 @@ import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { Site, Violation } from "../lagging/site.ts";
 import type { Event } from "./events.ts";
 import { PairJudge } from "./judge.ts";
-import { needsMasterKey, PAIRS, type Pair, pairsNamed, statesFor } from "./pairs.ts";
+import { needsMasterKey, PAIRS, type Pair, pairsNamed, statesFor, swapped } from "./pairs.ts";
 import { clusterStage, type DistantNode, setLatency, singleNodeStage } from "./stages.ts";
 import type { State } from "./subject.ts";
 import { pauseWorker } from "./workers.ts";
@@ -63,7 +63,8 @@ async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selectio
   const racesCount = selection.racesCount ?? (selection.pair ? RACES_PER_STAGE_IF_CHOSEN : RACES_PER_STAGE);
   let bucketsCount = 0;
   const newBucketName = () => `race-${String(bucketsCount++).padStart(5, "0")}`;
-  for (const pair of pairs) {
+  for (const listed of pairs) {
+    const pair = site.chance(0.5) ? listed : swapped(listed);
     const state = selection.state ? stateNamed(pair, selection.state) : site.pick(statesFor(pair));
     const stages = [singleNodeStage(site), clusterStage(site, pair, distant)];
     yield* await new PairJudge(site, pair, state, newBucketName).judge(stages, racesCount);
