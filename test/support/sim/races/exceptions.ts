@@ -99,6 +99,17 @@ export const EXCEPTIONS: readonly Exception[] = [
       answerOf === "http:set-limits" && actual.status === 200 && expected.status === 200,
   },
   {
+    name: "Settings that exclude each other",
+    reason: "Bucket settings can change without a majority, so each node checks them only against those that it has.",
+    pairs: [
+      { operations: ["PutBucketVersioning:suspended"], against: ["PutObjectLockConfiguration"] },
+      { operations: ["PutBucketVersioning*"], against: ["http:set-limits"] },
+    ],
+    onlyOnCluster: true,
+    covers: ({ aspect, answerOf, actual, expected }) =>
+      answerOf === undefined ? ["versioning", "limits"].includes(aspect) : actual.status === 200 && expected.status >= 400,
+  },
+  {
     name: "A service account outlives its parent",
     reason: "They are separate records. The account is bound to its parent's id, so it never works.",
     pairs: [{ operations: ["http:add-service-account"], against: KEY_REMOVALS }],

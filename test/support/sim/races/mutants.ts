@@ -33,7 +33,7 @@ export const RACE_MUTANTS = [
     options: ["--pair", "PutObject+DeleteBucket"],
     edits: [
       { file: "src/buckets/bucket-deletion.ts", from: "await metastore.records.put(FENCES, fenceKey, {});", to: "" },
-      { file: "src/buckets/bucket-deletion.ts", from: "await replicator.exchangeWithRunning(CONFIRM_MAX_MS);", to: "" },
+      { file: "src/buckets/bucket-deletion.ts", from: "await replicator.exchangeWithRunning();", to: "" },
     ],
   },
   {

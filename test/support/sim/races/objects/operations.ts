@@ -46,6 +46,12 @@ const COPIES: readonly Operation[] = [
       copyOntoItself(fixture, side, { "x-amz-tagging-directive": "REPLACE", "x-amz-tagging": `team=${side}` }),
   },
   {
+    name: "CopyObject:version",
+    needs: ["object", "versions"],
+    request: ({ object, latestVersionId }) =>
+      s3(`PUT ${object}`, { headers: { "x-amz-copy-source": `${object}?versionId=${latestVersionId}` } }),
+  },
+  {
     name: "http:undelete",
     needs: ["deleted"],
     request: ({ object }) => http(`POST /files${object}?undelete`),
@@ -133,6 +139,12 @@ const ATTRIBUTES: readonly Operation[] = [
     name: "PutObjectAcl:public-read",
     needs: ["object", "public"],
     request: ({ object }) => s3(`PUT ${object}?acl`, { headers: { "x-amz-acl": "public-read" } }),
+  },
+  {
+    name: "PutObjectAcl:version",
+    needs: ["object", "public", "versions"],
+    request: ({ object, latestVersionId }) =>
+      s3(`PUT ${object}?acl&versionId=${latestVersionId}`, { headers: { "x-amz-acl": "private" } }),
   },
   {
     name: "PutObjectTagging",
