@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { changingEntries, entriesWithCase, WITHOUT_CASE } from "../support/sim/races/coverage.ts";
 import { EXCEPTIONS } from "../support/sim/races/exceptions.ts";
 import { isPairOf, PAIRS } from "../support/sim/races/pairs.ts";
+import { BATCHES } from "../support/sim/races/run-races.ts";
 
 test("each operation that changes something has a case in the judge for races, or else a reason for having none", () => {
   const withCase = new Set(entriesWithCase());
@@ -22,4 +23,8 @@ test("each operation that an exception names is in one of its pairs", () => {
     ...against.filter((name) => !PAIRS.some((pair) => isPairOf(pair, operations, [name]))),
   ]);
   expect(unused).toEqual([]);
+});
+
+test("the 60 seeds that the documents recommend cover all pairs", () => {
+  expect(new Set(BATCHES.slice(0, 60).flat()).size).toBe(PAIRS.length);
 });

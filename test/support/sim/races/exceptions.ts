@@ -83,7 +83,8 @@ export const EXCEPTIONS: readonly Exception[] = [
       { operations: ["PutObjectAcl*", "PutObjectTagging", "DeleteObjectTagging"], against: OBJECT_DELETIONS },
       { operations: ["admin:update-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
     ],
-    covers: ({ answerOf, actual, expected }) => answerOf !== undefined && actual.status === 404 && expected.status === 404,
+    covers: ({ answerOf, actual, expected }) =>
+      answerOf !== undefined && actual.status === 404 && expected.status === 404,
   },
   {
     name: "A part comes too late",
@@ -107,7 +108,9 @@ export const EXCEPTIONS: readonly Exception[] = [
     ],
     onlyOnCluster: true,
     covers: ({ aspect, answerOf, actual, expected }) =>
-      answerOf === undefined ? ["versioning", "limits"].includes(aspect) : actual.status === 200 && expected.status >= 400,
+      answerOf === undefined
+        ? ["versioning", "limits"].includes(aspect)
+        : actual.status === 200 && expected.status >= 400,
   },
   {
     name: "A service account outlives its parent",

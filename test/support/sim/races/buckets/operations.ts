@@ -74,7 +74,10 @@ export const SETTING_CHANGES: readonly Operation[] = [
     name: "http:set-limits",
     needs: ["bucket"],
     request: ({ bucket }, side) =>
-      json(`PUT /files/${bucket}/`, side === "a" ? { ttl: 86_400, max_bytes: 2_000_000 } : { ttl: 172_800, max_bytes: 1_000_000 }),
+      json(
+        `PUT /files/${bucket}/`,
+        side === "a" ? { ttl: 86_400, max_bytes: 2_000_000 } : { ttl: 172_800, max_bytes: 1_000_000 },
+      ),
   },
   {
     name: "admin:set-bucket-quota",
