@@ -119,6 +119,18 @@ export const EXCEPTIONS: readonly Exception[] = [
     onlyOnCluster: true,
     covers: ({ aspect, actual }) => aspect === "keys" && actual.body.includes("is disabled or gone"),
   },
+  {
+    name: "A policy is attached and removed",
+    reason: "They are separate records. The missing policy may have had a Deny, so the key allows nothing.",
+    pairs: [
+      {
+        operations: ["http:add-key", "http:attach-policy", "admin:set-user-policy"],
+        against: ["http:remove-policy", "admin:remove-canned-policy"],
+      },
+    ],
+    onlyOnCluster: true,
+    covers: showsMissingPolicy,
+  },
 ];
 
 /** Returns the exceptions that together cover all differences from one serial order, or null if one is left over. */
@@ -152,6 +164,13 @@ function succeedsInsteadOf404({ answerOf, actual, expected }: Deviation): boolea
 
 function claimsRemoval({ answerOf, actual, expected }: Deviation): boolean {
   return answerOf !== undefined && actual.body === expected.body.replace('"removed":false', '"removed":true');
+}
+
+/** Compared with the order in which the attachment comes first, and the removal is refused. */
+function showsMissingPolicy({ aspect, answerOf, actual, expected }: Deviation): boolean {
+  if (answerOf !== undefined) return actual.status === 200 && expected.status === 412;
+  if (aspect === "keys") return actual.body.includes("is missing, so it allows nothing");
+  return aspect === "policies" || actual.status === 403;
 }
 
 /** A further delete marker also shifts the labels of the version ids. */

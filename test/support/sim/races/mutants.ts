@@ -49,4 +49,17 @@ export const RACE_MUTANTS = [
       },
     ],
   },
+  {
+    name: "lifecycle-outruns-tagging",
+    what: "a tag is removed successfully, while another node expires the object because of that tag",
+    hunter: "races",
+    options: ["--pair", "lifecycle+DeleteObjectTagging"],
+    edits: [
+      {
+        file: "src/objects/attribute-changes.ts",
+        from: 'if ("tags" in change.attributes) await assertOutranLifecycle(services, stored.former, change);',
+        to: "",
+      },
+    ],
+  },
 ] as const;

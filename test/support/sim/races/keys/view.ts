@@ -24,13 +24,15 @@ export async function lookAtKeys(client: Client, fixture: Fixture): Promise<View
 
 async function tryPermissions(client: Client, { bucket, object }: Fixture, who: Credentials, aspect: string) {
   const download = await client.read(s3(`GET ${object}`, { who }));
-  if (NOT_AUTHENTICATED.includes(download.answer.code)) return { [aspect]: download };
-  const others = await client.readAll({
+  const others = {
     [`${aspect} reads tags`]: s3(`GET ${object}?tagging`, { who }),
     [`${aspect} reads the acl`]: s3(`GET ${object}?acl`, { who }),
     [`${aspect} lists`]: s3(`HEAD /${bucket}`, { who }),
-  });
-  return { [aspect]: download, ...others };
+  };
+  if (!NOT_AUTHENTICATED.includes(download.answer.code))
+    return { [aspect]: download, ...(await client.readAll(others)) };
+  // Authentication comes first, so the other reads would get the same refusal.
+  return Object.fromEntries([aspect, ...Object.keys(others)].map((each) => [each, download]));
 }
 
 /** Removes the entries of other trials from a list. */
