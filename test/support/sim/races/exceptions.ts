@@ -80,6 +80,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "The request has passed one check before the deletion, and fails at the next.",
     pairs: [
       { operations: ["UploadPart", "CompleteMultipartUpload"], against: BUCKET_DELETIONS },
+      { operations: ["CopyObject:onto-itself*"], against: OBJECT_DELETIONS },
       { operations: ["PutObjectAcl*", "PutObjectTagging", "DeleteObjectTagging"], against: OBJECT_DELETIONS },
       { operations: ["admin:update-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
     ],
@@ -111,6 +112,13 @@ export const EXCEPTIONS: readonly Exception[] = [
       answerOf === undefined
         ? ["versioning", "limits"].includes(aspect)
         : actual.status === 200 && expected.status >= 400,
+  },
+  {
+    name: "A TTL beside a lifecycle rule",
+    reason: "A new TTL replaces the expiration of the rule that its node has, and settings change without a majority.",
+    pairs: [{ operations: ["http:set-limits"], against: ["PutBucketLifecycleConfiguration"] }],
+    onlyOnCluster: true,
+    covers: ({ aspect, actual }) => aspect === "lifecycle" && actual.body.match(/<Rule>/g)?.length === 2,
   },
   {
     name: "A service account outlives its parent",
