@@ -1,5 +1,3 @@
-import { EXCEPTIONS } from "./exceptions.ts";
-
 /** What a campaign counts. Each must happen, or it proves nothing about that case. */
 export const EVENTS = [
   "pair judged",
@@ -11,8 +9,8 @@ export const EVENTS = [
   "overlap ended as a, then b",
   "overlap ended as b, then a",
   "race with a 503",
-  "race with a peer left behind",
-  ...EXCEPTIONS.map(({ name }) => `excepted as "${name}"` as const),
+  "pair with a peer left behind",
+  "race with an accepted exception",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

@@ -80,7 +80,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "The request has passed one check before the deletion, and fails at the next.",
     pairs: [
       { operations: ["UploadPart", "CompleteMultipartUpload"], against: BUCKET_DELETIONS },
-      { operations: ["CopyObject:onto-itself*"], against: OBJECT_DELETIONS },
       { operations: ["PutObjectAcl*", "PutObjectTagging", "DeleteObjectTagging"], against: OBJECT_DELETIONS },
       { operations: ["admin:update-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
     ],

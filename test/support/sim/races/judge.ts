@@ -112,10 +112,9 @@ export class PairJudge {
     for (const { differences } of comparisons) {
       const exceptions = exceptionsFor(this.pair, stage.name === "cluster", differences);
       if (!exceptions) continue;
-      for (const { name } of exceptions) {
-        this.site.cluster.say(`${trial.fixture.bucket} shows an accepted exception: ${name}`);
-        this.note(`excepted as "${name}"`);
-      }
+      const names = exceptions.map(({ name }) => name).join(", ");
+      this.site.cluster.say(`${trial.fixture.bucket} shows an accepted exception: ${names}`);
+      this.note("race with an accepted exception");
       return [];
     }
     const details = comparisons.flatMap(({ order, differences }) => [

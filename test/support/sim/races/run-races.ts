@@ -69,7 +69,7 @@ async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selectio
     const stages = [singleNodeStage(site), clusterStage(site, pair, distant)];
     yield* await new PairJudge(site, pair, state, newBucketName).judge(stages, racesCount);
     const isLeftBehind = distant && site.listening.some(({ run }) => run?.blobs.slowPeers.has(distant.host.uuid));
-    if (isLeftBehind) site.cluster.count("race with a peer left behind" satisfies Event);
+    if (isLeftBehind) site.cluster.count("pair with a peer left behind" satisfies Event);
   }
 }
 
