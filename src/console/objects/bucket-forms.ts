@@ -3,7 +3,7 @@ import { EffectiveAccess } from "../../access/effective-access.ts";
 import { SETTINGS_ACTIONS, type SettingsTopic, topicNamed } from "../../access/settings-actions.ts";
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError, messageOf } from "../../core/errors.ts";
+import { CaskError, ignoring, messageOf } from "../../core/errors.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
@@ -61,7 +61,8 @@ export async function deleteBucket({ context, req, res }: ObjectExchange, bucket
   if (files.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
   const readers = context.access.history.readersOf(bucket);
-  await context.objects.bucketRequests.remove(bucket, readers, () => context.multipart.abortAll(bucket));
+  const removal = context.objects.bucketRequests.remove(bucket, readers, () => context.multipart.abortAll(bucket));
+  await removal.catch(ignoring("NOT_FOUND")); // this route also succeeds for a bucket that is gone already
   redirect(res, pathTo("buckets"));
 }
 
