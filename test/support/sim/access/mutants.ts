@@ -6,7 +6,7 @@ const NO_GUARD: Edit = [
   "if (saved) return;",
 ];
 
-const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "replicator.isAlone ||", "true ||"];
+const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "!replicator.isAlone &&", "false &&"];
 
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
   [

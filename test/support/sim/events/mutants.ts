@@ -11,8 +11,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a row that gets tags is an event again",
     [
       "metadata/store/changes.ts",
-      "withAttributes(row, attributes, db.nowMs)",
-      'withAttributes(row, { ...attributes, born: newStamp(db, "any") }, db.nowMs)',
+      "withAttributes(row, attributes, db.nowMs,",
+      'withAttributes(row, { ...attributes, born: newStamp(db, "any") }, db.nowMs,',
     ],
   ],
   [
