@@ -274,14 +274,18 @@ export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
 }
 
 /**
- * Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. `wasCurrent`: the
- * client has asked for the current version, although an upload may have made this one noncurrent since.
+ * Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. With `mustBeCurrent`, it
+ * also does so if an upload or a delete marker has made the version noncurrent.
  */
-export function setAttributes(db: SqliteFile, id: string, attributes: ObjectAttributes, wasCurrent = false): boolean {
-  const change = (row: VersionRow) => withAttributes(row, attributes, db.nowMs, wasCurrent || row.state === LIVE);
-  if (!updateDetails(db, id, change)) return false;
-  applyInheritance(db, rowOf(db, id) as VersionRow);
-  return true;
+export function setAttributes(
+  db: SqliteFile,
+  id: string,
+  attributes: ObjectAttributes,
+  mustBeCurrent = false,
+): boolean {
+  const isCurrent = rowOf(db, id)?.state === LIVE;
+  if (mustBeCurrent && !isCurrent) return false;
+  return updateDetails(db, id, (row) => withAttributes(row, attributes, db.nowMs, isCurrent));
 }
 
 function updateDetails(db: SqliteFile, id: string, newDetailsOf: (row: VersionRow) => string): boolean {

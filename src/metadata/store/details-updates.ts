@@ -65,7 +65,7 @@ export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetai
 
 /**
  * Changes attributes. Their modification time exceeds the publication and all earlier changes, even under clock skew.
- * `isCurrent`: the client means the current version, so heirs get the change too (`versions/inheritance.ts`).
+ * `isCurrent`: the version is the current one here, so heirs get the change too (`versions/inheritance.ts`).
  */
 export function withAttributes(
   row: CheckedColumns,

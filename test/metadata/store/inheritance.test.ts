@@ -176,11 +176,10 @@ describe("an earlier version", () => {
     expect(acls()).toEqual(ALL_PRIVATE);
   });
 
-  test("passes on a change that was meant for it as the current version, although it has just been replaced", () => {
-    const { a, first, overwrite, current } = openCluster(true);
+  test("refuses a change that was meant for the current version, so that the request looks again", () => {
+    const { a, first, overwrite } = openCluster(true);
     overwrite(a);
-    a.setAttributes(first, { acl: "private" }, true);
-    expect(current(a).details.acl).toBe("private");
+    expect(a.setAttributes(first, { acl: "private" }, true)).toBe(false);
   });
 });
 

@@ -85,7 +85,7 @@ function runAssembledStatements(): void {
   for (const bucket of ["docs", "versioned", "cockatiel"]) {
     for (const name of "aaaaabbb") written.put(name, bucket);
     written.delete("a", bucket);
-    table.setAttributes(written.put("b", bucket), { acl: "private" });
+    written.put("b", bucket, { acl: "private", inherits: { acl: 0 } });
     runListings(bucket);
   }
   runBackgroundWork();

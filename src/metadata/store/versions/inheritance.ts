@@ -46,8 +46,8 @@ export function lastAclChangeMs(db: SqliteFile, bucket: string, name: string): n
 }
 
 /**
- * Must follow the publication of a version and each change of its attributes, on this node or by a merge. It continues
- * only while heirs change, so its work is limited by the number of uploads that have overlapped the change.
+ * Must follow each publication and each merge. A change on this node needs none, because the current version has no heir. It
+ * continues only while heirs change, so its work is limited by the number of uploads that have overlapped the change.
  */
 export function applyInheritance(db: SqliteFile, { id, details }: Pick<NewVersion, "id" | "details">): void {
   if (!MAY_BE_CONCERNED.test(details)) return;

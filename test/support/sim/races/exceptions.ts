@@ -93,6 +93,13 @@ export const EXCEPTIONS: readonly Exception[] = [
     covers: (deviation) => Boolean(deviation.answerOf?.startsWith("UploadPart")) && succeedsInsteadOf404(deviation),
   },
   {
+    name: "A tag is changed too late",
+    reason: "The request gets 503 and the object has expired, but its noncurrent version has the new tags.",
+    pairs: [{ operations: ["PutObjectTagging*", "DeleteObjectTagging*"], against: ["lifecycle"] }],
+    onlyOnCluster: true,
+    covers: differsOnlyInNoncurrentTags,
+  },
+  {
     name: "The response shows later limits",
     reason: "The response is read after the change, and so may include the next one.",
     pairs: [{ operations: ["http:set-limits"], against: LIMIT_CHANGES }],
@@ -167,6 +174,12 @@ function isMorePrivate({ aspect, actual, expected }: Deviation): boolean {
 
 function succeedsInsteadOf404({ answerOf, actual, expected }: Deviation): boolean {
   return answerOf !== undefined && actual.status < 400 && expected.status === 404;
+}
+
+function differsOnlyInNoncurrentTags({ aspect, actual, expected }: Deviation): boolean {
+  if (aspect.startsWith("tags of noncurrent")) return true;
+  const withoutCount = (outcome: Outcome) => JSON.stringify(outcome).replace(/"x-amz-tagging-count":"\d+",?/, "");
+  return aspect.startsWith("download of noncurrent") && withoutCount(actual) === withoutCount(expected);
 }
 
 function claimsRemoval({ answerOf, actual, expected }: Deviation): boolean {

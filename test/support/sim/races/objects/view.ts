@@ -26,9 +26,11 @@ export async function lookAtObject(client: Client, { bucket, object, upload }: F
 async function lookAtVersion(client: Client, suffix: string, path: string): Promise<View> {
   const download = await client.read(s3(`GET ${path.slice(0, -1)}`));
   const { status, headers } = download.answer;
+  // The tags of a noncurrent version are always read, so that an exception can compare them with no tags.
+  const needsTags = "x-amz-tagging-count" in headers || (suffix !== "" && status === 200);
   const attributes = await client.readAll({
     ...(status === 200 && { [`acl${suffix}`]: s3(`GET ${path}acl`) }),
-    ...("x-amz-tagging-count" in headers && { [`tags${suffix}`]: s3(`GET ${path}tagging`) }),
+    ...(needsTags && { [`tags${suffix}`]: s3(`GET ${path}tagging`) }),
   });
   return { [`download${suffix}`]: download, ...attributes };
 }
