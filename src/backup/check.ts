@@ -77,7 +77,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   });
   const contents = unproven.count;
   let bytes = 0;
-  const check = async (key: Key) => {
+  const check = async (key: Key, isRepeated = false): Promise<Key | null> => {
     try {
       for await (const chunk of paced(readContent(target, hexOf(key)), rate)) bytes += chunk.length;
       return key;
@@ -85,7 +85,10 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
       const isDamaged = hasCode(error, "KEY_MISMATCH");
       if (error instanceof UnreadableContent) options.onNote?.(error.message);
       else if (!isDamaged && !hasCode(error, "NOT_FOUND")) throw error;
-      if (isDamaged && options.deletesDamaged) await target.delete(contentPath(hexOf(key)));
+      if (!isDamaged || !options.deletesDamaged) return null;
+      // The bytes may have been damaged on their way, and the target may have the last copy.
+      if (!isRepeated) return check(key, true);
+      await target.delete(contentPath(hexOf(key)));
       return null;
     }
   };
@@ -95,7 +98,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
       if (key && unproven.has(key)) yield key;
     }
   }
-  for await (const key of inOrder(referencedContents(), CONCURRENCY, check)) {
+  for await (const key of inOrder(referencedContents(), CONCURRENCY, (each) => check(each))) {
     if (key) unproven.delete(key);
     onProgress?.(bytes);
   }

@@ -14,9 +14,10 @@ import type { Vector } from "../peer/replication-protocol.ts";
 import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { BLOB_LISTS } from "./changes/blob-lists.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { jsonLines } from "./streams/json-lines.ts";
-import type { Target } from "./target.ts";
+import { type Target, unfoundFile } from "./target.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
@@ -65,20 +66,31 @@ export class ClusterLists {
     return { [Symbol.asyncIterator]: () => linesIn<T>(file) };
   }
 
-  /** Returns a view of the target that downloads each snapshot only once, however often it is read. */
+  /**
+   * Returns a view of the target that downloads each snapshot only once, however often it is read.
+   *
+   * The caller must hold a lock, and read only snapshots and blob lists that it has listed. No removal can have deleted these,
+   * so the view rejects if one is not found. Without that file, a new snapshot could overlook a loss, which pruning would
+   * then make final.
+   */
   caching(target: Target): Target {
-    const downloads = new Map<string, Promise<FileHandle | null>>();
+    const downloads = new Map<string, Promise<FileHandle>>();
+    const getListed = async (path: string) => {
+      const chunks = await target.get(path);
+      if (!chunks) throw unfoundFile(target, path);
+      return chunks;
+    };
     const download = async (path: string) => {
       const file = await this.newFile();
-      const chunks = await target.get(path);
-      for await (const chunk of chunks ?? []) await file.writeFile(chunk);
-      return chunks && file;
+      for await (const chunk of await getListed(path)) await file.writeFile(chunk);
+      return file;
     };
     const get = async (path: string) => {
+      if (path.startsWith(BLOB_LISTS)) return getListed(path);
       if (!path.startsWith(SNAPSHOTS)) return target.get(path);
-      if (!downloads.has(path)) downloads.set(path, download(path));
-      const file = await downloads.get(path);
-      return file ? chunksIn(file) : null;
+      const downloading = downloads.get(path) ?? download(path);
+      downloads.set(path, downloading);
+      return chunksIn(await downloading);
     };
     return Object.create(target, { get: { value: get } }) as Target;
   }

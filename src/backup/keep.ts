@@ -3,14 +3,15 @@ import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { forEachOf } from "../core/async/concurrently.ts";
 import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
-import { blobListPath, listBlobLists, readBlobList } from "./changes/blob-lists.ts";
-import { type ChangeLine, changePath, listAllChanges, readChanges } from "./changes/change-file.ts";
+import { blobListPath, readBlobList } from "./changes/blob-lists.ts";
+import { type ChangeLine, changePath, readChanges } from "./changes/change-file.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
+import { findIndexFiles, type IndexFiles } from "./index-files.ts";
 import { Lock } from "./lock.ts";
-import { type IndexFiles, type PlanOptions, planRemoval } from "./retention.ts";
+import { type PlanOptions, planRemoval } from "./retention.ts";
 import type { SharedTarget } from "./shared-target.ts";
 import { readSnapshot, type Saved, snapshotPath } from "./snapshot.ts";
-import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
+import type { CatalogEntry } from "./snapshots/catalog.ts";
 import type { Target } from "./target.ts";
 
 /** Limits the concurrent requests to the target. */
@@ -35,8 +36,8 @@ export interface RemovalOptions extends PlanOptions {
 
 /**
  * Removes old snapshots, change files and blob lists of one cluster, and the contents that none of the others names. Rejects
- * with PRECONDITION_FAILED while another process makes a backup or if the new snapshot is empty or partial, and with
- * CORRUPT if a file to keep is damaged.
+ * with PRECONDITION_FAILED while another process makes a backup or if the new snapshot is empty or partial. It deletes
+ * nothing unless it has read every file that stays, and rejects with the reason otherwise.
  */
 export function removeOld(
   target: Target,
@@ -84,9 +85,8 @@ async function divideFiles(
   rules: readonly KeepRule[],
   options: RemovalOptions,
 ): Promise<Record<"kept" | "old", IndexFiles>> {
-  const catalog = await readCatalog(target, undefined, options.knownSnapshots);
-  const changes = await listAllChanges(target);
-  const blobLists = await listBlobLists(target);
+  const written = [...(options.shared?.lastWritten.values() ?? [])];
+  const { catalog, changes, blobLists } = await findIndexFiles(target, { ...options, written });
   const plan = planRemoval({ catalog, changes, blobLists }, rules, options);
   const keptSnapshots = new Set(catalog.map(({ name }) => name).filter((name) => !plan.old.includes(name)));
   const keepsChanges = (name: string) => keptSnapshots.has(name) && !plan.withOldChanges.includes(name);

@@ -2,7 +2,8 @@ import { hostname } from "node:os";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
-import type { Target } from "./target.ts";
+import { SUFFIX } from "./encryption/target-key.ts";
+import { type Target, unlistedFile } from "./target.ts";
 
 const LOCKS = "locks/";
 /** Matches only cask's locks, because file managers and NFS leave other files in the folder. */
@@ -27,7 +28,7 @@ interface Holder {
  * snapshot last, so a concurrent removal could delete contents that this snapshot needs.
  *
  * Each process writes its own lock before it reads the others. Of two that begin at the same moment, at least one
- * therefore sees the other.
+ * therefore sees the other. That holds only if listings show new files at once, so a removal also looks for its own lock.
  */
 export class Lock {
   private readonly target: Target;
@@ -91,7 +92,9 @@ export class Lock {
   }
 
   private async checkOthers(group: ReadonlySet<string>): Promise<void> {
+    let isOwnListed = false;
     for await (const path of this.target.list(LOCKS)) {
+      if (path === this.path) isOwnListed = true;
       if (group.has(path) || !LOCK_PATH.test(path)) continue;
       // Backups don't exclude each other, and killed ones may have left many locks.
       if (this.purpose === "backup" && path.startsWith(`${LOCKS}backup-`)) continue;
@@ -103,16 +106,24 @@ export class Lock {
       }
       const what = holder.purpose === "removal" ? "a removal of old snapshots" : "a backup";
       const since = new Date(holder.renewedMs).toISOString();
+      const storedPath = this.target.isEncrypted ? path + SUFFIX : path;
       throw new CaskError(
         "PRECONDITION_FAILED",
-        `${what} is running on ${holder.host} (seen ${since}). If it was killed, delete ${path} in ${this.target.name}`,
+        `${what} is running on ${holder.host} (seen ${since}). If it was killed, delete ${storedPath} in ${this.target.name}`,
       );
     }
+    if (this.purpose === "removal" && !isOwnListed) throw unlistedFile(this.target, this.path);
   }
 
-  /** Returns null if the lock was released meanwhile, or is damaged: a running process writes it whole. */
+  /**
+   * Returns null if the lock was released meanwhile, or is damaged: a running process writes it whole. A 404 may be false,
+   * so a backup asks again, and a removal, which can wait, gives way.
+   */
   private async read(path: string): Promise<Holder | null> {
-    const chunks = await this.target.get(path);
+    const chunks = (await this.target.get(path)) ?? (await this.target.get(path));
+    if (!chunks && this.purpose === "removal") {
+      throw new CaskError("PRECONDITION_FAILED", `another process may still hold ${path}`);
+    }
     if (!chunks) return null;
     const bytes: Uint8Array[] = [];
     try {

@@ -5,6 +5,7 @@ import { CaskError } from "../core/errors.ts";
 import { DAY_MS } from "../core/limits.ts";
 import { type BlobList, folderOf, isIncludedIn } from "./changes/blob-lists.ts";
 import { type ChangeFile, changeMs } from "./changes/change-file.ts";
+import type { IndexFiles } from "./index-files.ts";
 import { snapshotMs } from "./snapshot.ts";
 import { type CatalogEntry, hasGeneratedName, snapshotsOf } from "./snapshots/catalog.ts";
 import { lastLoss, mayHaveUnrecordedLoss } from "./snapshots/losses.ts";
@@ -59,13 +60,6 @@ interface RemovalPlan {
   readonly oldBlobLists: readonly BlobList[];
 }
 
-/** The files of a target that name contents. */
-export interface IndexFiles {
-  readonly catalog: readonly CatalogEntry[];
-  readonly changes: ReadonlyMap<string, ChangeFile[]>;
-  readonly blobLists: readonly BlobList[];
-}
-
 export interface PlanOptions {
   /** The snapshot that was just made. Default: the last one. */
   readonly after?: string;
@@ -83,8 +77,7 @@ export function planRemoval(
 ): RemovalPlan {
   const at = after === undefined ? catalog.length - 1 : catalog.findLastIndex(({ name }) => name === after);
   const last = catalog[at];
-  // An unreadable snapshot may record a loss, and need any blob list.
-  if (!last || catalog.some(({ error }) => error)) return { old: [], withOldChanges: [], oldBlobLists: [] };
+  if (!last) throw new CaskError("PRECONDITION_FAILED", "the target lists no snapshot");
   if (last.partial) throw new CaskError("PRECONDITION_FAILED", `${last.name} is partial`);
   const own = snapshotsOf(last.cluster, catalog.slice(0, at + 1));
   if (mayHaveUnrecordedLoss(own)) {

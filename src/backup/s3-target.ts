@@ -170,9 +170,10 @@ export class S3Target implements Target {
 
   async exists(path: string): Promise<boolean> {
     const command = new HeadObjectCommand(this.locationOf(path));
-    const found = await this.find(() =>
-      this.connection.send({ kind: "look" }, (client, abortSignal) => client.send(command, { abortSignal })),
-    );
+    const send = () =>
+      this.connection.send({ kind: "look" }, (client, abortSignal) => client.send(command, { abortSignal }));
+    // The response to a HEAD has no body, and so no error code.
+    const found = await this.find(send, ["NoSuchKey", "NotFound"]);
     return found !== null;
   }
 
@@ -180,13 +181,12 @@ export class S3Target implements Target {
     return { Bucket: this.bucket, Key: this.prefix + path };
   }
 
-  /** Returns null if there is no such object. A missing bucket is an error. */
-  private async find<T>(send: () => Promise<T>): Promise<T | null> {
+  /** Returns null if there is no such object. A missing bucket is an error, and so is a bare 404, as from a proxy. */
+  private async find<T>(send: () => Promise<T>, absentNames = ["NoSuchKey"]): Promise<T | null> {
     try {
       return await send();
     } catch (error) {
-      const { name } = error as Error;
-      if (name === "NoSuchKey" || name === "NotFound") return null;
+      if (absentNames.includes((error as Error).name)) return null;
       throw this.failed(error);
     }
   }

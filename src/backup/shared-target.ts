@@ -8,6 +8,8 @@ import { KeyTable } from "../storage/key-table.ts";
 export class SharedTarget {
   /** The paths of this process's locks, which don't exclude each other. */
   readonly locks = new Set<string>();
+  /** The paths of this process's newest files, which a listing must show before pruning may rely on it. */
+  readonly lastWritten = new Map<"changes" | "blobs", string>();
   private reserved = new KeyTable();
   private readonly deletions = new Map<Key, Promise<void>>();
 

@@ -1,3 +1,5 @@
+import { CaskError } from "../core/errors.ts";
+
 /**
  * Where backups are stored: files with paths such as `snapshots/a`. Methods reject with STORAGE_FAILED, and with
  * BAD_CONFIG if the password does not fit the target.
@@ -5,6 +7,8 @@
 export interface Target {
   /** The target's name in messages. */
   readonly name: string;
+  /** Whether the files are encrypted with a password. */
+  readonly isEncrypted?: boolean;
   /**
    * Stores or replaces a file, which becomes visible only when it is complete. If `chunks` throws, nothing is stored
    * and the error is passed on. `sizeBytes` may be an estimate. Chunks may be pooled buffers, which the target
@@ -26,4 +30,16 @@ export interface Target {
 export interface TargetOptions {
   /** Ends each `put`, which then removes what it has stored, and each listing that waits for a server. */
   readonly signal?: AbortSignal | undefined;
+}
+
+const INCONSISTENT = "Try again later. If this recurs, the target's listings or reads are not consistent";
+
+/** The error for a file that exists, but that a listing has left out. */
+export function unlistedFile({ name }: Target, path: string): CaskError {
+  return new CaskError("STORAGE_FAILED", `${name} does not list ${path}, although it has that file. ${INCONSISTENT}`);
+}
+
+/** The error for a file that is listed, but that a read does not find. Nobody knows whether it exists. */
+export function unfoundFile({ name }: Target, path: string): CaskError {
+  return new CaskError("STORAGE_FAILED", `${name} lists ${path}, but does not find that file. ${INCONSISTENT}`);
 }

@@ -13,7 +13,7 @@ import { parseKeep, targetLabel } from "../config/backup-setting.ts";
 import type { Environment } from "../config/config.ts";
 import { masterKeysIn } from "../config/setting-files.ts";
 import { SystemClock } from "../core/async/clock.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { growingWithFiles } from "../core/memory/young-generation.ts";
 import { parseDuration, parseMegabyteRate } from "../core/quantities.ts";
@@ -117,14 +117,17 @@ async function saveAndRemove(
   }
 }
 
-/** Prunes old snapshots. The backup itself has succeeded, so a refusal to prune is only printed as a note. */
+/** Prunes old snapshots. The backup itself has succeeded, so a refusal by the pruning rules is only printed as a note. */
 async function removeSnapshots(terminal: Terminal, remove: () => Promise<RemovalResult>): Promise<void> {
   try {
     const { kept, snapshots, contents } = await remove();
     const what = `${formatCount(snapshots, "old snapshot")} and ${formatCount(contents, "content")}`;
     terminal.note(`removed ${what}, kept ${formatCount(kept, "snapshot")}`);
   } catch (error) {
-    if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
+    if (!(error instanceof CaskError)) throw error;
+    if (error.code !== "PRECONDITION_FAILED") {
+      throw new CaskError(error.code, `the snapshot is saved, but pruning has stopped: ${error.message}`, error);
+    }
     terminal.note(`old snapshots stay: ${error.message}`);
   }
 }

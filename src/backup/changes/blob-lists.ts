@@ -14,8 +14,9 @@ import type { CatalogEntry } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 import { changeMs } from "./change-file.ts";
 
+export const BLOB_LISTS = "blobs/";
+
 const FORMAT = 6;
-const FOLDER = "blobs/";
 const PATH = /^blobs\/([0-9a-f]+)\/([^/]+-[0-9a-f]+)\.jsonl\.gz$/;
 const CLUSTER_CHARS = 16;
 const CONCURRENCY = 16;
@@ -37,13 +38,13 @@ export function folderOf({ cluster }: Pick<CatalogEntry, "cluster">): string {
 }
 
 export function blobListPath({ folder, name }: BlobList): string {
-  return `${FOLDER}${folder}/${name}${EXTENSION}`;
+  return `${BLOB_LISTS}${folder}/${name}${EXTENSION}`;
 }
 
 /** Returns the lists of all clusters, the oldest first. */
 export async function listBlobLists(target: Target): Promise<BlobList[]> {
   const lists: BlobList[] = [];
-  for await (const path of target.list(FOLDER)) {
+  for await (const path of target.list(BLOB_LISTS)) {
     const [, folder, name] = PATH.exec(path.replaceAll("\\", "/")) ?? [];
     if (folder && name && Number.isFinite(changeMs({ name }))) lists.push({ folder, name });
   }

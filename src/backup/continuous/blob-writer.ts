@@ -225,6 +225,7 @@ export class BlobWriter {
       if (hasBlobs) {
         await writeBlobList(target, list, { previous: this.lastList?.name }, lock.guard(lines));
         this.lastList = list;
+        shared.lastWritten.set("blobs", blobListPath(list));
       }
       this.pending = saver.unreadableBlobs;
       this.backlog.bytes = 0;

@@ -6,7 +6,15 @@ import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
-import { asPartial, type ChangeFile, changeMs, changeName, listChanges, writeChanges } from "../changes/change-file.ts";
+import {
+  asPartial,
+  type ChangeFile,
+  changeMs,
+  changeName,
+  changePath,
+  listChanges,
+  writeChanges,
+} from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
 import { SavedVersions } from "../changes/saved-versions.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
@@ -149,7 +157,9 @@ export class ChangeWriter {
       listedMs,
     };
     const isPartial = saved.unreadable > 0;
-    await writeChanges(target, isPartial ? asPartial(file) : file, { parent, position }, lock.guard(lines));
+    const written = isPartial ? asPartial(file) : file;
+    await writeChanges(target, written, { parent, position }, lock.guard(lines));
+    shared.lastWritten.set("changes", changePath(written));
     if (isPartial) return saved;
     for await (const line of lines) this.savedVersions.add(line);
     // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved

@@ -18,6 +18,7 @@ interface KeyInUse {
  */
 export class EncryptedTarget implements Target {
   readonly name: string;
+  readonly isEncrypted = true;
   private readonly stored: Target;
   private readonly options: UnlockOptions;
   private inUse: KeyInUse | undefined;

@@ -1,7 +1,7 @@
 import { inOrder } from "../../core/async/concurrently.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Header, listSnapshots, readBeginning, snapshotMs, snapshotPath } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import { type Target, unfoundFile } from "../target.ts";
 
 const CONCURRENCY = 8;
 
@@ -66,13 +66,15 @@ export function snapshotsOf<Entry extends CatalogEntry>(
   return entries.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
 }
 
-/** Returns null if a removal has deleted the snapshot since it was listed. */
+/** Returns null if a removal has deleted the snapshot since it was listed. A 404 alone does not prove that. */
 async function entryOf(target: Target, name: string): Promise<CatalogEntry | null> {
   const unknown = { number: 0, cluster: "" };
   try {
     return { ...unknown, ...(await readBeginning(target, name)), name };
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
-    return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
+    if (error.code !== "NOT_FOUND") return { ...unknown, name, isEmpty: false, error };
+    const isStillListed = (await listSnapshots(target)).includes(name);
+    return isStillListed ? { ...unknown, name, isEmpty: false, error: unfoundFile(target, snapshotPath(name)) } : null;
   }
 }
