@@ -12,9 +12,10 @@ import { Lock, STALE_MS } from "./lock.ts";
 import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
 import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
-import { type CatalogEntry, clusterWith, readCatalog } from "./snapshots/catalog.ts";
+import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import { describeRollbacks } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
+import { findOwnCluster } from "./snapshots/own-cluster.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import type { Target } from "./target.ts";
 
@@ -83,7 +84,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
   const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalogToExtend(options);
-    const own = clusterWith(volumes, catalog) ?? "";
+    const ownCluster = await findOwnCluster({ cask, volumes }, catalog);
+    const own = ownCluster ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
     const cached = lists.caching(target);
     const blobLists = (await listBlobLists(target)).filter(({ folder }) => folder === folderOf({ cluster: own }));
@@ -121,7 +123,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const metadata = await lists.metadata();
     const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
-    const next = { lines, totals: saver.totals, timeMs, volumes, isAccepted, isPartial };
+    const next = { lines, totals: saver.totals, timeMs, volumes, ownCluster, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
     const header = {
       ...(await nextHeader(cached, catalog, next)),

@@ -1,6 +1,7 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
 import type { ClusterState } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
@@ -26,4 +27,14 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   return { clock, volumes };
+}
+
+/**
+ * Whether the cluster has all changes up to a position, or undefined if its nodes are older than 0.6. Rejects with DONT_KNOW
+ * if too few nodes respond.
+ */
+export async function hasPosition(cask: Cask, position: Vector): Promise<boolean | undefined> {
+  const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;
+  const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
+  return state.has_position;
 }

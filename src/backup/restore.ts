@@ -103,7 +103,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
       name: snapshot,
       changesUntil,
       lines,
-    } = await findSnapshot(target, { wanted, atMs, volumes, read, onDamaged, onNote });
+    } = await findSnapshot(target, { wanted, atMs, into: { cask, volumes }, read, onDamaged, onNote });
     const metadata = await lists.metadata();
     const settings = await CurrentSettings.read(metadata);
     const blobs = await lists.blobs();

@@ -79,7 +79,7 @@ export interface Header {
   readonly number: number;
   /** An id that is equal in all snapshots of one cluster. */
   readonly cluster: string;
-  /** The ids of the cluster's volumes. While one of them is left, it is the same cluster. */
+  /** The ids of the cluster's volumes. With `position`, they identify the cluster: see `findOwnCluster`. */
   readonly volumes: readonly string[];
   /** The snapshot with which this one was compared. */
   readonly previous?: string | undefined;

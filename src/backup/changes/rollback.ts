@@ -1,7 +1,6 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import { ignoring } from "../../core/errors.ts";
-import type { ClusterState } from "../../protocol/backup.ts";
-import { pathTo } from "../../protocol/routes.ts";
+import { hasPosition } from "../cluster-info.ts";
 import type { Header } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
@@ -19,10 +18,7 @@ export async function findRollback(
 ): Promise<Header["rolledBackFrom"]> {
   const { position, timeMs } = await lastStateOf(target, snapshot);
   if (!position) return undefined;
-  const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;
-  const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
-  // Nodes before 0.6 don't answer the question.
-  if (state.has_position !== false) return undefined;
+  if ((await hasPosition(cask, position)) !== false) return undefined;
   const lastList = listsAfter(snapshot, await listBlobLists(target)).at(-1);
   const untilMs = lastList ? Math.max(timeMs, changeMs(lastList)) : timeMs;
   return { snapshot: snapshot.name, time: new Date(untilMs).toISOString() };

@@ -17,8 +17,9 @@ import { assertIntended } from "../new-target.ts";
 import { MIN_AGE_MS } from "../retention.ts";
 import { SharedTarget } from "../shared-target.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
-import { type CatalogEntry, clusterWith, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
+import { type CatalogEntry, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
 import { describeRollbacks, lastLoss } from "../snapshots/losses.ts";
+import { findOwnCluster } from "../snapshots/own-cluster.ts";
 import type { Target } from "../target.ts";
 import { BlobWriter } from "./blob-writer.ts";
 import { ChangeWriter, type RoundContext } from "./change-writer.ts";
@@ -41,7 +42,7 @@ export interface RoundsOptions {
 }
 
 interface Round extends RoundContext {
-  /** The cluster's volume ids, which identify its snapshots. */
+  /** The ids of the cluster's volumes. */
   readonly volumes: readonly string[];
 }
 
@@ -161,7 +162,7 @@ export class Rounds {
   }
 
   /** Costs one request, unless somebody has added or removed a snapshot. */
-  private async takeInventory({ target, volumes }: Round): Promise<Inventory> {
+  private async takeInventory({ cask, target, volumes }: Round): Promise<Inventory> {
     const listed = await listSnapshotFolder(target);
     if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
       return { ...this.inventory, ...listed };
@@ -173,7 +174,7 @@ export class Rounds {
     // A snapshot that can't be read now, or that a later release wrote, may be the one that a restore would choose.
     const unknown = catalog.at(-1)?.error;
     if (unknown && unknown.code !== "CORRUPT") throw unknown;
-    const cluster = clusterWith(volumes, catalog);
+    const cluster = await findOwnCluster({ cask, volumes }, catalog);
     const own = snapshotsOf(cluster, catalog);
     const newest = own.at(-1);
     const isSameSnapshot = newest?.name === former?.own.at(-1)?.name;
@@ -186,14 +187,17 @@ export class Rounds {
   /**
    * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the backup.
    * And an empty target that had a backup before is probably a disk that is not mounted.
+   *
+   * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back removed
+   * access keys and deleted objects.
    */
   private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
-    const reason =
-      catalog.length === 0
-        ? "the snapshots are gone from the target. Mount its disk or bring them back. To start a new backup"
-        : `the target has the backup of another cluster, or of lost disks. To recover it, run "${this.command("restore")} --keys". To continue it from this cluster afterwards`;
+    const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
+    const reason = mayReplaceOther
+      ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
+      : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
     throw new CaskError(
       "PRECONDITION_FAILED",
       `nothing is saved, because ${reason}, run "${this.command("backup")}" once`,

@@ -67,7 +67,6 @@ async function exportChosen(options: ExportOptions): Promise<ExportResult> {
     const { name: snapshot, changesUntil } = await findSnapshot(target, {
       wanted,
       atMs,
-      volumes: [],
       read,
       onDamaged,
       onNote,

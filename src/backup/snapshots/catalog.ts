@@ -53,11 +53,6 @@ export function stateMsOf({ name, listedMs }: CatalogEntry): number {
   return listedMs ?? snapshotMs(name);
 }
 
-/** Returns the `cluster` of the snapshots that were made while it had one of these volumes. */
-export function clusterWith(volumes: readonly string[], entries: readonly CatalogEntry[]): string | undefined {
-  return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
-}
-
 /** Returns the readable snapshots that cask has made of one cluster. */
 export function snapshotsOf<Entry extends CatalogEntry>(
   cluster: string | undefined,

@@ -7,11 +7,12 @@ import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
+import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { describeRollbacks, sinceAccepted } from "./losses.ts";
 import { Offers } from "./offers.ts";
+import { findOwnCluster, type RunningCluster } from "./own-cluster.ts";
 
 const SHOWN_COUNT = 20;
 
@@ -20,8 +21,8 @@ export interface SnapshotQuery<T> {
   readonly wanted: string;
   /** Only states up to this time count. Without it, a `wanted` snapshot comes without its change files. */
   readonly atMs?: number | undefined;
-  /** The volume ids of the cluster that is restored, which identify its own snapshots. */
-  readonly volumes: readonly string[];
+  /** The cluster that is restored, if there is one. Its own snapshots are preferred. */
+  readonly into?: RunningCluster;
   /** Must read the snapshot to its end, because only the checksum there shows that all lines are right. */
   readonly read: (lines: AsyncIterable<Saved>) => Promise<T>;
   /** Called for each damaged snapshot or change file that would have been chosen. */
@@ -44,7 +45,7 @@ export interface FoundSnapshot<T> {
  */
 export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
   const catalog = await readCatalog(target);
-  const ownCluster = clusterWith(query.volumes, catalog);
+  const ownCluster = query.into && (await findOwnCluster(query.into, catalog));
   let candidates = await candidatesFor(target, catalog, query);
   while (candidates.length > 0) {
     const choices = nextToTry(candidates, ownCluster);
@@ -191,9 +192,9 @@ function noteCaveats(
   chosen: CatalogEntry,
   catalog: readonly CatalogEntry[],
   ownCluster: string | undefined,
-  { wanted, volumes, onNote }: SnapshotQuery<unknown>,
+  { wanted, into, onNote }: SnapshotQuery<unknown>,
 ): void {
-  const areVolumesKnown = Boolean(chosen.volumes?.length) && volumes.length > 0;
+  const areVolumesKnown = Boolean(chosen.volumes?.length && into?.volumes.length);
   if (areVolumesKnown && chosen.cluster !== ownCluster) {
     onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks`);
   }

@@ -47,11 +47,11 @@ export async function* listRestorePoints(
 /** Chooses a state as a restore into a new cluster does, and streams its lines after it has verified them. */
 export async function openState(
   target: Target,
-  query: Omit<SnapshotQuery<unknown>, "read" | "volumes">,
+  query: Omit<SnapshotQuery<unknown>, "read" | "into">,
 ): Promise<FoundSnapshot<AsyncIterable<Saved>>> {
   const verify = async (lines: AsyncIterable<Saved>) => {
     for await (const _line of lines);
   };
-  const found = await findSnapshot(target, { ...query, volumes: [], read: verify });
+  const found = await findSnapshot(target, { ...query, read: verify });
   return { ...found, lines: readState(target, found.state) };
 }

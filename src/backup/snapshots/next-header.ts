@@ -6,13 +6,15 @@ import { listChanges } from "../changes/change-file.ts";
 import { readState } from "../changes/saved-state.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, snapshotsOf } from "./catalog.ts";
+import { type CatalogEntry, hasGeneratedName, snapshotsOf } from "./catalog.ts";
 import { lastAdditionTo } from "./choice.ts";
 import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
 import { findMuchLarger, lastAcceptedNumber } from "./losses.ts";
 
 export interface NextSnapshot extends NewSnapshot {
   readonly volumes: readonly string[];
+  /** See `findOwnCluster`. */
+  readonly ownCluster: string | undefined;
   /** The operator accepts that objects are missing. */
   readonly isAccepted: boolean;
   readonly isPartial?: boolean;
@@ -27,11 +29,10 @@ export async function nextHeader(
   catalog: readonly CatalogEntry[],
   next: NextSnapshot,
 ): Promise<Header> {
-  const { volumes, totals, isAccepted } = next;
-  const known = clusterWith(volumes, catalog);
-  const found = await compareWithPredecessor(target, catalog, known, next);
+  const { volumes, ownCluster, totals, isAccepted } = next;
+  const found = await compareWithPredecessor(target, catalog, ownCluster, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
-  const cluster = known ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
+  const cluster = ownCluster ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
   const own = snapshotsOf(cluster, catalog);
   const lastOwn = own.at(-1);
   const hasShrunk = found !== null && showsLoss(found, cluster, lastOwn);

@@ -7,5 +7,5 @@ export async function nameFound(target: Target, wanted: string): Promise<string>
     for await (const _line of lines);
   };
   const ignore = () => undefined;
-  return (await findSnapshot(target, { wanted, volumes: [], read, onDamaged: ignore, onNote: ignore })).name;
+  return (await findSnapshot(target, { wanted, read, onDamaged: ignore, onNote: ignore })).name;
 }

@@ -23,7 +23,7 @@ export async function restorable(target: MeasuredTarget, query: Partial<Snapshot
     for await (const line of lines) all.push(decrypted(line));
     return all;
   };
-  const defaults = { wanted: "", volumes: [], read, onDamaged: assert.fail, onNote: () => undefined };
+  const defaults = { wanted: "", read, onDamaged: assert.fail, onNote: () => undefined };
   const found = await findSnapshot(target, { ...defaults, ...query });
   for (const sha1 of found.lines.flatMap(hashesIn)) {
     assert.equal(hash("sha1", await bytesAt(target, contentPath(sha1))), sha1, `the content ${sha1} is missing`);

@@ -1,0 +1,50 @@
+/**
+ * Recognizes a cluster's own snapshots by its history.
+ *
+ * Each start of a node begins a series of changes with a random name, and a snapshot's `position` names such series. A
+ * cluster remembers them for good, and passes them on to each new drive, while a restore does not carry them over. So a
+ * cluster that knows one of them has made the snapshot, even if all its drives were replaced since.
+ */
+
+import type { Cask } from "../../client/cask-on-node.ts";
+import { hasPosition } from "../cluster-info.ts";
+import { type CatalogEntry, snapshotsOf } from "./catalog.ts";
+
+/** Limits the requests for one snapshot. One series is enough, unless the cluster has lost its latest changes. */
+const ASKED_SERIES_MAX_COUNT = 8;
+
+export interface RunningCluster {
+  readonly cask: Cask;
+  /** The ids of its present volumes. */
+  readonly volumes: readonly string[];
+}
+
+/**
+ * Returns the `cluster` of the snapshots that the running cluster has made, or undefined if it has made none. Rejects with
+ * DONT_KNOW if too few nodes respond to tell.
+ */
+export async function findOwnCluster(
+  { cask, volumes }: RunningCluster,
+  catalog: readonly CatalogEntry[],
+): Promise<string | undefined> {
+  // A common volume settles it without a request, and also for snapshots before 0.6, which have no position.
+  const byVolume = catalog.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)));
+  if (byVolume) return byVolume.cluster;
+  // A node of version 0.2 reports no volumes, and can't be asked.
+  if (volumes.length === 0) return undefined;
+
+  const newestFirst = new Set(catalog.map(({ cluster }) => cluster).toReversed());
+  for (const cluster of newestFirst) {
+    for (const series of seriesToAsk(snapshotsOf(cluster, catalog))) {
+      if (await hasPosition(cask, { [series]: 1 })) return cluster;
+    }
+  }
+  return undefined;
+}
+
+/** The oldest snapshot counts too, because disks that were put back from a copy may lack all series of the newest. */
+function seriesToAsk(snapshots: readonly CatalogEntry[]): Set<string> {
+  const positions = snapshots.flatMap(({ position }) => position ?? []);
+  const seriesOf = (position = {}) => Object.keys(position).slice(0, ASKED_SERIES_MAX_COUNT);
+  return new Set([...seriesOf(positions.at(-1)), ...seriesOf(positions[0])]);
+}
