@@ -1,5 +1,5 @@
-import { isDeepStrictEqual } from "node:util";
-import { DEFAULTS } from "../buckets/settings.ts";
+import { haveSameAccess } from "../buckets/restrictions.ts";
+import { type BucketSettings, DEFAULTS, isPublicBucket } from "../buckets/settings.ts";
 import type { Cask } from "../client/cask-on-node.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { inOrder } from "../core/async/concurrently.ts";
@@ -14,9 +14,10 @@ import { fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, type Losses } from "./cluster-lists.ts";
 import { hashesIn } from "./keep.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
-import { hasSameBytes, isReencrypted, isSame } from "./restoring/comparison.ts";
+import { hasSameBytes, isReencrypted, isSame, isSameKey } from "./restoring/comparison.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
 import { type ListedObject, ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
+import { NewestAccess } from "./restoring/newest-access.ts";
 import type { RestoredState } from "./restoring/restored-state.ts";
 import { Sender } from "./restoring/sender.ts";
 import {
@@ -103,6 +104,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
       name: snapshot,
       changesUntil,
       lines,
+      newestOfOther,
     } = await findSnapshot(target, { wanted, atMs, into: { cask, volumes }, read, onDamaged, onNote });
     const metadata = await lists.metadata();
     const settings = await CurrentSettings.read(metadata);
@@ -114,10 +116,26 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
       settings,
       blobs,
       lost,
+      newest: await accessLimitFor(options, newestOfOther, settings),
     };
     const counts = await new Restore({ ...options, clock }, cluster).run(lines);
     return { snapshot, changes_until: changesUntil, ...counts, problems: counts.problems + damaged };
   });
+}
+
+/**
+ * Returns the access that an older state of another cluster must not exceed. There is no limit if the operator wants that
+ * state as it was: with `replace`, or by naming it for a cluster that has nothing of the newest state yet.
+ */
+async function accessLimitFor(
+  { target, snapshot, atMs, replace }: RestoreOptions,
+  newestSnapshot: string | undefined,
+  cluster: CurrentSettings,
+): Promise<NewestAccess | undefined> {
+  if (newestSnapshot === undefined || replace) return undefined;
+  const newest = await NewestAccess.read(target, newestSnapshot);
+  const isNamed = snapshot !== undefined || atMs !== undefined;
+  return !isNamed || newest?.isPartlyIn(cluster) ? newest : undefined;
 }
 
 /** Returns the standalone blob that `place` names, if any. No bucket's name has a colon. Throws BAD_KEY. */
@@ -141,6 +159,8 @@ interface ClusterContents {
   readonly settings: CurrentSettings;
   readonly blobs: KeyTable;
   readonly lost: Losses;
+  /** See `accessLimitFor`. */
+  readonly newest?: NewestAccess | undefined;
 }
 
 /** One restore, which walks through the snapshot and the cluster's listing side by side. */
@@ -153,6 +173,7 @@ export class Restore {
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly lost: Losses;
+  private readonly newest: NewestAccess | undefined;
   /** The ids of lost versions whose object the snapshot has. */
   private readonly lostSeen = new Set<string>();
   /** The lost standalone blobs that have not turned up in the snapshot so far. */
@@ -172,11 +193,12 @@ export class Restore {
     problems: 0,
   };
 
-  constructor(options: RestoreOptions, { current, histories, settings, blobs, lost }: ClusterContents) {
+  constructor(options: RestoreOptions, { current, histories, settings, blobs, lost, newest }: ClusterContents) {
     this.options = options;
     this.current = current;
     this.histories = histories;
     this.lost = lost;
+    this.newest = newest;
     this.unsavedLostBlobs = new Set(lost.blobs);
     this.settings = settings;
     this.blobs = blobs;
@@ -193,9 +215,10 @@ export class Restore {
       for (const each of [outcome ?? []].flat()) this.counts[each]++;
       onProgress?.(this.sender.sentBytes);
     }
-    for (const name of keys ? this.settings.keys.keys() : []) {
-      if (!this.savedKeys.has(name))
-        onNote?.(`the access key ${name} is not in the snapshot, and stays; "cask key remove" removes it`);
+    for (const [name, key] of keys ? this.settings.keys : []) {
+      // A key that only the newest state has is in use, so nobody should be told to remove it.
+      if (this.savedKeys.has(name) || this.newest?.hasKey(key)) continue;
+      onNote?.(`the access key ${name} is not in the snapshot, and stays; "cask key remove" removes it`);
     }
     if (place === undefined && this.lost.count > this.lostSeen.size) {
       const count = this.lost.count - this.lostSeen.size;
@@ -278,6 +301,11 @@ export class Restore {
     const { name } = saved.accessPolicy;
     const { keys, onNote, onPlanned } = this.options;
     const exists = this.settings.policies.has(name);
+    if (!exists && this.newest?.hasPolicy(name) === false) {
+      this.unrestoredPolicies.add(name);
+      if (keys) onNote?.(`left out the policy ${name}, because it was removed later`);
+      return null;
+    }
     if (!keys && !exists) onNote?.(`left out the policy ${name}; --keys restores it`);
     if (!keys || (exists && onPlanned)) return null;
     // Only a node can compare the texts.
@@ -289,23 +317,18 @@ export class Restore {
 
   private async restoreKey(saved: SavedKey): Promise<Outcome | null> {
     const { name } = saved.accessKey;
-    const { keys, onNote } = this.options;
+    const { keys, onNote, onPlanned } = this.options;
     const current = this.settings.keys.get(name);
     this.savedKeys.add(name);
+    if (!current && this.newest?.hasKey(saved.accessKey) === false) {
+      if (keys) onNote?.(`left out the access key ${name}, because it was removed or changed later`);
+      return null;
+    }
     if (!keys) {
       if (!current) onNote?.(`left out the access key ${name}; --keys restores it`);
       return null;
     }
-    // The creation time stands for the secret in this comparison, because a restore preserves both.
-    const compared = (key: SavedKey["accessKey"]) => ({
-      right: key.right,
-      buckets: key.buckets,
-      createdMs: key.createdMs,
-      policies: key.policies,
-      isDisabled: key.isDisabled,
-      accountPolicy: key.account?.policy,
-    });
-    if (current && isDeepStrictEqual(compared(current), compared(saved.accessKey))) return null;
+    if (isSameKey(saved.accessKey, current)) return null;
     const policy = saved.accessKey.policies?.find((each) => this.unrestoredPolicies.has(each));
     if (policy !== undefined && !current) {
       this.options.onProblem(
@@ -314,6 +337,7 @@ export class Restore {
       return "problems";
     }
     const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.sender.sendLine(saved));
+    if (outcome === "restored") onNote?.(`the access key ${name} ${onPlanned ? "would return" : "returns"}`);
     if (outcome !== "newer") return outcome;
     onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);
     return null;
@@ -339,9 +363,11 @@ export class Restore {
     const { replace = false, onPlanned, onNote = () => undefined } = this.options;
     if (saved.isFromMinio && !this.settings.isFromMinio) await this.restoreOrigin();
     try {
-      const settings = this.settings.choose(saved, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
+      const wanted = this.newest?.restrict(saved) ?? saved;
+      const settings = this.settings.choose(wanted, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
       if (settings) {
         await (onPlanned ? onPlanned(`the settings of ${bucket}`) : this.sender.sendLine({ bucket, settings }));
+        this.noteIfPublished(bucket, settings);
         this.settings.set(bucket, settings);
       }
     } catch (error) {
@@ -350,6 +376,15 @@ export class Restore {
       this.options.onProblem(`the settings of ${bucket}: ${messageOf(error)}`);
     }
     this.guard.add(bucket, { ...DEFAULTS, ...saved.settings }, this.settings.get(bucket));
+  }
+
+  private noteIfPublished(bucket: string, next: BucketSettings): void {
+    const { onNote, onPlanned } = this.options;
+    const former = this.settings.get(bucket);
+    if (!isPublicBucket(next, bucket) || haveSameAccess(former, next)) return;
+    const becomes = onPlanned ? "would become" : "becomes";
+    const detail = isPublicBucket(former, bucket) ? " by other rules than before" : "";
+    onNote?.(`the bucket ${bucket} ${becomes} public${detail}`);
   }
 
   /**

@@ -1,4 +1,6 @@
-/** Compares a saved object with the cluster's current version. */
+/** Compares saved objects and access keys with those of the cluster. */
+import { isDeepStrictEqual } from "node:util";
+import type { SealedKey } from "../../iam/iam-records.ts";
 import { type SavedObject, sizeOf } from "../snapshot.ts";
 import type { ListedObject } from "./listed-objects.ts";
 
@@ -20,4 +22,17 @@ export function isSame(saved: SavedObject, current: ListedObject): boolean {
     JSON.stringify([type, modifiedMs, headers, metadata, acl, tags]);
   const hasContent = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);
   return hasContent && file.expiresMs === expiresMs && attributesOf(file) === attributesOf(details);
+}
+
+/** The creation time stands for the secret in this comparison, because a restore preserves both. */
+export function isSameKey(saved: SealedKey, other: SealedKey | undefined): boolean {
+  const compared = (key: SealedKey) => ({
+    right: key.right,
+    buckets: key.buckets,
+    createdMs: key.createdMs,
+    policies: key.policies,
+    isDisabled: key.isDisabled,
+    accountPolicy: key.account?.policy,
+  });
+  return other !== undefined && isDeepStrictEqual(compared(saved), compared(other));
 }

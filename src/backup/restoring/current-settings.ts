@@ -108,6 +108,11 @@ export class CurrentSettings {
     return [...this.buckets.values()].some(({ hasVersions }) => hasVersions);
   }
 
+  /** Whether the cluster listed this bucket. It is reliable only before the restore begins. */
+  has(bucket: string): boolean {
+    return this.buckets.has(bucket);
+  }
+
   get(bucket: string): BucketSettings {
     return this.of(bucket).settings;
   }

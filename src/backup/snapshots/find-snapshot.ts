@@ -37,6 +37,8 @@ export interface FoundSnapshot<T> {
   readonly lines: T;
   /** Lets `readState` read the lines again. */
   readonly state: SavedState;
+  /** Only if the state is from another cluster, and may be outdated: the name of that cluster's newest snapshot. */
+  readonly newestOfOther?: string | undefined;
 }
 
 /**
@@ -66,7 +68,11 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines, state };
+      const newest = snapshotsOf(entry.cluster, catalog).at(-1)?.name;
+      const isNewestState = entry.name === newest && query.wanted === "" && query.atMs === undefined;
+      const newestOfOther = entry.cluster === ownCluster || isNewestState ? undefined : newest;
+      const changesUntil = changesUntilOf({ ...entry, changes: chain });
+      return { name: entry.name, changesUntil, lines, state, newestOfOther };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));

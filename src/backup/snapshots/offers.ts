@@ -85,18 +85,25 @@ export class Offers {
     }
   }
 
-  private describeLoss(entry: Candidate, { beforeLoss, lastPoints }: LossHistory): string[] {
-    const lines = beforeLoss.map(({ point, missingCount }, index) => {
+  /**
+   * Lists the states in the order in which they must be restored, which is the newest first. A restore changes no bucket
+   * setting, access key or lock that exists, so whichever state comes first decides them. A cluster has its own newest state
+   * already, so there that one comes last.
+   */
+  private describeLoss(entry: Candidate, { beforeLoss, points }: LossHistory): string[] {
+    const newestFirst = beforeLoss.toSorted((a, b) => points.indexOf(b.point) - points.indexOf(a.point));
+    const lines = newestFirst.map(({ point, missingCount }, index) => {
       const effect =
         index === 0
           ? `before the loss, with ${missingCount} of the missing`
           : `restore it too, for ${missingCount} more`;
       return `${this.describe(point, entry)}: ${effect}`;
     });
-    const last = lastPoints.get(entry.name);
-    if (last && !beforeLoss.some(({ point }) => point === last))
-      lines.push(`${this.describe(last, entry)}: after the loss`);
-    return lines;
+    const newest = points.at(-1);
+    if (!newest || newest === newestFirst[0]?.point) return lines;
+    const afterLoss = `${this.describe(newest, entry)}: after the loss`;
+    if (entry.cluster === this.ownCluster) return [...lines, afterLoss];
+    return [`${afterLoss}. Restore it first, for the latest permissions and locks`, ...lines];
   }
 
   private describe(point: Omit<RestorePoint, "added" | "overwritten" | "removed">, { cluster }: Candidate): string {
@@ -115,9 +122,12 @@ async function totalsOf(target: Target, state: SavedState): Promise<Totals> {
 }
 
 function question(reason: string, choices: readonly string[]): CaskError {
-  const advice = '"cask backup list" takes these options too, and shows all restore points with --points.';
+  const advice = [
+    "If you need several states of a cluster, restore them in this order.",
+    '"cask backup list" takes these options too, and shows all restore points with --points.',
+  ];
   return new CaskError(
     "PRECONDITION_FAILED",
-    [`nothing was restored, because ${reason}. Choose:`, ...choices, advice].join("\n"),
+    [`nothing was restored, because ${reason}. Choose:`, ...choices, ...advice].join("\n"),
   );
 }

@@ -29,6 +29,8 @@ export interface LossHistory {
   readonly beforeLoss: readonly PointBeforeLoss[];
   /** The last restore point of each snapshot, by its name. */
   readonly lastPoints: ReadonlyMap<string, RestorePoint>;
+  /** All restore points, the oldest first. */
+  readonly points: readonly RestorePoint[];
 }
 
 /** Reads all files of these snapshots, which belong to one cluster, but no contents. */
@@ -48,7 +50,7 @@ export async function readLossHistory(target: Target, snapshots: readonly Candid
     if (index === undefined) break;
     beforeLoss.push({ point: points[index] as RestorePoint, missingCount: missing.takeThoseAt(index) });
   }
-  return { beforeLoss, lastPoints: new Map(points.map((point) => [point.snapshot, point])) };
+  return { beforeLoss, points, lastPoints: new Map(points.map((point) => [point.snapshot, point])) };
 }
 
 /** The last version of each object that was deleted or cut to less than half its size, and has not come back. */
