@@ -15,6 +15,8 @@ export interface AnnouncementOptions {
   readonly clock: Clock;
   /** The name under which the cluster keeps the results for this target (`targetLabel`). */
   readonly label?: string | undefined;
+  /** Whether that target is encrypted. */
+  readonly isEncrypted?: boolean;
   /** The expected interval between backups. See `BackupReport`. */
   readonly everySeconds?: number | null | undefined;
   readonly onNote?: ((text: string) => void) | undefined;
@@ -73,9 +75,9 @@ export async function announceFailure(options: AnnouncementOptions): Promise<voi
 }
 
 /** Returns a function that sends the reports of one backup, and one that notes their errors. */
-function newReporter({ cask, label, everySeconds, onNote }: AnnouncementOptions) {
+function newReporter({ cask, label, isEncrypted = false, everySeconds, onNote }: AnnouncementOptions) {
   const id = new SystemRandom().hex(ID_BYTES);
-  const query = label === undefined ? "" : `?target=${encodeURIComponent(label)}`;
+  const query = label === undefined ? "" : `?target=${encodeURIComponent(label)}&encrypted=${isEncrypted}`;
   const report = (state: Report) => {
     const text = JSON.stringify({ id, every_seconds: everySeconds, ...state });
     const body = () => new Blob([text], { type: "application/json" });

@@ -54,7 +54,7 @@ export interface BackupResult {
 /** Saves everything that the cluster has now. May be interrupted and repeated at any time. */
 export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const cluster = await fetchClusterInfo(options.cask, options.clock ?? new SystemClock());
-  const announcement = { ...options, clock: cluster.clock };
+  const announcement = { ...options, clock: cluster.clock, isEncrypted: options.target.isEncrypted === true };
   let isAnnounced = false;
   try {
     return await whileLocked(options, cluster.clock, (lock) => {

@@ -10,10 +10,16 @@ export interface ClusterInfo {
   readonly clock: Clock;
   /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
   readonly volumes: readonly string[];
+  /** See `ClusterState`. */
+  readonly encryptedTarget: string | undefined;
 }
 
 export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
-  const { time_ms: timeMs = own.wallMs(), volumes = [] } = await cask.requests
+  const {
+    time_ms: timeMs = own.wallMs(),
+    volumes = [],
+    encrypted_target: encryptedTarget,
+  } = await cask.requests
     .json<Partial<ClusterState>>(pathTo("backup-state"))
     .catch((error: unknown): Partial<ClusterState> => {
       if (hasCode(error, "BAD_METHOD")) return {};
@@ -26,7 +32,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     sleep: (ms, signal) => own.sleep(ms, signal),
     timer: (ms, then) => own.timer(ms, then),
   };
-  return { clock, volumes };
+  return { clock, volumes, encryptedTarget };
 }
 
 /**

@@ -2,6 +2,7 @@ import { setMaxListeners } from "node:events";
 import { backUp } from "../backup/back-up.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
+import { assertMayBePlaintext } from "../backup/encryption/plaintext-guard.ts";
 import { withAdviceIfFull } from "../backup/full-target.ts";
 import { type RemovalResult, removeOld } from "../backup/keep.ts";
 import { assertIntended } from "../backup/new-target.ts";
@@ -83,12 +84,17 @@ async function saveAndRemove(
   const rules = options.keep === undefined ? null : parseKeep(options.keep);
   const target = openTarget(to, options);
   await assertIntended(target, to);
-  const chosen = { cask, target, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
+  const label = targetLabel(to, options.endpoint);
+  const chosen = { cask, target, label, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
+  const { clock, encryptedTarget } = await fetchClusterInfo(cask, new SystemClock());
+  if (encryptedTarget !== undefined && !target.isEncrypted) {
+    await assertMayBePlaintext(target, { given: label, encrypted: encryptedTarget });
+    terminal.note(`WARNING: unlike the backup to ${encryptedTarget}, this one is not encrypted`);
+  }
   const result = await terminal.progress("backup", null, (onProgress) =>
     backUp({
       ...chosen,
       signal,
-      label: targetLabel(to, options.endpoint),
       acceptsLoss: options.acceptLoss,
       onProgress: growingWithFiles(onProgress),
       ...notesTo(terminal),
@@ -110,7 +116,6 @@ async function saveAndRemove(
   if (rules && (problems > 0 || unverified))
     terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
-    const { clock } = await fetchClusterInfo(cask, new SystemClock());
     await removeSnapshots(terminal, () =>
       removeOld(target, rules, { after: snapshot, clock, signal, ...notesTo(terminal) }),
     );

@@ -4,8 +4,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
-import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
-import { describeUnsent } from "../protocol/continuous-backup.ts";
+import { describeEncryption, describeUnsent } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
@@ -48,18 +47,19 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     ...describeBlobs(status),
     ...(status.space ? describeSpace(status.space) : []),
     ...keys,
-    ...(status.continuous_backup ? describeBackup(status.continuous_backup) : []),
+    ...describeBackup(status),
   ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
 }
 
-function describeBackup(backup: ContinuousBackupStatus): string[] {
+function describeBackup({ continuous_backup: backup, last_backup: last }: StatusOfAll): string[] {
+  if (!backup) return last ? [`last backup: ${formatSeconds(last.age_seconds)} ago, ${describeEncryption(last)}`] : [];
   const unsent = describeUnsent(backup);
   const until = (time: string | null, lagSeconds: number) =>
     time === null ? "not complete yet" : `saved until ${time} (${formatSeconds(lagSeconds)} ago)`;
   return [
-    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${unsent ? `, ${unsent}` : ""}`,
+    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${unsent ? `, ${unsent}` : ""}, ${describeEncryption(backup)}`,
     `backup of blobs stored by hash: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
   ];
 }

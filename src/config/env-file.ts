@@ -18,6 +18,10 @@ const COMMENT = /^([#;]|$)/;
 /** What `node --env-file`, Docker Compose and systemd read as the same value. */
 const PORTABLE = /^[ \t]*(?:'[^'\\\n]*'|"[^"\\$`\n]*"|[^'"\\$`#]*)\s*$/;
 
+const SECRET = /PASSWORD|SECRET/;
+/** A value without quotes, of which a shell reads only the beginning. */
+const ENDS_IN_SHELL = /^(?!['"]).*[\s;&|<>()]/;
+
 export interface EnvFile {
   /** The variables, as a node with `--env-file` and `cask start` read them. */
   readonly env: Variables;
@@ -79,6 +83,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
     if (how === undefined) warnings.push(`line ${number}: ${ignored(name)}`);
     else if (how === "exported" || !PORTABLE.test(value)) warnings.push(`line ${number}: ${different(name)}`);
     else if (name === "CASK_BACKUP" && /^[^'"]\S*\s/.test(value)) warnings.push(`line ${number}: ${UNQUOTED_OPTIONS}`);
+    else if (SECRET.test(name) && ENDS_IN_SHELL.test(value)) warnings.push(`line ${number}: ${unquotedSecret(name)}`);
   }
   if (problems.length === 0) return { env, verbatim, warnings, foreignLines, quotedLines };
   throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
@@ -86,6 +91,9 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
 
 const UNQUOTED_OPTIONS =
   "a shell that reads this file would drop the options of CASK_BACKUP. Put quotes around the whole value";
+
+const unquotedSecret = (name: string) =>
+  `a shell that reads this file would get another ${name} than systemd. Put 'single quotes' around the value`;
 
 const ignored = (name: string) =>
   `systemd would ignore ${name}. Save the file as UTF-8 without a byte order mark, and type the line again. ` +

@@ -63,6 +63,8 @@ export interface ClusterState {
   readonly time_ms: number;
   /** The ids of the volumes of all members. */
   readonly volumes: readonly string[];
+  /** The target of CASK_BACKUP, as the status names it, if the cluster has a password for it. */
+  readonly encrypted_target?: string | undefined;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
 }

@@ -47,6 +47,8 @@ export type RunnerMessage =
 /** `continuous_backup` in `GET /status/`. */
 export interface ContinuousBackupStatus {
   readonly target: string;
+  /** Whether the target is encrypted with a password. It is null if that is unknown, and missing on nodes up to 0.8. */
+  readonly encrypted?: boolean | null;
   /** The URL of the node that runs the backup. */
   readonly runner: string | null;
   readonly saved_until: string | null;
@@ -67,4 +69,10 @@ export function describeUnsent({ unsent_bytes: bytes, unsent_blobs: blobs }: Con
   // The size of a blob is unknown until its transfer begins.
   if (blobs > 0) return `${formatCount(blobs, "blob")} left to send`;
   return bytes > 0 ? `up to ${formatBytes(bytes)} left to send` : null;
+}
+
+/** Says it in each case, because a shell or Compose can turn a mistyped password into an empty one without an error. */
+export function describeEncryption({ encrypted }: { readonly encrypted?: boolean | null | undefined }): string {
+  if (encrypted === undefined || encrypted === null) return "encryption unknown";
+  return encrypted ? "encrypted" : "not encrypted";
 }

@@ -21,6 +21,7 @@ export interface NodeStatus {
       readonly for_new_files: boolean;
     }>;
   };
+  readonly last_backup?: { readonly age_seconds: number; readonly encrypted?: boolean | undefined } | null;
   readonly continuous_backup?: ContinuousBackupStatus | null;
   readonly repair: { readonly drain: { readonly state: string; readonly text: string } };
 }

@@ -202,6 +202,8 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly secrets: SecretCheck;
   readonly sessions: AdminSessions;
   readonly backupSeals: BackupSeals;
+  /** Returns the target of CASK_BACKUP if the cluster has a password for it. */
+  readonly encryptedBackupTarget: () => string | undefined;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly heartbeat: Pick<Heartbeat, "receive">;

@@ -25,6 +25,7 @@ async function setUp(count: number) {
     const scheduler = new BackupScheduler({
       ...parts,
       setting,
+      hasPassword: true,
       runner,
       replicator,
       url: run.uuid,
@@ -42,7 +43,12 @@ test("one node runs the rounds, even a long one, and all nodes show the result",
   const { first, second, third, pass } = await setUp(3);
   await pass(3_000);
   expect(first.round.mock.calls.flat()).toEqual([true, false, false]);
-  expect(third.status()).toMatchObject({ runner: "n0", saved_until: expect.any(String), overdue: false });
+  expect(third.status()).toMatchObject({
+    runner: "n0",
+    saved_until: expect.any(String),
+    overdue: false,
+    encrypted: true,
+  });
 
   first.round.mockReturnValue(new Promise(() => undefined));
   await pass(20_000);
@@ -88,7 +94,7 @@ test("a backup that has never succeeded is overdue after 15 intervals, despite a
   const restarted = schedule(site.first.run as NodeRun);
   restarted.round.mockRejectedValue(new Error("no such bucket"));
   await pass(3_000);
-  expect(restarted.status()).toMatchObject({ overdue: true, saved_until: null });
+  expect(restarted.status()).toMatchObject({ overdue: true, saved_until: null, encrypted: null });
   const text = "The continuous backup to /backup is not complete yet: no such bucket.";
   expect(aboutBackup(stub({ continuous_backup: restarted.status(), scheduled_backups: [] }))).toEqual([
     { level: "warn", code: "backup_late", summary: text, remedy: null, text },

@@ -64,12 +64,13 @@ export async function sendListing(context: OperatorContext, req: Request, res: R
 }
 
 export async function clusterState(
-  { cluster, backend, objects }: OperatorContext,
+  { cluster, backend, objects, encryptedBackupTarget }: OperatorContext,
   { position }: Record<string, unknown>,
 ): Promise<ClusterState> {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
   return {
     ...(position !== undefined && { has_position: await objects.hasPosition(positionIn(position)) }),
+    encrypted_target: encryptedBackupTarget(),
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
   };
@@ -174,12 +175,13 @@ export async function restoreLine(context: OperatorContext, body: LineAndBytes, 
   }
 }
 
-/** `POST /backup-state/`. The target is named in the query, because nodes before 0.6 refuse unknown fields. */
+/** `POST /backup-state/`. The target and its encryption are in the query, because nodes before 0.6 refuse unknown fields. */
 export async function noteState({ objects }: OperatorContext, body: unknown, query: Record<string, unknown>) {
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(body);
   const { target } = query;
+  const isEncrypted = "encrypted" in query ? query["encrypted"] === "true" : undefined;
   const nodes = await objects.noteBackup(async (backups) => {
-    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk });
+    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk, isEncrypted });
     else if (everySeconds === null) await backups.expectNoMore();
     await (state === "running" ? backups.hold(id) : backups.release(id));
     if (typeof target === "string") await backups.schedules.note(target, { state, problems, everySeconds, shrunk });

@@ -11,6 +11,7 @@ import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
+import { KeyFileLost } from "../encryption/unlock.ts";
 import { isTargetFull, withAdviceIfFull } from "../full-target.ts";
 import { type RemovalOptions, removeOld } from "../keep.ts";
 import { assertIntended } from "../new-target.ts";
@@ -73,6 +74,7 @@ export class Rounds {
   private readonly rate: RateLimit;
   private target: Target | undefined;
   private inventory: Inventory | undefined;
+  private hasLoggedKeyFile = false;
   private readonly shared = new SharedTarget();
   private readonly blobs = new BlobWriter();
   /** Limits the snapshots that an expired position forces. */
@@ -110,8 +112,21 @@ export class Rounds {
       this.target = undefined;
       // The first round after an outage must not fail with an error from its beginning.
       this.blobs.dismissFailure();
-      throw withAdviceIfFull(error, "keep=");
+      throw error instanceof KeyFileLost ? this.rescueKeyFile(error) : withAdviceIfFull(error, "keep=");
     }
+  }
+
+  /**
+   * This process may have the last copy of a lost key file, so it logs the text, which is useless without the password. It
+   * does not write the file back: the target may be an unmounted disk, or may hide a newer key file behind a false 404.
+   */
+  private rescueKeyFile(error: KeyFileLost): CaskError {
+    if (error.text !== undefined) {
+      this.options.onNote(`the target's key file is gone. Its text was: ${error.text.trim()}`);
+      this.hasLoggedKeyFile = true;
+    }
+    if (!this.hasLoggedKeyFile) return error;
+    return new CaskError(error.code, `${error.message}. The log of the node that runs the backup has a copy`, error);
   }
 
   /** Resolves when the work that rounds have left running has ended. */
@@ -147,11 +162,12 @@ export class Rounds {
     const failure = catchUp.state === "complete" ? choreProblem : catchUp.problem;
     // A loss may be reported for weeks, so it must not hide a failure.
     const loss = this.lossIn(inventory);
+    const warning = loss ?? this.heldPruningIn(inventory);
     return {
       savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
       blobsSavedUntilMs: this.blobs.savedUntilMs,
       snapshotMs: completeSnapshotMs(inventory),
-      problem: failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss),
+      problem: failure && warning ? `${failure}. Also, ${warning}` : (failure ?? warning),
       hasLoss: loss !== null,
     };
   }
@@ -200,7 +216,7 @@ export class Rounds {
       : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
     throw new CaskError(
       "PRECONDITION_FAILED",
-      `nothing is saved, because ${reason}, run "${this.command("backup")}" once`,
+      `nothing is saved, because ${reason}, run "${this.command("backup")}" once${this.neededVariables()}`,
     );
   }
 
@@ -327,7 +343,26 @@ export class Rounds {
       );
     }
     if (losses.length === 0) return null;
-    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"`;
+    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`;
+  }
+
+  /** The warning about a loss ends when the objects are back or replaced, but pruning still waits for the operator. */
+  private heldPruningIn({ own }: Inventory): string | null {
+    const loss = lastLoss(own);
+    const newest = own.at(-1);
+    if (!loss || !newest || snapshotMs(newest.name) - snapshotMs(loss.name) < MIN_AGE_MS) return null;
+    return (
+      `no state up to ${loss.name} is pruned, because that snapshot showed a loss. ` +
+      `If you need nothing more from them, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`
+    );
+  }
+
+  /** Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. */
+  private neededVariables(): string {
+    const names: string[] = [];
+    if (this.target?.isEncrypted) names.push("CASK_BACKUP_PASSWORD");
+    if (this.options.setting.target.startsWith("s3://")) names.push("AWS credentials");
+    return names.length > 0 ? `. Each command needs the server's ${names.join(" and ")}` : "";
   }
 
   /** Returns a command line for this target, for advice to the operator. */

@@ -2,10 +2,11 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
 import { CONTENTS } from "../contents.ts";
 import { DamagedFile } from "../line-file.ts";
+import { SNAPSHOTS } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { KEY_PATH, readKeyFile } from "./key-file.ts";
 import { TargetKey } from "./target-key.ts";
-import { findKey, findOrCreateKey, keyFileLost, type Unlocked, type UnlockOptions } from "./unlock.ts";
+import { findKey, findOrCreateKey, KeyFileLost, type Unlocked, type UnlockOptions } from "./unlock.ts";
 
 interface KeyInUse {
   readonly key: TargetKey;
@@ -45,6 +46,8 @@ export class EncryptedTarget implements Target {
   }
 
   async *list(folder: string, after?: string): AsyncGenerator<string> {
+    // This listing is the only request of a round that has nothing to save.
+    if (folder === SNAPSHOTS && this.inUse) await this.assertKeyFileIs(this.inUse.keyFile);
     const key = await this.keyForReading();
     if (!key) return;
     // Encrypted names sort differently, so all contents are listed.
@@ -95,7 +98,7 @@ export class EncryptedTarget implements Target {
   private async assertKeyFileIs(expected: string): Promise<void> {
     const actual = await readKeyFile(this.stored);
     if (actual === expected) return;
-    if (actual === null) throw keyFileLost(this.stored);
+    if (actual === null) throw new KeyFileLost(this.stored, expected);
     throw new CaskError(
       "BAD_CONFIG",
       `the key file ${KEY_PATH} in ${this.name} has changed. If the password was changed, start again with the new CASK_BACKUP_PASSWORD`,

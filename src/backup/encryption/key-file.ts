@@ -48,7 +48,7 @@ export async function unwrapKey(text: string, password: string, targetName: stri
   } catch (_notAuthentic) {
     throw new CaskError(
       "BAD_CONFIG",
-      `CASK_BACKUP_PASSWORD is the wrong password for ${targetName}. If you are sure of it, the key file ${KEY_PATH} is damaged: put back a copy`,
+      `CASK_BACKUP_PASSWORD is the wrong password for ${targetName}. If the password was changed, give the new one, and restart a server that has the old one. Only if it is certainly right, the key file ${KEY_PATH} is damaged: put back a copy`,
     );
   }
 }

@@ -56,10 +56,10 @@ export async function findKey(target: Target, password: string): Promise<Unlocke
     return { keyFile, secret };
   }
   if (kind === "none") return null;
-  if (kind === "encrypted") throw keyFileLost(target);
+  if (kind === "encrypted") throw new KeyFileLost(target);
   throw new CaskError(
     "BAD_CONFIG",
-    `CASK_BACKUP_PASSWORD is set, but the backup in ${target.name} is not encrypted. To use this backup, unset the password. To encrypt, back up to a new folder or prefix`,
+    `CASK_BACKUP_PASSWORD is set, but the backup in ${target.name} is not encrypted. To encrypt, back up to a new folder or prefix. Unset the password only to restore this backup, or to continue it in plaintext`,
   );
 }
 
@@ -103,11 +103,17 @@ export async function changePassword(
   await writeKeyFile(target, await wrapKey(unlocked.secret, passwords.next, random));
 }
 
-export function keyFileLost(target: Target): CaskError {
-  return new CaskError(
-    "BAD_CONFIG",
-    `the key file ${KEY_PATH} is missing in ${target.name}, and nothing there can be decrypted without it. Put back a copy, or back up to a new folder or prefix`,
-  );
+export class KeyFileLost extends CaskError {
+  /** The text of the lost file, if this process has read it earlier. */
+  readonly text: string | undefined;
+
+  constructor(target: Target, text?: string) {
+    super(
+      "BAD_CONFIG",
+      `the key file ${KEY_PATH} is missing in ${target.name}, and nothing there can be decrypted without it. Put back a copy, or back up to a new folder or prefix`,
+    );
+    this.text = text;
+  }
 }
 
 /**

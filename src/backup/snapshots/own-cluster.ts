@@ -44,7 +44,7 @@ export async function findOwnCluster(
 
 /** The oldest snapshot counts too, because disks that were put back from a copy may lack all series of the newest. */
 function seriesToAsk(snapshots: readonly CatalogEntry[]): Set<string> {
-  const positions = snapshots.flatMap(({ position }) => position ?? []);
+  const positions = snapshots.map(({ position }) => position).filter((position) => position !== undefined);
   const seriesOf = (position = {}) => Object.keys(position).slice(0, ASKED_SERIES_MAX_COUNT);
   return new Set([...seriesOf(positions.at(-1)), ...seriesOf(positions[0])]);
 }

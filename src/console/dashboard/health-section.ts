@@ -1,6 +1,6 @@
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import { describeUnsent } from "../../protocol/continuous-backup.ts";
+import { describeEncryption, describeUnsent } from "../../protocol/continuous-backup.ts";
 import { assessHealth, type ClusterNotice } from "../../serving/status/health/health.ts";
 import type { ClusterSnapshot } from "../../serving/status/snapshot.ts";
 import { isFetchingMetadata, isOnlyNode, type Status } from "../../serving/status/status.ts";
@@ -83,10 +83,15 @@ function lastBackup(status: Status): { value: string; more: Html | string } {
   const backlog = unsent ? `; ${unsent}` : "";
   if (continuous?.saved_until) {
     const blobs = continuous.blobs_saved_until ? `${formatSeconds(continuous.blobs_lag_seconds)} ago` : "not yet";
-    const more = html`saved until ${time(continuous.saved_until, "minutes")}; blobs by hash: ${blobs}${backlog}`;
+    const more = html`saved until ${time(continuous.saved_until, "minutes")}; blobs by hash: ${blobs}${backlog}; ${describeEncryption(continuous)}`;
     return { value: `${formatSeconds(continuous.lag_seconds)} ago`, more };
   }
-  if (continuous) return { value: "not complete yet", more: `to ${continuous.target}${backlog}` };
-  if (last) return { value: `${formatSeconds(last.age_seconds)} ago`, more: time(last.ended, "minutes") };
+  if (continuous)
+    return { value: "not complete yet", more: `to ${continuous.target}${backlog}; ${describeEncryption(continuous)}` };
+  if (last)
+    return {
+      value: `${formatSeconds(last.age_seconds)} ago`,
+      more: html`${time(last.ended, "minutes")}; ${describeEncryption(last)}`,
+    };
   return { value: "none known", more: '"cask backup" makes one' };
 }

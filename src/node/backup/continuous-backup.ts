@@ -14,6 +14,8 @@ const STEP_MAX_MS = 1_000;
 
 export interface ContinuousBackup {
   status(): ContinuousBackupStatus | null;
+  /** Returns the label of the target for which the cluster has a password, if there is one. */
+  encryptedTarget(): string | undefined;
   /** Without CASK_BACKUP, there are none. */
   readonly workers: readonly Worker[];
   stop(): Promise<void>;
@@ -23,16 +25,24 @@ export interface ContinuousBackup {
 export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPortContexts): ContinuousBackup {
   const { config, metastore, objectLayer, members, clock, random, log } = parts;
   const setting = config.CASK_BACKUP;
-  if (!setting)
-    return { status: () => statusOfPeers(metastore, members.cluster.view()), workers: [], stop: async () => undefined };
+  if (!setting) {
+    const status = () => statusOfPeers(metastore, members.cluster.view());
+    const encryptedTarget = () => {
+      const ofPeers = status();
+      return ofPeers?.encrypted ? ofPeers.target : undefined;
+    };
+    return { status, encryptedTarget, workers: [], stop: async () => undefined };
+  }
 
   void warnOfSameDevice(parts, setting.target);
   const handlerFor = async (token: string) => {
     const { backupSourceHandler } = await import("../../api/backup-source.ts");
     return backupSourceHandler(contexts(), token);
   };
+  const hasPassword = config.CASK_BACKUP_PASSWORD !== undefined;
   const scheduler = new BackupScheduler({
     setting,
+    hasPassword,
     url: config.CASK_BASE_URL,
     runner: new RunnerProcess({
       setting,
@@ -59,6 +69,11 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   });
   return {
     status: () => scheduler.status(),
+    encryptedTarget() {
+      const { target, runner, encrypted } = scheduler.status();
+      const isEncryptedByPeer = encrypted && runner !== config.CASK_BASE_URL;
+      return hasPassword || isEncryptedByPeer ? target : undefined;
+    },
     workers: [worker],
     async stop() {
       await worker.stop();

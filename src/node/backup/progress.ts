@@ -27,6 +27,8 @@ export interface Progress {
   readonly isFailing: boolean;
   /** False once the target has held a snapshot of this cluster. */
   readonly isNewTarget: boolean;
+  /** Whether the last successful round had a password, which must fit the target. Runners up to 0.8 don't record it. */
+  readonly isEncrypted?: boolean | undefined;
   readonly savedUntilMs: number | null;
   readonly blobsSavedUntilMs: number | null;
   /** This is no time, because a runner before 0.7 passes on unknown fields unchanged, and a time would grow old. */
@@ -68,6 +70,7 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
   const areBlobsOverdue = isOverdueForDaily(progress, blobsSavedUntilMs, nowMs);
   return {
     target,
+    encrypted: progress.isEncrypted ?? null,
     runner: runner?.url ?? null,
     saved_until: isoOf(savedUntilMs),
     lag_seconds: Math.round(lagMsOf(savedUntilMs) / 1_000),

@@ -24,6 +24,8 @@ export interface Runner {
 
 export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
   readonly setting: BackupSetting;
+  /** Whether this node has CASK_BACKUP_PASSWORD. */
+  readonly hasPassword: boolean;
   /** This node's address, for the status. */
   readonly url: string;
   readonly runner: Runner;
@@ -59,8 +61,11 @@ export class BackupScheduler {
   }
 
   status(): ContinuousBackupStatus {
-    const { runner, metastore } = this.options;
-    return statusOf(this.own ? { ...this.own, unsent: runner.unsent } : this.stored(), metastore.clock.wallMs());
+    const { runner, metastore, hasPassword } = this.options;
+    const progress = this.own ? { ...this.own, unsent: runner.unsent } : this.stored();
+    // Until a round has recorded it, this node's setting tells, unless rounds fail: the password may not fit the target.
+    const isEncrypted = progress.isEncrypted ?? (progress.isFailing ? undefined : hasPassword);
+    return statusOf({ ...progress, isEncrypted }, metastore.clock.wallMs());
   }
 
   /** Must be called several times in each interval. It never waits for the target. */
@@ -130,7 +135,7 @@ export class BackupScheduler {
   }
 
   private async runRound(): Promise<void> {
-    const { runner, setting, metastore, clock } = this.options;
+    const { runner, setting, hasPassword, metastore, clock } = this.options;
     const before = this.own;
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
@@ -140,6 +145,7 @@ export class BackupScheduler {
       await this.recordRound(problem, {
         isFailing: false,
         isNewTarget: false,
+        isEncrypted: hasPassword,
         hasLoss,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
         blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,

@@ -19,6 +19,8 @@ export interface BackupReport {
   readonly shrunk?: boolean | undefined;
   /** The time between two backups. Null: no further one is expected. Default: as reported before. */
   readonly everySeconds?: number | null | undefined;
+  /** Whether the target has a password. A CLI up to 0.8 does not report that. */
+  readonly isEncrypted?: boolean | undefined;
   /** When the backup ended, if that is not when its record was written. */
   readonly endedMs?: number;
 }
@@ -31,6 +33,7 @@ export interface LastBackup {
   readonly overdue: boolean;
   readonly problems: number;
   readonly shrunk?: boolean | undefined;
+  readonly encrypted?: boolean | undefined;
 }
 
 /** What `cask backup` reports to the cluster, stored as replicated records. */
@@ -52,7 +55,7 @@ export class Backups {
   last(): LastBackup | null {
     const record = this.metastore.records.get(LAST);
     if (record.state !== "present") return null;
-    const { problems, shrunk, everySeconds = null } = record.value.report;
+    const { problems, shrunk, isEncrypted, everySeconds = null } = record.value.report;
     const endedMs = record.value.report.endedMs ?? record.timesMs.at(-1) ?? 0;
     const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - endedMs) / 1_000));
     return {
@@ -62,12 +65,13 @@ export class Backups {
       overdue: everySeconds !== null && ageSeconds > OVERDUE_FACTOR * everySeconds,
       problems,
       shrunk,
+      encrypted: isEncrypted,
     };
   }
 
   /** Notes that a snapshot is complete. */
-  noteSaved({ problems, shrunk, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
-    return this.metastore.records.put(LAST, "", { report: { problems, shrunk, everySeconds } });
+  noteSaved({ problems, shrunk, isEncrypted, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
+    return this.metastore.records.put(LAST, "", { report: { problems, shrunk, isEncrypted, everySeconds } });
   }
 
   /** Keeps the last backup from becoming overdue. */
@@ -77,6 +81,7 @@ export class Backups {
     const report = {
       problems: last.problems,
       shrunk: last.shrunk,
+      isEncrypted: last.encrypted,
       everySeconds: null,
       endedMs: Date.parse(last.ended),
     };
