@@ -12,17 +12,10 @@ import {
   readBlobList,
   readBlobLists,
 } from "./changes/blob-lists.ts";
-import {
-  type ChangeFile,
-  type ChangeLine,
-  changePath,
-  listAllChanges,
-  readChanges,
-  verifyChanges,
-} from "./changes/change-file.ts";
+import { type ChangeFile, changePath, listAllChanges, readChanges, verifyChanges } from "./changes/change-file.ts";
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
-import { hashesIn } from "./keep.ts";
-import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
+import { hashesIn, isVersion, type Line } from "./lines.ts";
+import { listSnapshots, readSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
@@ -124,8 +117,6 @@ async function* missingBlobLists(target: Target, catalog: readonly CatalogEntry[
   }
 }
 
-type Line = Saved | ChangeLine;
-
 /** A snapshot, a change file or a blob list. */
 interface IndexFile {
   readonly name: string;
@@ -171,6 +162,7 @@ async function eachLine(lines: AsyncIterable<Line>, use: (line: Line) => void): 
 }
 
 function describeLine(saved: Line): string {
-  if ("old" in saved) return `${saved.old.bucket}/${saved.old.name} (version ${saved.id})`;
-  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "a blob";
+  if (!isVersion(saved)) return "a blob";
+  const path = `${saved.file.bucket}/${saved.file.name}`;
+  return saved.kind === "current" ? path : `${path} (version ${saved.id})`;
 }

@@ -15,6 +15,7 @@ import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protoco
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { BLOB_LISTS } from "./changes/blob-lists.ts";
+import { decodeListed, type Listed } from "./listing.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import { type Target, unfoundFile } from "./target.ts";
@@ -53,7 +54,7 @@ export class ClusterLists {
   }
 
   /** Returns the lines of `requestMetadata`. They can be read several times. */
-  metadata(since?: Vector): Promise<AsyncIterable<BackupLine>> {
+  metadata(since?: Vector): Promise<AsyncIterable<Listed>> {
     return this.withRetries(() => this.copy(requestMetadata(this.cask, since)));
   }
 
@@ -163,9 +164,12 @@ export interface Losses {
  * Yields the position, access keys and the settings of all buckets, then all versions in order. With `since`, it yields only
  * the object keys that have changed, and may reject with CURSOR_EXPIRED.
  */
-export function requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<BackupLine> {
+export async function* requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<Listed> {
   const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";
-  return requestList(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`);
+  for await (const line of requestList<BackupLine>(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`)) {
+    const listed = decodeListed(line);
+    if (listed) yield listed;
+  }
 }
 
 /** One attempt of `ClusterLists.blobs`. With `isStrict`, nodes that are being rebuilt also give reason for `doubt`. */
@@ -183,8 +187,8 @@ export async function listBlobs(
 }
 
 /** Returns the position of a metadata listing. Nodes before 0.6 send none. */
-export async function positionOf(metadata: AsyncIterable<BackupLine>): Promise<ListingPosition | undefined> {
-  for await (const first of metadata) return "position" in first ? first : undefined;
+export async function positionOf(metadata: AsyncIterable<Listed>): Promise<ListingPosition | undefined> {
+  for await (const first of metadata) return first.kind === "position" ? first : undefined;
   return undefined;
 }
 

@@ -4,13 +4,14 @@ import { forEachOf } from "../core/async/concurrently.ts";
 import { type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { blobListPath, readBlobList } from "./changes/blob-lists.ts";
-import { type ChangeLine, changePath, readChanges } from "./changes/change-file.ts";
+import { changePath, readChanges } from "./changes/change-file.ts";
 import { CONTENTS, contentAt } from "./contents.ts";
 import { findIndexFiles, type IndexFiles } from "./index-files.ts";
+import { hashesIn, type Line } from "./lines.ts";
 import { Lock } from "./lock.ts";
 import { type PlanOptions, planRemoval } from "./retention.ts";
 import type { SharedTarget } from "./shared-target.ts";
-import { readSnapshot, type Saved, snapshotPath } from "./snapshot.ts";
+import { readSnapshot, snapshotPath } from "./snapshot.ts";
 import type { CatalogEntry } from "./snapshots/catalog.ts";
 import type { Target } from "./target.ts";
 
@@ -118,7 +119,7 @@ async function contentsNamedBy(
   signal: AbortSignal | undefined,
 ): Promise<KeyTable> {
   const named = new KeyTable();
-  const addAll = async (lines: AsyncIterable<Saved | ChangeLine>) => {
+  const addAll = async (lines: AsyncIterable<Line>) => {
     for await (const line of lines) {
       signal?.throwIfAborted();
       for (const sha1 of hashesIn(line)) named.insert(keyOfHex(sha1));
@@ -128,10 +129,4 @@ async function contentsNamedBy(
   await forEachOf([...changes.values()].flat(), CONCURRENCY, (file) => addAll(readChanges(target, file)));
   await forEachOf(blobLists, CONCURRENCY, (list) => addAll(readBlobList(target, list)));
   return named;
-}
-
-/** Returns the hashes of the contents that a line of a snapshot or a change file names. */
-export function hashesIn(saved: Saved | ChangeLine): string[] {
-  if ("blob" in saved) return [saved.blob];
-  return "contents" in saved ? saved.contents.map(([sha1]) => sha1) : [];
 }

@@ -4,6 +4,7 @@ import { Readable } from "node:stream";
 import { createGunzip, createGzip } from "node:zlib";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { linesOf } from "../peer/lines.ts";
+import { decodeLine, encodeLine, type Line } from "./lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
 import type { Target } from "./target.ts";
 
@@ -26,14 +27,14 @@ export async function writeLines<Header extends { readonly format: number }>(
   target: Target,
   path: string,
   header: Header,
-  values: AsyncIterable<object> | Iterable<object>,
+  values: AsyncIterable<Line> | Iterable<Line>,
 ): Promise<void> {
   async function* lines() {
     let count = 0;
     yield header;
     for await (const value of values) {
       count++;
-      yield value;
+      yield encodeLine(value);
     }
     yield { end: count };
   }
@@ -49,12 +50,12 @@ export async function writeLines<Header extends { readonly format: number }>(
 }
 
 /** Rejects with NOT_FOUND, with CORRUPT if the file is damaged, also at its end, and with BAD_ROOT if its format is later. */
-export async function* readLines<Line, Header>(
+export async function* readLines<Expected extends Line, Header>(
   target: Target,
   path: string,
   knownFormat: number,
   onHeader?: (header: Header) => void,
-): AsyncGenerator<Line> {
+): AsyncGenerator<Expected> {
   const zipped = await target.get(path);
   if (!zipped) throw new CaskError("NOT_FOUND", `${path} is missing in the backup`);
   const source = Readable.from(zipped);
@@ -68,7 +69,7 @@ export async function* readLines<Line, Header>(
       if (count === -1) {
         checkFormat(value.format, knownFormat, path);
         onHeader?.(value as Header);
-      } else if (value.end === undefined) yield value as Line;
+      } else if (value.end === undefined) yield decodeLine(value) as Expected;
       else end = value.end;
       count++;
     }

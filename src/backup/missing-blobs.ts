@@ -77,7 +77,7 @@ export async function savedBlobs(
       const wanted = await wantedIn(listsAfter(snapshot, blobLists));
       if (snapshot.blobs === 0) return wanted;
       for await (const saved of readSnapshot(target, snapshot.name)) {
-        const key = "blob" in saved ? keyOfHex(saved.blob) : undefined;
+        const key = saved.kind === "blob" ? keyOfHex(saved.blob) : undefined;
         if (key && isWanted(key)) wanted.insert(key);
       }
       return wanted;

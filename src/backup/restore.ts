@@ -12,11 +12,21 @@ import type { RestoreLine } from "../protocol/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, type Losses } from "./cluster-lists.ts";
-import { hashesIn } from "./keep.ts";
+import {
+  hasData,
+  hashesIn,
+  type Saved,
+  type SavedBucket,
+  type SavedKey,
+  type SavedObject,
+  type SavedPolicy,
+  sizeOf,
+} from "./lines.ts";
+import { currentObjectsIn, type ListedObject } from "./listing.ts";
 import { AccessGuard } from "./restoring/access-guard.ts";
 import { hasSameBytes, isReencrypted, isSame, isSameKey } from "./restoring/comparison.ts";
 import { CurrentSettings } from "./restoring/current-settings.ts";
-import { type ListedObject, ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
+import { ListingCursor, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
 import { NewestAccess } from "./restoring/newest-access.ts";
 import type { RestoredState } from "./restoring/restored-state.ts";
 import { Sender } from "./restoring/sender.ts";
@@ -30,7 +40,6 @@ import {
   restoreVersions,
   type SavedHistory,
 } from "./restoring/versions.ts";
-import { type Saved, type SavedBucket, type SavedKey, type SavedObject, type SavedPolicy, sizeOf } from "./snapshot.ts";
 import { findSnapshot, findSnapshotWithBlob } from "./snapshots/find-snapshot.ts";
 import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
@@ -111,7 +120,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const blobs = await lists.blobs();
     const lost = await lists.lost();
     const cluster = {
-      current: new ListingCursor(metadata),
+      current: new ListingCursor(currentObjectsIn(metadata)),
       histories: new ListingCursor(listedHistories(metadata)),
       settings,
       blobs,
@@ -243,20 +252,20 @@ export class Restore {
     for await (const saved of groupedByObject(snapshot)) {
       const path = pathOf(saved);
       // The restore of a prefix needs its bucket's restrictions, but only once an object is found under it.
-      if ("settings" in saved && prefix.startsWith(path) && prefix !== path) enclosing = saved;
+      if (saved.kind === "bucket" && prefix.startsWith(path) && prefix !== path) enclosing = saved;
       const isSelected = exact ? path === place : path.startsWith(prefix);
       if (!isSelected) continue;
       if (enclosing) await this.restoreSettings(enclosing, true);
       enclosing = undefined;
-      if ("settings" in saved)
+      if (saved.kind === "bucket")
         await this.restoreSettings(saved); // before its objects
-      else if ("accessKey" in saved || "accessPolicy" in saved) {
+      else if (saved.kind === "accessKey" || saved.kind === "policy") {
         // One at a time: policies precede their users, and users their service accounts.
-        const outcome = await ("accessKey" in saved ? this.restoreKey(saved) : this.restorePolicy(saved));
+        const outcome = await (saved.kind === "accessKey" ? this.restoreKey(saved) : this.restorePolicy(saved));
         yield { run: async () => outcome };
-      } else if ("blob" in saved)
+      } else if (saved.kind === "blob")
         yield { run: () => this.restoreBlob(saved.blob), sizeBytes: this.sender.expectedBlobBytes() };
-      else if ("lines" in saved) yield await this.stepOf(saved);
+      else if (saved.kind === "history") yield await this.stepOf(saved);
       else {
         const current = await this.currentVersion(saved.file);
         yield { run: () => this.restoreObject(saved, current), sizeBytes: sizeOf(saved) };
@@ -284,7 +293,7 @@ export class Restore {
         this.sendProtected(`${pathOf(saved)} (version ${id})`, line, hashes),
       sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.sender.sendLine(line),
     };
-    const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, sizeOf(line)), 0);
+    const sizeBytes = saved.lines.reduce((max, line) => Math.max(max, hasData(line) ? sizeOf(line) : 0), 0);
     return { run: () => restoreVersions(saved, restoring), sizeBytes };
   }
 
@@ -309,7 +318,9 @@ export class Restore {
     if (!keys && !exists) onNote?.(`left out the policy ${name}; --keys restores it`);
     if (!keys || (exists && onPlanned)) return null;
     // Only a node can compare the texts.
-    const outcome = await this.attempt(`the policy ${name}`, () => this.sender.sendLine(saved));
+    const outcome = await this.attempt(`the policy ${name}`, () =>
+      this.sender.sendLine({ accessPolicy: saved.accessPolicy }),
+    );
     if (outcome !== "restored") this.unrestoredPolicies.add(name);
     if (outcome === "newer") onNote?.(`the policy ${name} differs from the saved one, and stays`);
     return outcome === "newer" || (exists && outcome === "restored") ? null : outcome;
@@ -336,7 +347,8 @@ export class Restore {
       );
       return "problems";
     }
-    const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, () => this.sender.sendLine(saved));
+    const send = () => this.sender.sendLine({ accessKey: saved.accessKey });
+    const outcome = current ? "newer" : await this.attempt(`the access key ${name}`, send);
     if (outcome === "restored") onNote?.(`the access key ${name} ${onPlanned ? "would return" : "returns"}`);
     if (outcome !== "newer") return outcome;
     onNote?.(`the access key ${name} differs from the saved one, and stays; to restore it, remove it first`);
@@ -509,7 +521,7 @@ function repairLineFor(saved: SavedObject, lost: ListedObject): RestoreLine | nu
 
 /** Returns `bucket/key` for an object, `bucket/` for bucket settings, and "" for all other lines. */
 function pathOf(saved: Saved | SavedHistory): string {
-  if ("lines" in saved) return `${saved.bucket}/${saved.name}`;
-  if ("settings" in saved) return `${saved.bucket}/`;
-  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
+  if (saved.kind === "history") return `${saved.bucket}/${saved.name}`;
+  if (saved.kind === "bucket") return `${saved.bucket}/`;
+  return saved.kind === "current" ? `${saved.file.bucket}/${saved.file.name}` : "";
 }

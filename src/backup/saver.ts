@@ -8,7 +8,6 @@ import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import type { ObjectPart } from "../metadata/object-version.ts";
 import { kindOfSize } from "../metadata/store/codec.ts";
-import type { BackupLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { Backlog } from "./backlog.ts";
@@ -16,8 +15,16 @@ import { BlobRoute } from "./blob-route.ts";
 import type { ChangeLine } from "./changes/change-file.ts";
 import type { SavedVersions } from "./changes/saved-versions.ts";
 import { type Contents, isUnreadable } from "./contents.ts";
-import { type ListedObject, savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
-import type { Saved, SavedBlob, SavedNoncurrent, SavedObject } from "./snapshot.ts";
+import {
+  isMultipart,
+  type Saved,
+  type SavedBlob,
+  type SavedData,
+  type SavedMarker,
+  type SavedNoncurrent,
+} from "./lines.ts";
+import { isListedVersion, type Listed, type ListedObject } from "./listing.ts";
+import { savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
 import { Totals } from "./snapshots/comparison.ts";
 import type { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import { plainFetch } from "./streams/plain-fetch.ts";
@@ -84,9 +91,9 @@ export class Saver {
   }
 
   /** Yields the lines of the snapshot, each only after the target has stored its contents. */
-  async *saveAll(metadata: AsyncIterable<BackupLine>, blobs: KeyTable): AsyncGenerator<Saved> {
+  async *saveAll(metadata: AsyncIterable<Listed>, blobs: KeyTable): AsyncGenerator<Saved> {
     for await (const saved of this.saveMetadata(metadata, blobs)) {
-      if (saved === "unreadable" || "key" in saved) continue;
+      if (saved === "unreadable" || saved.kind === "changedKey") continue;
       this.totals.add(saved);
       yield saved;
     }
@@ -100,19 +107,20 @@ export class Saver {
       this.options.signal?.throwIfAborted();
       this.backlog.blobs--;
       if (key === null) continue;
-      this.totals.add({ blob: hexOf(key) });
-      yield { blob: hexOf(key) };
+      const saved = { kind: "blob", blob: hexOf(key) } as const;
+      this.totals.add(saved);
+      yield saved;
       this.options.onProgress?.(this.contents.sentBytes);
     }
   }
 
   /** Yields the lines of a change file. An object key with an unreadable version is left out, and so keeps its earlier lines. */
-  async *saveChanges(changes: AsyncIterable<BackupLine>): AsyncGenerator<ChangeLine> {
+  async *saveChanges(changes: AsyncIterable<Listed>): AsyncGenerator<ChangeLine> {
     let group: ChangeLine[] | null = [];
     for await (const saved of this.saveMetadata(changes)) {
       if (saved === "unreadable") {
         group = null;
-      } else if ("key" in saved) {
+      } else if (saved.kind === "changedKey") {
         yield* group ?? [];
         group = [saved];
       } else {
@@ -124,29 +132,27 @@ export class Saver {
   }
 
   private async *saveMetadata(
-    metadata: AsyncIterable<BackupLine>,
+    metadata: AsyncIterable<Listed>,
     blobs?: KeyTable,
   ): AsyncGenerator<ChangeLine | "unreadable"> {
     if (this.options.backlog) this.backlog.bytes = await this.unsavedBytesIn(metadata);
     const versioned = new Set<string>();
-    const work = async (line: BackupLine): Promise<ChangeLine | "unreadable" | null> => {
-      if ("accessKey" in line || "accessPolicy" in line || "key" in line) return line;
-      if ("settings" in line) {
+    const work = async (line: Listed): Promise<ChangeLine | "unreadable" | null> => {
+      if (line.kind === "position") return null;
+      if (line.kind === "accessKey" || line.kind === "policy" || line.kind === "changedKey") return line;
+      if (line.kind === "bucket") {
         if (line.settings.versioning) versioned.add(line.bucket);
-        return { bucket: line.bucket, settings: line.settings, ...(line.isFromMinio && { isFromMinio: true }) };
+        const { hasSettings: _hasSettings, ...saved } = line;
+        return saved;
       }
-      if ("old" in line) return (await this.saveNoncurrent(line.old, blobs)) ?? "unreadable";
-      if (!("file" in line)) return null;
+      if (line.kind === "noncurrent") return (await this.saveNoncurrent(line.file, blobs)) ?? "unreadable";
       const saved = await this.saveObject(line.file, blobs);
       if (!saved) return "unreadable";
       const version = savedVersionOf(line.file);
       const hasVersion = versioned.has(line.file.bucket) || line.file.details.isVersioned;
-      return hasVersion ? { ...saved, version } : { ...saved, placement: version };
+      return { kind: "current", ...saved, ...(hasVersion ? { version } : { placement: version }) };
     };
-    const weightOf = (line: BackupLine) => {
-      if ("file" in line) return weightOfSize(line.file.sizeBytes);
-      return weightOfSize("old" in line ? Math.max(0, line.old.sizeBytes) : 0);
-    };
+    const weightOf = (line: Listed) => weightOfSize(isListedVersion(line) ? Math.max(0, line.file.sizeBytes) : 0);
     for await (const saved of inOrder(metadata, CONCURRENCY, work, weightOf)) {
       this.options.signal?.throwIfAborted();
       if (saved === "unreadable") this.unreadableVersions++;
@@ -155,38 +161,37 @@ export class Saver {
     }
   }
 
-  private async unsavedBytesIn(metadata: AsyncIterable<BackupLine>): Promise<number> {
+  private async unsavedBytesIn(metadata: AsyncIterable<Listed>): Promise<number> {
     let bytes = 0;
     for await (const line of metadata) {
-      if (!("file" in line || "old" in line)) continue;
-      const object = "file" in line ? line.file : line.old;
-      if (this.earlier.savedVersions?.has(object)) continue;
-      for (const { sizeBytes } of object.details.parts) bytes += sizeBytes;
+      if (!isListedVersion(line) || this.earlier.savedVersions?.has(line.file)) continue;
+      for (const { sizeBytes } of line.file.details.parts) bytes += sizeBytes;
     }
     return bytes;
   }
 
-  private async saveNoncurrent(listed: ListedObject, blobs?: KeyTable): Promise<SavedNoncurrent | null> {
+  private async saveNoncurrent(listed: ListedObject, blobs?: KeyTable): Promise<SavedNoncurrent | SavedMarker | null> {
     const { id, bucket, name } = listed;
     const version = savedVersionOf(listed);
-    if (kindOfSize(listed.sizeBytes) === "deleteMarker") return { old: { bucket, name }, id, contents: [], version };
+    if (kindOfSize(listed.sizeBytes) === "deleteMarker")
+      return { kind: "deleteMarker", file: { bucket, name }, id, version };
     const saved = await this.saveObject(listed, blobs, ` (version ${id})`);
-    return saved && { old: saved.file, id, contents: saved.contents, version };
+    return saved && { kind: "noncurrent", ...saved, version };
   }
 
   /** Returns null if the bytes can't be read. Removes the blobs of the object from `blobs`. */
-  private async saveObject(object: ListedObject, blobs?: KeyTable, detail = ""): Promise<SavedObject | null> {
+  private async saveObject(object: ListedObject, blobs?: KeyTable, detail = ""): Promise<SavedData | null> {
     const { id, bucket, name, details } = object;
     for (const { key } of details.parts) blobs?.delete(key);
     try {
       const { previousParts, savedVersions } = this.earlier;
-      const hashes = details.sha1 === "" ? await (previousParts ?? savedVersions)?.hashesOf(object) : [details.sha1];
+      const hashes = isMultipart(details) ? await (previousParts ?? savedVersions)?.hashesOf(object) : [details.sha1];
       const isSaved = savedVersions?.has(object) ?? false;
       const save = ([i, part]: [number, ObjectPart]) => {
         const work = () => this.savePart(part, hashes?.[i], isSaved);
         return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
       };
-      const contents: SavedObject["contents"][number][] = [];
+      const contents: SavedData["contents"][number][] = [];
       for await (const content of inOrder(details.parts.entries(), PARTS_CONCURRENCY, save)) contents.push(content);
       return { file: savedFormOf(object), id, contents };
     } catch (error) {
@@ -199,7 +204,7 @@ export class Saver {
     part: ObjectPart,
     known: string | undefined,
     isSaved: boolean,
-  ): Promise<SavedObject["contents"][number]> {
+  ): Promise<SavedData["contents"][number]> {
     const sha1 = known ?? (await this.hashOf(part));
     if (!isSaved) await this.send(sha1, part.sizeBytes, () => this.readPart(part));
     return [sha1, part.sizeBytes];

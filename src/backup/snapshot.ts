@@ -1,10 +1,6 @@
-import type { BucketSettings } from "../buckets/settings.ts";
-import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
-import type { Lock } from "../metadata/object-version.ts";
-import type { Placement } from "../metadata/store/versions/placing.ts";
-import type { RestoredMarker, RestoredObject } from "../objects/restore.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
 import { EXTENSION, readLines, writeLines } from "./line-file.ts";
+import { isVersion, type Saved } from "./lines.ts";
 import type { Target } from "./target.ts";
 
 /** The version of the format, which docs/formats.md describes. */
@@ -27,45 +23,6 @@ export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 
 /** Does the same for blob lists, which releases before 0.7 don't know. */
 export const BLOBS_MARKER = `${SNAPSHOTS}blobs${EXTENSION}`;
-
-export interface SavedBucket {
-  readonly bucket: string;
-  readonly settings: BucketSettings;
-  /** See `MinioOrigin`. */
-  readonly isFromMinio?: true;
-}
-
-export interface SavedObject {
-  readonly file: Omit<RestoredObject, "partBytes" | keyof Lock>;
-  /** The id that the version had in the cluster. */
-  readonly id: string;
-  /** The hash and the size of each part. */
-  readonly contents: readonly (readonly [sha1: string, sizeBytes: number])[];
-  /** The version's position in the history, and its lock. Only objects in versioned buckets have this. */
-  readonly version?: Placement & Lock;
-  /** What `version` would be. It takes that place if a change file enables versioning for the object's bucket. */
-  readonly placement?: Placement & Lock;
-}
-
-/** A noncurrent version, or a delete marker. A marker has only its bucket and name, and no contents. */
-export interface SavedNoncurrent extends Required<Omit<SavedObject, "file" | "placement">> {
-  readonly old: SavedObject["file"] | RestoredMarker;
-}
-
-/** A standalone blob, which was stored by its hash and has no object key. */
-export interface SavedBlob {
-  readonly blob: string;
-}
-
-export interface SavedKey {
-  readonly accessKey: SealedKey;
-}
-
-export interface SavedPolicy {
-  readonly accessPolicy: SealedPolicy;
-}
-
-export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedObject | SavedNoncurrent | SavedBlob;
 
 export interface BucketTotals {
   readonly bucket: string;
@@ -123,10 +80,6 @@ export interface Header {
   readonly unreadable?: number | undefined;
 }
 
-export function sizeOf({ contents }: Pick<SavedObject, "contents">): number {
-  return contents.reduce((sum, [, bytes]) => sum + bytes, 0);
-}
-
 /** Returns the names of all complete snapshots, the oldest first. Names that are no times count as the oldest. */
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
@@ -171,7 +124,7 @@ export async function readBeginning(target: Target, name: string): Promise<Parti
     header = first;
   };
   for await (const saved of readSnapshot(target, name, onHeader)) {
-    if ("contents" in saved || "blob" in saved) return { ...header, isEmpty: false };
+    if (isVersion(saved) || saved.kind === "blob") return { ...header, isEmpty: false };
   }
   return { ...header, isEmpty: true };
 }

@@ -2,9 +2,9 @@
 
 import { listBlobLists, listsAfter } from "../backup/changes/blob-lists.ts";
 import { listAllChanges } from "../backup/changes/change-file.ts";
+import { sizeOf } from "../backup/lines.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
-import { sizeOf } from "../backup/snapshot.ts";
 import type { CatalogEntry } from "../backup/snapshots/catalog.ts";
 import { changesUntilOf } from "../backup/snapshots/choice.ts";
 import { listBackup, listRestorePoints, openState } from "../backup/snapshots/list.ts";
@@ -75,8 +75,9 @@ async function showObjects(
   terminal.note(`${describeState(state)}:`);
   let count = 0;
   for await (const saved of lines) {
-    if ("blob" in saved && prefix === "") await terminal.result({ key: keyOfHex(saved.blob) }, keyOfHex(saved.blob));
-    if (!("file" in saved)) continue;
+    if (saved.kind === "blob" && prefix === "")
+      await terminal.result({ key: keyOfHex(saved.blob) }, keyOfHex(saved.blob));
+    if (saved.kind !== "current") continue;
     const { bucket, name, modifiedMs } = saved.file;
     if (!`${bucket}/${name}`.startsWith(prefix)) continue;
     const shown = { bucket, name, size: sizeOf(saved), modified: new Date(modifiedMs).toISOString() };

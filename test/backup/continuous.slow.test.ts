@@ -539,7 +539,7 @@ describe("a restore", () => {
   test("offers the states before and after many small deletions", async () => {
     const { clients, round, saved } = await setUp();
     for (let i = 0; i < 7; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`).then(round);
-    await expect(saved()).rejects.toThrow(/--at \S+ {2}12 files.*\n.*--at \S+ {2}5 files.*after the loss/);
+    await expect(saved()).rejects.toThrow(/--at \S+ {2}5 files.*after the loss.*\n.*--at \S+ {2}12 files/);
     expect((await saved(NOW)).has("docs/lasting/1")).toBe(false);
   });
 

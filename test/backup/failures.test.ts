@@ -3,6 +3,7 @@ import { backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { ClusterLists } from "../../src/backup/cluster-lists.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
+import type { Listed } from "../../src/backup/listing.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { CurrentSettings } from "../../src/backup/restoring/current-settings.ts";
 import { snapshotPath } from "../../src/backup/snapshot.ts";
@@ -12,7 +13,6 @@ import type { Cask } from "../../src/client/cask-on-node.ts";
 import { inOrder } from "../../src/core/async/concurrently.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
-import type { BackupLine } from "../../src/protocol/backup.ts";
 import { nameFound } from "../support/backup/find.ts";
 import { JumpingClock } from "../support/fakes/jumping-clock.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -235,12 +235,15 @@ test.each([
   [{ ttlSeconds: 8 }, false],
 ])("the rule %j is restored only if it deletes no file: %s", async (rule, isRestored) => {
   const line = (modifiedMs: number, expiresMs: number | null) =>
-    stub<BackupLine>({ file: { bucket: "docs", name: "a", sizeBytes: 10, expiresMs, details: { modifiedMs } } });
+    stub<Listed>({
+      kind: "current",
+      file: { bucket: "docs", name: "a", sizeBytes: 10, expiresMs, details: { modifiedMs } },
+    });
   const current = await CurrentSettings.read(streamOf(line(2_000, null), line(5_000, null), line(0, 99_000)));
   const settings = { ...DEFAULTS, ...rule };
   const onNote = jest.fn();
-  expect(current.choose({ bucket: "docs", settings }, { replace: false, nowMs: 10_000, onNote })).toEqual(
-    isRestored ? settings : DEFAULTS,
-  );
+  expect(
+    current.choose({ kind: "bucket", bucket: "docs", settings }, { replace: false, nowMs: 10_000, onNote }),
+  ).toEqual(isRestored ? settings : DEFAULTS);
   expect(onNote).toHaveBeenCalledTimes(isRestored ? 0 : 1);
 });

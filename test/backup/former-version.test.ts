@@ -1,8 +1,9 @@
 import { cp } from "node:fs/promises";
 import { backUp } from "../../src/backup/back-up.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
+import type { Saved } from "../../src/backup/lines.ts";
 import { restore } from "../../src/backup/restore.ts";
-import { readSnapshot, type Saved } from "../../src/backup/snapshot.ts";
+import { readSnapshot } from "../../src/backup/snapshot.ts";
 import { listBackup } from "../../src/backup/snapshots/list.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { startNode } from "../../src/node/start-node.ts";
@@ -14,7 +15,7 @@ afterAll(() => folders.removeAll());
 
 /** Leaves out the fields that get new values in a restore. */
 function factsOf(saved: Saved): object {
-  if ("accessKey" in saved) return { ...saved.accessKey, id: null, sealed: Object.keys(saved.accessKey.sealed) };
+  if (saved.kind === "accessKey") return { ...saved.accessKey, id: null, sealed: Object.keys(saved.accessKey.sealed) };
   return { ...saved, id: null };
 }
 

@@ -1,6 +1,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import { removeOld } from "../../src/backup/keep.ts";
-import { listSnapshots, type Saved, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
+import type { Saved } from "../../src/backup/lines.ts";
+import { listSnapshots, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { compare, Totals } from "../../src/backup/snapshots/comparison.ts";
 import { parseKeep } from "../../src/config/backup-setting.ts";
 import { CaskError, ignoring } from "../../src/core/errors.ts";
@@ -376,10 +377,14 @@ test("snapshots of version 0.2 belong to the cluster that still has their files"
 describe("a snapshot has shrunk", () => {
   const files = (bucket: string, count: number, sizeBytes = 1, expiresMs: number | null = null) =>
     Array.from({ length: count }, (_, i) =>
-      stub<Saved>({ file: { bucket, name: `${1_000 + i}`, expiresMs, modifiedMs: 0 }, contents: [["", sizeBytes]] }),
+      stub<Saved>({
+        kind: "current",
+        file: { bucket, name: `${1_000 + i}`, expiresMs, modifiedMs: 0 },
+        contents: [["", sizeBytes]],
+      }),
     );
-  const rule = (settings: object) => stub<Saved>({ bucket: "a", settings });
-  const blobs = (text: string) => [...text].map((digit) => ({ blob: digit.repeat(40) }));
+  const rule = (settings: object) => stub<Saved>({ kind: "bucket", bucket: "a", settings });
+  const blobs = (text: string) => [...text].map((digit): Saved => ({ kind: "blob", blob: digit.repeat(40) }));
 
   test.each<[string, boolean, Saved[], Saved[]]>([
     ["half of the files", false, files("a", 4), files("a", 2)],

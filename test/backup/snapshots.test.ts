@@ -3,10 +3,11 @@ import { checkBackup } from "../../src/backup/check.ts";
 import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { removeOld } from "../../src/backup/keep.ts";
+import { encodeLine, type Saved } from "../../src/backup/lines.ts";
 import { Lock } from "../../src/backup/lock.ts";
 import { ListingCursor } from "../../src/backup/restoring/listed-objects.ts";
 import { snapshotsToKeep } from "../../src/backup/retention.ts";
-import { listSnapshots, readSnapshot, type Saved, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
+import { listSnapshots, readSnapshot, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { PreviousPartHashes } from "../../src/backup/snapshots/previous-part-hashes.ts";
 import { jsonLines } from "../../src/backup/streams/json-lines.ts";
 import type { Target } from "../../src/backup/target.ts";
@@ -15,7 +16,6 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../src/core/key.ts";
-import type { BackupLine } from "../../src/protocol/backup.ts";
 import { nameFound } from "../support/backup/find.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
@@ -31,7 +31,10 @@ beforeEach(async () => {
 afterAll(() => folders.removeAll());
 
 const NAME = "2026-12-23T09-30-00.000Z";
-const BLOBS: Saved[] = [{ blob: "a".repeat(40) }, { blob: "b".repeat(40) }];
+const BLOBS: Saved[] = [
+  { kind: "blob", blob: "a".repeat(40) },
+  { kind: "blob", blob: "b".repeat(40) },
+];
 
 async function* each<T>(items: readonly T[]) {
   yield* items;
@@ -117,8 +120,15 @@ test("removes old snapshots, and contents that no other snapshot names", async (
   const old = await store("old");
   const both = await store("both");
   const lost = await store("from an interrupted backup");
-  await writeSnapshot(target, "2026-12-21T03-00-00.000Z", each([{ blob: old }, { blob: both }]));
-  await writeSnapshot(target, NAME, each([{ blob: both }]));
+  await writeSnapshot(
+    target,
+    "2026-12-21T03-00-00.000Z",
+    each([
+      { kind: "blob", blob: old },
+      { kind: "blob", blob: both },
+    ]),
+  );
+  await writeSnapshot(target, NAME, each([{ kind: "blob", blob: both }]));
   const exist = () => Promise.all([old, both, lost].map((sha1) => target.exists(contentPath(sha1))));
   await Lock.hold(target, "backup", clock, async () => {
     await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("a backup is running on");
@@ -159,7 +169,7 @@ test("stores no content whose hash is wrong", async () => {
 });
 
 test("reads a snapshot of the first format", async () => {
-  await putZipped(`{"format":1}\n${JSON.stringify(BLOBS[0])}\n{"end":1}\n`);
+  await putZipped(`{"format":1}\n${JSON.stringify({ blob: "a".repeat(40) })}\n{"end":1}\n`);
   expect(await all(readSnapshot(target, NAME))).toEqual([BLOBS[0]]);
 });
 
@@ -199,7 +209,7 @@ test("a snapshot that an operator has copied stays, and does not count as the ne
 
 test("removes nothing after the backup of an empty cluster", async () => {
   const sha1 = await store("the last copy");
-  await writeSnapshot(target, "2026-12-20T03-00-00.000Z", each([{ blob: sha1 }]));
+  await writeSnapshot(target, "2026-12-20T03-00-00.000Z", each([{ kind: "blob", blob: sha1 }]));
   await writeSnapshot(target, NAME, each([]));
   await expect(removeOld(target, parseKeep("1d"))).rejects.toThrow("has no objects");
   expect(await target.exists(contentPath(sha1))).toBe(true);
@@ -213,7 +223,7 @@ test("ignores files of other programs among the locks", async () => {
 });
 
 test("names files of other programs among the snapshots, and ignores them", async () => {
-  await writeSnapshot(target, NAME, each([{ blob: await store("a") }]));
+  await writeSnapshot(target, NAME, each([{ kind: "blob", blob: await store("a") }]));
   await target.put(snapshotPath(`._${NAME}`), each([Buffer.alloc(4)]));
   const onNote = jest.fn();
   const checked = await checkBackup({ target, bytesPerSecond: 1e9, onNote, onProblem: onNote });
@@ -261,12 +271,12 @@ test("the lock of a killed removal counts for 15 minutes", async () => {
 });
 
 test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
-  const line = stub<Saved>({ id: "1", file: { sha1: "", etag: "e" }, contents: [["a", 1]] });
+  const line = stub<Saved>({ kind: "current", id: "1", file: { sha1: "", etag: "e" }, contents: [["a", 1]] });
   const hashes = (etag = "e") => new PreviousPartHashes(target, NAME).hashesOf(stub({ id: "1", details: { etag } }));
   await writeSnapshot(target, NAME, each([line, ...BLOBS]));
   expect(await hashes()).toEqual(["a"]);
   expect(await hashes("after re-encryption")).toBeNull();
-  await putZipped(`{"format":2}\n${JSON.stringify(line)}\n`);
+  await putZipped(`{"format":2}\n${JSON.stringify(encodeLine(line))}\n`);
   expect(await hashes()).toBeNull();
   await putZipped('{"format":5}\n');
   await expect(hashes()).rejects.toThrow("a later version");
@@ -279,7 +289,7 @@ test("a long list is written in batches, each line once", async () => {
 
 test("current files are found in the order of buckets and names", async () => {
   const place = ([bucket = "", name = ""]: string) => ({ bucket, name });
-  const current = new ListingCursor(each(["ab", "az", "ba"].map((text) => stub<BackupLine>({ file: place(text) }))));
+  const current = new ListingCursor(each(["ab", "az", "ba"].map((text) => place(text))));
   const found = [];
   for (const text of ["aa", "ab", "ba", "ca"]) found.push(await current.find(place(text)));
   expect(found).toEqual([null, place("ab"), place("ba"), null]);

@@ -229,7 +229,8 @@ describe("a restore", () => {
   test("sends an access key only on request, and only if the cluster lacks it", async () => {
     const saved = [{ accessKey: { name: "a" } }];
     expect(await restored({ saved })).toEqual({ lines: [], notes: ["left out the access key a; --keys restores it"] });
-    expect(await restored({ saved }, { keys: true })).toEqual({ lines: saved, notes: [], restored: 1 });
+    const notes = ["the access key a returns"];
+    expect(await restored({ saved }, { keys: true })).toEqual({ lines: saved, notes, restored: 1 });
     expect(await restored({ saved, names: saved }, { keys: true })).toEqual({ lines: [], notes: [] });
   });
 

@@ -4,9 +4,10 @@ import { changeName, writeChanges } from "../../src/backup/changes/change-file.t
 import { checkBackup } from "../../src/backup/check.ts";
 import { contentPath } from "../../src/backup/contents.ts";
 import { type RemovalOptions, removeOld } from "../../src/backup/keep.ts";
+import type { SavedObject } from "../../src/backup/lines.ts";
 import { Lock } from "../../src/backup/lock.ts";
 import { SharedTarget } from "../../src/backup/shared-target.ts";
-import { type SavedObject, snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
+import { snapshotName, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
 import { parseKeep } from "../../src/config/backup-setting.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { DAY_MS } from "../../src/core/limits.ts";
@@ -34,11 +35,19 @@ beforeEach(async () => {
   memory = new MemoryTarget();
   target = new UnreliableTarget(memory);
   const header = { cluster: "a", volumes: [], files: 0, bytes: 0, blobs: 1 };
-  await writeSnapshot(memory, OLD, streamOf({ blob: await store("old") }), { ...header, number: 1 });
-  await writeSnapshot(memory, NEW, streamOf({ blob: await store("new") }), { ...header, number: 2, previous: OLD });
-  const object = stub<SavedObject>({ file: { bucket: "docs", name: "a" }, contents: [[await store("changed"), 7]] });
+  await writeSnapshot(memory, OLD, streamOf({ kind: "blob", blob: await store("old") }), { ...header, number: 1 });
+  await writeSnapshot(memory, NEW, streamOf({ kind: "blob", blob: await store("new") }), {
+    ...header,
+    number: 2,
+    previous: OLD,
+  });
+  const object = stub<SavedObject>({
+    kind: "current",
+    file: { bucket: "docs", name: "a" },
+    contents: [[await store("changed"), 7]],
+  });
   await writeChanges(memory, { snapshot: NEW, name: LIST.name }, { parent: null }, streamOf(object));
-  await writeBlobList(memory, LIST, {}, streamOf({ blob: await store("listed") }));
+  await writeBlobList(memory, LIST, {}, streamOf({ kind: "blob", blob: await store("listed") }));
   filesBefore = [...memory.files.keys()];
 });
 

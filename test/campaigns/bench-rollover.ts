@@ -50,7 +50,8 @@ async function prepare(): Promise<void> {
   await (await Server.start(CASK, drive)).stop();
   addObjects(join(drive, ".cask"), { ...shapeOf(Number(values.objects)), bucketCount: 0, churnCount: 0, banCount: 0 });
   const server = await Server.start(CASK, drive, SETTINGS);
-  for await (const line of requestMetadata(clientOf(server))) if ("file" in line) addStandIn(line.file.details.sha1);
+  for await (const line of requestMetadata(clientOf(server)))
+    if (line.kind === "current") addStandIn(line.file.details.sha1);
   const { stdout } = await server.cask("--json", "backup", target);
   await server.stop();
   spreadOverPastDays(join(target, snapshotPath(JSON.parse(stdout).snapshot)));

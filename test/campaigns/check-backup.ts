@@ -127,7 +127,7 @@ async function killBackups(): Promise<void> {
     }
     for (const name of await listSnapshots(target)) {
       let count = 0;
-      for await (const saved of readSnapshot(target, name)) if (!("settings" in saved)) count++;
+      for await (const saved of readSnapshot(target, name)) if (saved.kind !== "bucket") count++;
       assert.equal(count, cluster.hashes.size, `${name} is incomplete`);
     }
   };

@@ -1,9 +1,9 @@
 /** Change files, which add to a snapshot what has happened since. docs/formats.md describes them. */
 
-import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
-import { FORMAT_MARKER, type Saved, type SavedBlob, snapshotMs, snapshotName } from "../snapshot.ts";
+import type { Line, SavedBlob } from "../lines.ts";
+import { FORMAT_MARKER, snapshotMs, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
 export const CHANGES = "changes/";
@@ -26,7 +26,7 @@ export interface ChangeHeader {
 }
 
 /** A file has all policies, access keys and bucket settings, then each changed `key` followed by all its versions. */
-export type ChangeLine = Exclude<Saved, SavedBlob> | { readonly key: ObjectLocation };
+export type ChangeLine = Exclude<Line, SavedBlob>;
 
 export function changeName(timeMs: number, suffix: string): string {
   return `${snapshotName(timeMs)}-${suffix}`;

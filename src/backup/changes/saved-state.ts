@@ -3,11 +3,12 @@
 import { hexOf, keyOfHex } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { KeyTable } from "../../storage/key-table.ts";
+import { type ChangedKey, isVersion, type Line, type Saved, type SavedObject, type SavedVersion } from "../lines.ts";
 import { compareLocations } from "../restoring/listed-objects.ts";
-import { readSnapshot, type Saved, type SavedNoncurrent, type SavedObject } from "../snapshot.ts";
+import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import type { Chain } from "./chain.ts";
-import { type ChangeLine, readChanges } from "./change-file.ts";
+import { readChanges } from "./change-file.ts";
 
 /** One state of a cluster that a target can restore. */
 export interface SavedState {
@@ -18,8 +19,7 @@ export interface SavedState {
   readonly blobs?: KeyTable;
 }
 
-type Line = Saved | ChangeLine;
-type ObjectLine = SavedObject | SavedNoncurrent | { readonly key: ObjectLocation };
+type ObjectLine = SavedVersion | ChangedKey;
 
 /** Streams the lines of a state, whose chain must be verified. Rejects as `readSnapshot` does. */
 export function readState(target: Target, state: SavedState): AsyncGenerator<Saved> {
@@ -30,10 +30,10 @@ export function readState(target: Target, state: SavedState): AsyncGenerator<Sav
 async function* withBlobs(lines: AsyncIterable<Saved>, blobs: KeyTable): AsyncGenerator<Saved> {
   for await (const line of lines) {
     // Only the end of a damaged snapshot reveals its damage, so a hash may be malformed.
-    const isRepeated = "blob" in line && /^[0-9a-f]{40}$/.test(line.blob) && blobs.has(keyOfHex(line.blob));
+    const isRepeated = line.kind === "blob" && /^[0-9a-f]{40}$/.test(line.blob) && blobs.has(keyOfHex(line.blob));
     if (!isRepeated) yield line;
   }
-  for (const key of blobs.keys()) yield { blob: hexOf(key) };
+  for (const key of blobs.keys()) yield { kind: "blob", blob: hexOf(key) };
 }
 
 async function* mergedLines(target: Target, { snapshot, chain }: SavedState): AsyncGenerator<Saved> {
@@ -43,12 +43,12 @@ async function* mergedLines(target: Target, { snapshot, chain }: SavedState): As
   const versioned = new Set<string>();
   // The oldest files are the largest. Merged last, their lines pass through the fewest steps.
   for await (const line of files.reduceRight((newer, older) => overlay(older, newer))) {
-    if ("key" in line || ("blob" in line && base !== snapshot)) continue;
-    if ("settings" in line && line.settings.versioning) versioned.add(line.bucket);
-    yield "file" in line && versioned.has(line.file.bucket) ? asVersioned(line) : line;
+    if (line.kind === "changedKey" || (line.kind === "blob" && base !== snapshot)) continue;
+    if (line.kind === "bucket" && line.settings.versioning) versioned.add(line.bucket);
+    yield line.kind === "current" && versioned.has(line.file.bucket) ? asVersioned(line) : line;
   }
   if (base === snapshot) return;
-  for await (const line of readSnapshot(target, snapshot)) if ("blob" in line) yield line;
+  for await (const line of readSnapshot(target, snapshot)) if (line.kind === "blob") yield line;
 }
 
 /** Enabling versioning changes no object, so an object's line may date from before that. */
@@ -61,9 +61,9 @@ async function* overlay(older: AsyncGenerator<Line>, newer: AsyncGenerator<Line>
   const nextOlder = async (): Promise<Line | undefined> => (await older.next()).value;
   try {
     let pending = await nextOlder();
-    while (pending && !isAboutObject(pending) && !("blob" in pending)) pending = await nextOlder();
+    while (pending && !isAboutObject(pending) && pending.kind !== "blob") pending = await nextOlder();
     for await (const line of newer) {
-      while ("key" in line && pending && isAboutObject(pending)) {
+      while (line.kind === "changedKey" && pending && isAboutObject(pending)) {
         const order = compareLocations(locationOf(pending), line.key);
         if (order > 0) break;
         if (order < 0) yield pending;
@@ -79,10 +79,9 @@ async function* overlay(older: AsyncGenerator<Line>, newer: AsyncGenerator<Line>
 }
 
 function isAboutObject(line: Line): line is ObjectLine {
-  return "key" in line || "contents" in line;
+  return line.kind === "changedKey" || isVersion(line);
 }
 
 function locationOf(line: ObjectLine): ObjectLocation {
-  if ("key" in line) return line.key;
-  return "old" in line ? line.old : line.file;
+  return line.kind === "changedKey" ? line.key : line.file;
 }

@@ -1,8 +1,7 @@
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
-import type { ListedObject } from "../restoring/listed-objects.ts";
-import type { Saved } from "../snapshot.ts";
-import type { ChangeLine } from "./change-file.ts";
+import { hasData, hashesIn, isMultipart, type Line } from "../lines.ts";
+import type { ListedObject } from "../listing.ts";
 
 /**
  * Versions that a file in the target names. Pruning keeps their contents, so a round need not ask for them when it lists
@@ -13,15 +12,11 @@ export class SavedVersions {
   /** Only for multipart objects, whose listing lacks the hashes of their contents. */
   private readonly partHashes = new Map<Key, readonly string[]>();
 
-  add(line: Saved | ChangeLine): void {
-    if (!("contents" in line)) return;
-    const object = "old" in line ? line.old : line.file;
-    if (!object || !("sha1" in object)) return;
-    const digest = digestOf(line.id, object);
+  add(line: Line): void {
+    if (!hasData(line)) return;
+    const digest = digestOf(line.id, line.file);
     this.digests.insert(digest);
-    if (object.sha1 !== "") return;
-    const hashes = line.contents.map(([sha1]) => sha1);
-    this.partHashes.set(digest, hashes);
+    if (isMultipart(line.file)) this.partHashes.set(digest, hashesIn(line));
   }
 
   hashesOf({ id, details }: ListedObject): readonly string[] | undefined {

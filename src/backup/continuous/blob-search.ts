@@ -39,7 +39,7 @@ export async function searchUnsavedBlobs(
 
   for await (const line of handled ? [] : requestMetadata(cask)) {
     signal?.throwIfAborted();
-    if ("file" in line) for (const { key } of line.file.details.parts) unsaved.delete(key);
+    if (line.kind === "current") for (const { key } of line.file.details.parts) unsaved.delete(key);
   }
   const blobLists = listsAfter(snapshot, await listBlobLists(target));
   const isWanted = (key: Key) => unsaved.has(key) || !listed.has(key);

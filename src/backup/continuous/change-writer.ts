@@ -19,6 +19,7 @@ import { findRollback } from "../changes/rollback.ts";
 import { SavedVersions } from "../changes/saved-versions.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
+import { hasData } from "../lines.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
 import type { SharedTarget } from "../shared-target.ts";
@@ -121,7 +122,7 @@ export class ChangeWriter {
     try {
       for await (const line of readSnapshot(target, this.snapshot.name)) {
         // Any other object costs at most one request when it changes, which is not worth the memory.
-        if ("contents" in line && (line.version || line.contents.length > 1)) savedVersions.add(line);
+        if (hasData(line) && (line.version || line.contents.length > 1)) savedVersions.add(line);
       }
     } catch (error) {
       if (!hasCode(error, "CORRUPT")) throw error;
@@ -185,8 +186,8 @@ export class ChangeWriter {
 async function probeSince(cask: Cask, since: Vector): Promise<Probe> {
   let first: ListingPosition | undefined;
   for await (const line of requestMetadata(cask, since)) {
-    if ("position" in line) first = line;
-    if (first && "key" in line) return { ...first, hasChangedKeys: true };
+    if (line.kind === "position") first = line;
+    if (first && line.kind === "changedKey") return { ...first, hasChangedKeys: true };
   }
   if (!first) throw new CaskError("NOT_BUILT", "this node can't list changes: upgrade it");
   return { ...first, hasChangedKeys: false };

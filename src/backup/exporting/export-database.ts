@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { DatabaseSync } from "node:sqlite";
 import { asCaskError } from "../../core/errors.ts";
-import type { Saved } from "../snapshot.ts";
+import type { Saved } from "../lines.ts";
 import type { ClaimPath } from "./paths.ts";
 
 /** What an export remembers of each object. SQLite moves it to a nameless temporary file when it outgrows the cache. */
@@ -28,7 +28,9 @@ export class ExportDatabase {
     this.database.exec("DELETE FROM lines");
     const add = this.database.prepare("INSERT INTO lines VALUES (?)");
     try {
-      for await (const line of lines) if (!("old" in line)) add.run(JSON.stringify(line));
+      for await (const line of lines) {
+        if (line.kind !== "noncurrent" && line.kind !== "deleteMarker") add.run(JSON.stringify(line));
+      }
     } catch (error) {
       throw asCaskError(error, "STORAGE_FAILED", "cannot copy the snapshot to the temporary folder (TMPDIR)");
     }

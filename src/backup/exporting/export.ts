@@ -5,9 +5,9 @@ import { hasCode, messageOf } from "../../core/errors.ts";
 import { hexOf } from "../../core/key.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { encryptedSize } from "../../replica/cipher.ts";
+import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../lines.ts";
 import { blobNamedBy, type RestoreOptions } from "../restore.ts";
 import { notInState, type RestoredState } from "../restoring/restored-state.ts";
-import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
 import { findSnapshot, findSnapshotWithBlob } from "../snapshots/find-snapshot.ts";
 import { weightOfSize } from "../transfer-weight.ts";
 import { ExportDatabase } from "./export-database.ts";
@@ -43,7 +43,7 @@ export async function exportSnapshot(options: ExportOptions): Promise<ExportResu
   if (!blob) return exportChosen(options);
   const { target, snapshot: wanted = "", atMs, onNote = () => undefined } = options;
   const state = await findSnapshotWithBlob(target, blob, { wanted, atMs, onNote });
-  return exportChosen({ ...options, ...state, place: nameOf({ blob: hexOf(blob) }), exact: true });
+  return exportChosen({ ...options, ...state, place: nameOf({ kind: "blob", blob: hexOf(blob) }), exact: true });
 }
 
 async function exportChosen(options: ExportOptions): Promise<ExportResult> {
@@ -77,9 +77,9 @@ async function exportChosen(options: ExportOptions): Promise<ExportResult> {
     const items = itemsIn(scratch, new ExportPaths(scratch.claim, folder.limits), options);
     const work = async (item: ExportItem) => ({ ...item, outcome: await exportItem(item, folder, source, options) });
     const weightOf = ({ saved }: ExportItem) =>
-      weightOfSize("file" in saved ? sizeOf(saved) : Number.POSITIVE_INFINITY);
+      weightOfSize(saved.kind === "current" ? sizeOf(saved) : Number.POSITIVE_INFINITY);
     for await (const { saved, name, path, isFolder, outcome } of inOrder(items, CONCURRENCY, work, weightOf)) {
-      if (outcome === "problems" || !("settings" in saved)) counts[outcome]++;
+      if (outcome === "problems" || saved.kind !== "bucket") counts[outcome]++;
       options.onProgress?.(bytes);
       const written = path.join("/") + (isFolder ? "/" : "");
       if (outcome === "problems" || written === name) continue;
@@ -94,9 +94,9 @@ async function exportChosen(options: ExportOptions): Promise<ExportResult> {
 }
 
 function nameOf(saved: Saved): string {
-  if ("blob" in saved) return `${BLOBS_FOLDER}/${saved.blob}`;
-  if ("settings" in saved) return `${saved.bucket}/`;
-  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "";
+  if (saved.kind === "blob") return `${BLOBS_FOLDER}/${saved.blob}`;
+  if (saved.kind === "bucket") return `${saved.bucket}/`;
+  return saved.kind === "current" ? `${saved.file.bucket}/${saved.file.name}` : "";
 }
 
 function isChosen(name: string, { place = "", exact }: ExportOptions): boolean {
@@ -110,7 +110,8 @@ function hasChosen(lines: Iterable<Saved>, options: ExportOptions): boolean {
 
 /** Objects that are not chosen claim their paths too, so that exports of several prefixes fit into one folder. */
 function* itemsIn(scratch: ExportDatabase, paths: ExportPaths, options: ExportOptions): Generator<ExportItem> {
-  for (const saved of scratch.lines()) if ("file" in saved) paths.foldersOf(saved.file.bucket, saved.file.name);
+  for (const saved of scratch.lines())
+    if (saved.kind === "current") paths.foldersOf(saved.file.bucket, saved.file.name);
   for (const saved of scratch.lines()) {
     const item = itemOf(saved, paths);
     if (item && isChosen(item.name, options)) yield item;
@@ -119,9 +120,9 @@ function* itemsIn(scratch: ExportDatabase, paths: ExportPaths, options: ExportOp
 
 function itemOf(saved: Saved, paths: ExportPaths): ExportItem | null {
   const name = nameOf(saved);
-  if ("blob" in saved) return { saved, name, path: [BLOBS_FOLDER, saved.blob], isFolder: false };
-  if ("settings" in saved) return { saved, name, path: paths.foldersOf(saved.bucket, ""), isFolder: true };
-  if (!("file" in saved)) return null;
+  if (saved.kind === "blob") return { saved, name, path: [BLOBS_FOLDER, saved.blob], isFolder: false };
+  if (saved.kind === "bucket") return { saved, name, path: paths.foldersOf(saved.bucket, ""), isFolder: true };
+  if (saved.kind !== "current") return null;
   const isFolder = name.endsWith("/") && sizeOf(saved) === (saved.file.encryption ? encryptedSize(0) : 0);
   return { saved, name, path: paths.of(saved.file.bucket, saved.file.name, isFolder), isFolder };
 }
@@ -134,13 +135,14 @@ async function exportItem(
   { onPlanned, onProblem }: ExportOptions,
 ): Promise<Outcome> {
   try {
-    const content = isFolder || "settings" in saved ? null : new SavedContent(source, saved);
+    const content = isFolder || saved.kind === "bucket" ? null : new SavedContent(source, saved);
     const found = folder.find(path, isFolder);
     if (found && content && !(await content.isIn(found.file, found.sizeBytes)))
       throw inTheWay(found.file, "has different content");
     if (found) return "unchanged";
     if (onPlanned) await onPlanned(name);
-    else if (content) await folder.write(path, content.read(), "file" in saved ? saved.file.modifiedMs : undefined);
+    else if (content)
+      await folder.write(path, content.read(), saved.kind === "current" ? saved.file.modifiedMs : undefined);
     else folder.makeFolder(path);
     return "restored";
   } catch (error) {

@@ -5,7 +5,7 @@ import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { type Cipher, plainSize } from "../../replica/cipher.ts";
 import { contentAt, contentPath, readContent } from "../contents.ts";
-import type { SavedBlob, SavedObject } from "../snapshot.ts";
+import type { SavedBlob, SavedObject } from "../lines.ts";
 import { paced, type Rate } from "../streams/paced.ts";
 import type { Target } from "../target.ts";
 
@@ -32,9 +32,11 @@ export class SavedContent {
   constructor(source: ContentSource, saved: SavedObject | SavedBlob) {
     this.source = source;
     this.cipher =
-      "file" in saved && saved.file.encryption ? cipherOf(saved.file.encryption.key, source.keyring) : undefined;
+      saved.kind === "current" && saved.file.encryption
+        ? cipherOf(saved.file.encryption.key, source.keyring)
+        : undefined;
     this.parts =
-      "blob" in saved
+      saved.kind === "blob"
         ? [{ sha1: saved.blob }]
         : saved.contents.map(([sha1, bytes]) => ({ sha1, plainBytes: this.cipher ? plainSize(bytes) : bytes }));
     if (!this.parts.every(({ sha1 }) => contentAt(contentPath(sha1))))

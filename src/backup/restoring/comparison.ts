@@ -1,8 +1,8 @@
 /** Compares saved objects and access keys with those of the cluster. */
 import { isDeepStrictEqual } from "node:util";
 import type { SealedKey } from "../../iam/iam-records.ts";
-import { type SavedObject, sizeOf } from "../snapshot.ts";
-import type { ListedObject } from "./listed-objects.ts";
+import { isMultipart, type SavedObject, sizeOf } from "../lines.ts";
+import type { ListedObject } from "../listing.ts";
 
 /** Re-encryption keeps the version and its plaintext, but changes the stored size and hashes. */
 export function isReencrypted(saved: SavedObject, { id, details }: ListedObject): boolean {
@@ -12,7 +12,7 @@ export function isReencrypted(saved: SavedObject, { id, details }: ListedObject)
 /** A multipart object has no SHA-1, so its ETag is compared instead. */
 export function hasSameBytes(saved: SavedObject, { sizeBytes, details }: ListedObject): boolean {
   const { sha1, etag } = saved.file;
-  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
+  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (!isMultipart(saved.file) || etag === details.etag);
 }
 
 export function isSame(saved: SavedObject, current: ListedObject): boolean {

@@ -6,8 +6,8 @@ import type { SealedKey } from "../../iam/iam-records.ts";
 import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
-import type { BackupLine } from "../../protocol/backup.ts";
-import { type SavedBucket, type SavedObject, sizeOf } from "../snapshot.ts";
+import { type SavedBucket, type SavedObject, sizeOf } from "../lines.ts";
+import type { Listed } from "../listing.ts";
 
 const STRICTER = "gets the stricter of its present and its saved access settings";
 
@@ -37,23 +37,22 @@ export class CurrentSettings {
   isFromMinio = false;
   private readonly buckets = new Map<string, BucketState>();
 
-  static async read(lines: AsyncIterable<BackupLine>): Promise<CurrentSettings> {
+  static async read(lines: AsyncIterable<Listed>): Promise<CurrentSettings> {
     const current = new CurrentSettings();
     for await (const line of lines) current.add(line);
     return current;
   }
 
-  private add(line: BackupLine): void {
-    if ("accessKey" in line) this.keys.set(line.accessKey.name, line.accessKey);
-    if ("accessPolicy" in line) this.policies.add(line.accessPolicy.name);
-    if ("settings" in line) {
+  private add(line: Listed): void {
+    if (line.kind === "accessKey") this.keys.set(line.accessKey.name, line.accessKey);
+    if (line.kind === "policy") this.policies.add(line.accessPolicy.name);
+    if (line.kind === "bucket") {
       const settings = { ...DEFAULTS, ...line.settings };
       this.isFromMinio ||= line.isFromMinio === true;
-      // Older nodes do not send `hasSettings`.
-      this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings ?? true, bytes: 0, oldest: null });
+      this.buckets.set(line.bucket, { settings, hasSettings: line.hasSettings, bytes: 0, oldest: null });
     }
-    if ("old" in line) this.of(line.old.bucket).hasVersions = true;
-    if (!("file" in line)) return;
+    if (line.kind === "noncurrent") this.of(line.file.bucket).hasVersions = true;
+    if (line.kind !== "current") return;
     const { name, sizeBytes, expiresMs, details } = line.file;
     const bucket = this.of(line.file.bucket);
     bucket.bytes += sizeBytes;

@@ -1,10 +1,8 @@
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import { decodePublication } from "../../metadata/store/codec.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
-import type { BackupLine } from "../../protocol/backup.ts";
-import type { SavedNoncurrent, SavedObject } from "../snapshot.ts";
-
-export type ListedObject = Extract<BackupLine, { readonly file: unknown }>["file"];
+import type { SavedObject, VersionState } from "../lines.ts";
+import type { ListedObject } from "../listing.ts";
 
 /** Returns what a snapshot keeps about an object. */
 export function savedFormOf({ bucket, name, expiresMs, details }: ListedObject): SavedObject["file"] {
@@ -13,7 +11,7 @@ export function savedFormOf({ bucket, name, expiresMs, details }: ListedObject):
 }
 
 /** Returns what a snapshot also keeps in a bucket with versioning. */
-export function savedVersionOf(object: ListedObject): SavedNoncurrent["version"] {
+export function savedVersionOf(object: ListedObject): VersionState {
   const { order, isVersioned, foreignId, retention, legalHold } = object.details;
   const { atMs, clockReadingsMs } = decodePublication(object.id, object.details);
   const hadClockSkew = clockReadingsMs.some((ms) => Math.abs(ms - atMs) > DIFFERENCE_MAX_MS);
@@ -26,11 +24,11 @@ export function savedVersionOf(object: ListedObject): SavedNoncurrent["version"]
  * neither of them in memory.
  */
 export class ListingCursor<Item extends ObjectLocation = ListedObject> {
-  private readonly lines: AsyncIterator<object>;
+  private readonly items: AsyncIterator<Item>;
   private next: Item | null | undefined;
 
-  constructor(lines: AsyncIterable<{ readonly file: Item } | Exclude<BackupLine, { readonly file: unknown }>>) {
-    this.lines = lines[Symbol.asyncIterator]();
+  constructor(items: AsyncIterable<Item>) {
+    this.items = items[Symbol.asyncIterator]();
   }
 
   /** Returns null if there is no such object. Calls must come in the order of buckets and object keys. */
@@ -45,11 +43,9 @@ export class ListingCursor<Item extends ObjectLocation = ListedObject> {
 
   /** Returns the first object that was not passed yet, or null. */
   private async current(): Promise<Item | null> {
-    while (this.next === undefined) {
-      const { done, value } = await this.lines.next();
-      if (done) this.next = null;
-      else if ("file" in value) this.next = value.file as Item;
-    }
+    if (this.next !== undefined) return this.next;
+    const result = await this.items.next();
+    this.next = result.done ? null : result.value;
     return this.next;
   }
 }

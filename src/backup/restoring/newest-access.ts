@@ -2,7 +2,7 @@ import { strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import { ignoring } from "../../core/errors.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
-import type { Saved, SavedBucket } from "../snapshot.ts";
+import type { Saved, SavedBucket } from "../lines.ts";
 import { openState } from "../snapshots/list.ts";
 import type { Target } from "../target.ts";
 import { isSameKey } from "./comparison.ts";
@@ -35,9 +35,9 @@ export class NewestAccess {
   }
 
   private add(line: Saved): boolean {
-    if ("accessKey" in line) this.keys.set(line.accessKey.name, line.accessKey);
-    else if ("accessPolicy" in line) this.policies.add(line.accessPolicy.name);
-    else if ("settings" in line) this.buckets.set(line.bucket, { ...DEFAULTS, ...line.settings });
+    if (line.kind === "accessKey") this.keys.set(line.accessKey.name, line.accessKey);
+    else if (line.kind === "policy") this.policies.add(line.accessPolicy.name);
+    else if (line.kind === "bucket") this.buckets.set(line.bucket, { ...DEFAULTS, ...line.settings });
     else return false;
     return true;
   }

@@ -2,38 +2,51 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { decodePublication } from "../../metadata/store/codec.ts";
 import { compareOrders, stemOf } from "../../metadata/store/order.ts";
 import type { RestoredObject, RestoredVersion } from "../../objects/restore.ts";
-import type { BackupLine, RestoreLine } from "../../protocol/backup.ts";
-import { hashesIn } from "../keep.ts";
-import type { Saved, SavedNoncurrent, SavedObject } from "../snapshot.ts";
-import type { ListedObject } from "./listed-objects.ts";
+import type { RestoreLine } from "../../protocol/backup.ts";
+import {
+  hashesIn,
+  isVersion,
+  type Saved,
+  type SavedData,
+  type SavedMarker,
+  type SavedNoncurrent,
+  type SavedObject,
+  type SavedVersion,
+  type VersionState,
+} from "../lines.ts";
+import { isListedVersion, type Listed, type ListedObject } from "../listing.ts";
 
 export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "deleted" | "problems";
 
-type SavedVersion = Required<Omit<SavedObject, "placement">> | SavedNoncurrent;
+type HistoryLine = SavedVersion & { readonly version: VersionState };
 
 /** The snapshot's lines for one object key in a versioned bucket, the latest first. */
 export interface SavedHistory {
+  readonly kind: "history";
   readonly bucket: string;
   readonly name: string;
-  readonly lines: SavedVersion[];
+  readonly lines: HistoryLine[];
+}
+
+type Ungrouped = Exclude<Saved, SavedNoncurrent | SavedMarker>;
+
+function isInHistory(line: Saved): line is HistoryLine {
+  return isVersion(line) && line.version !== undefined;
 }
 
 /** Groups the lines of each versioned object, and passes all other lines through. */
-export async function* groupedByObject(
-  snapshot: AsyncIterable<Saved>,
-): AsyncGenerator<Exclude<Saved, SavedNoncurrent> | SavedHistory> {
+export async function* groupedByObject(snapshot: AsyncIterable<Saved>): AsyncGenerator<Ungrouped | SavedHistory> {
   let open: SavedHistory | undefined;
   for await (const saved of snapshot) {
-    const line = "version" in saved ? (saved as SavedVersion) : undefined;
-    const location = line && ("old" in line ? line.old : line.file);
+    const location = isInHistory(saved) ? saved.file : undefined;
     if (open && (open.bucket !== location?.bucket || open.name !== location.name)) {
       yield open;
       open = undefined;
     }
-    if (line && location) {
-      open ??= { bucket: location.bucket, name: location.name, lines: [] };
-      open.lines.push(line);
-    } else yield saved as Exclude<Saved, SavedNoncurrent>;
+    if (isInHistory(saved)) {
+      open ??= { kind: "history", bucket: saved.file.bucket, name: saved.file.name, lines: [] };
+      open.lines.push(saved);
+    } else yield saved as Ungrouped;
   }
   if (open) yield open;
 }
@@ -46,18 +59,18 @@ export interface ListedHistory {
 }
 
 /** Groups the cluster's listing into one line for each object key, for `ListingCursor`. */
-export async function* listedHistories(lines: AsyncIterable<BackupLine>): AsyncGenerator<{ file: ListedHistory }> {
+export async function* listedHistories(lines: AsyncIterable<Listed>): AsyncGenerator<ListedHistory> {
   let object: ListedHistory | undefined;
   for await (const line of lines) {
-    const version = "old" in line ? line.old : "file" in line && line.file;
-    if (!version) continue;
+    if (!isListedVersion(line)) continue;
+    const version = line.file;
     if (object?.bucket !== version.bucket || object.name !== version.name) {
-      if (object) yield { file: object };
+      if (object) yield object;
       object = { bucket: version.bucket, name: version.name, versions: [] };
     }
     object.versions.push(version);
   }
-  if (object) yield { file: object };
+  if (object) yield object;
 }
 
 /** The versions that an object has in the cluster before the restore. */
@@ -119,12 +132,12 @@ export interface VersionsRestore {
 /** Restores the latest version first, so that readers never get an overwritten or deleted one meanwhile. */
 export async function restoreVersions({ lines }: SavedHistory, restoring: VersionsRestore): Promise<Outcome[]> {
   const { present, settings, mayHide, onUnfit, restoreCurrent, send } = restoring;
-  const latest = lines[0] as SavedVersion;
+  const latest = lines[0] as HistoryLine;
   const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
   if (!settings.versioning || (isLocked && !settings.objectLock)) {
     if (isLocked || lines.length > 1) onUnfit(isLocked ? "object lock" : "versioning");
-    return "file" in latest
-      ? [await restoreCurrent({ file: latest.file, id: latest.id, contents: latest.contents })]
+    return latest.kind === "current"
+      ? [await restoreCurrent({ kind: "current", file: latest.file, id: latest.id, contents: latest.contents })]
       : [];
   }
   const outcomes: Outcome[] = [];
@@ -137,17 +150,20 @@ export async function restoreVersions({ lines }: SavedHistory, restoring: Versio
   let cover: RestoredVersion | undefined;
   for (const saved of lines) {
     const line = lineOf(saved);
-    const hidesObject = "marker" in line && !mayHide && !hasRestoredLater && present.areBelow(saved);
+    const isMarker = saved.kind === "deleteMarker";
+    const hidesObject = isMarker && !mayHide && !hasRestoredLater && present.areBelow(saved);
     const id = present.idOf(saved);
     if (id !== undefined && restoring.isLost(id)) {
-      outcomes.push(await send({ lost: id, ...("file" in line && { saved: line.file }) }, hashesIn(saved), saved.id));
+      outcomes.push(
+        await send({ lost: id, ...(!isMarker && { saved: restoredFormOf(saved) }) }, hashesIn(saved), saved.id),
+      );
       isRepaired ||= saved === latest;
       continue;
     }
     if (id !== undefined) outcomes.push("unchanged");
     else if (hidesObject || present.supersede(saved)) outcomes.push("newer");
-    else outcomes.push(await send(cover && "file" in line ? { ...line, cover } : line, hashesIn(saved), saved.id));
-    if (saved === latest && "marker" in line && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
+    else outcomes.push(await send(cover && !isMarker ? { ...line, cover } : line, hashesIn(saved), saved.id));
+    if (saved === latest && isMarker && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
     hasRestoredLater ||= outcomes.at(-1) === "restored";
   }
   return finishLatest(lines, { outcomes, isRepaired }, restoring);
@@ -167,12 +183,12 @@ async function finishLatest(
   restoring: VersionsRestore,
 ): Promise<Outcome[]> {
   const { present, settings, isExpired, restoreCurrent } = restoring;
-  const latest = lines[0] as SavedVersion;
+  const latest = lines[0] as HistoryLine;
   const [latestOutcome] = outcomes;
-  if (!("file" in latest)) {
+  if (latest.kind !== "current") {
     // A lifecycle rule may have ended the marker while it was alone.
     const mayBeEnded =
-      latestOutcome === "restored" && settings.lifecycle && lines.length > 1 && !("sha1" in latest.old);
+      latestOutcome === "restored" && settings.lifecycle && lines.length > 1 && latest.kind === "deleteMarker";
     if (mayBeEnded) await restoring.sendAgain(lineOf(latest));
     return outcomes;
   }
@@ -184,15 +200,13 @@ async function finishLatest(
   return [await restoreCurrent(latest, isPlaced), ...others];
 }
 
-export function restoredFormOf({ file, contents, version }: SavedObject): RestoredObject {
+export function restoredFormOf({ file, contents, version }: SavedData): RestoredObject {
   const { retention, legalHold } = version ?? {};
   return { ...file, retention, legalHold, partBytes: contents.map(([, sizeBytes]) => sizeBytes) };
 }
 
-function lineOf(saved: SavedVersion): Extract<RestoreLine, { readonly version: unknown }> {
+function lineOf(saved: HistoryLine): Extract<RestoreLine, { readonly version: unknown }> {
   const { shownMs, timesMs, order, isVersioned, foreignId } = saved.version;
   const version = { id: saved.id, shownMs, timesMs, order, isVersioned, foreignId };
-  if ("file" in saved) return { file: restoredFormOf(saved), version };
-  const { old } = saved;
-  return "sha1" in old ? { file: restoredFormOf({ ...saved, file: old }), version } : { marker: old, version };
+  return saved.kind === "deleteMarker" ? { marker: saved.file, version } : { file: restoredFormOf(saved), version };
 }

@@ -3,8 +3,9 @@ import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
+import { hasData, isVersion, type Saved, type SavedObject, sizeOf } from "../lines.ts";
 import { ListingCursor } from "../restoring/listed-objects.ts";
-import { type BucketTotals, type Header, type Saved, type SavedObject, sizeOf } from "../snapshot.ts";
+import type { BucketTotals, Header } from "../snapshot.ts";
 
 /** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
@@ -36,15 +37,14 @@ export class Totals {
   readonly buckets = new Map<string, Amount>();
 
   add(saved: Saved): void {
-    if ("settings" in saved && !this.buckets.has(saved.bucket)) this.buckets.set(saved.bucket, NOTHING);
-    if ("blob" in saved) this.blobs.insert(keyOfHex(saved.blob));
-    if ("old" in saved) this.old++;
-    const { isVersioned, retention, legalHold } = ("version" in saved && saved.version) || {};
+    if (saved.kind === "bucket" && !this.buckets.has(saved.bucket)) this.buckets.set(saved.bucket, NOTHING);
+    if (saved.kind === "blob") this.blobs.insert(keyOfHex(saved.blob));
+    if (!isVersion(saved)) return;
+    if (saved.kind !== "current") this.old++;
+    const { isVersioned, retention, legalHold } = saved.version ?? {};
     if (this.old > 0 || isVersioned || retention || legalHold) this.hasVersions = true;
-    const noncurrent = "old" in saved && "sha1" in saved.old ? saved.old : null;
-    const object = "file" in saved ? saved.file : noncurrent;
-    if (object?.encryption) this.encryptionKeys.add(object.encryption.key);
-    if (!("file" in saved)) return;
+    if (hasData(saved) && saved.file.encryption) this.encryptionKeys.add(saved.file.encryption.key);
+    if (saved.kind !== "current") return;
     this.files++;
     this.bytes += sizeOf(saved);
     countIn(this.buckets, saved);
@@ -108,13 +108,13 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   const bucketsBefore = new Map<string, Amount>();
   let isSameCluster = false;
   for await (const saved of before) {
-    if ("settings" in saved) settings.set(saved.bucket, saved.settings);
-    if ("blob" in saved) {
+    if (saved.kind === "bucket") settings.set(saved.bucket, saved.settings);
+    if (saved.kind === "blob") {
       const nowBytes = now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null;
       losses.add(BLOBS, 0, nowBytes);
       changes.add(BLOBS, 0, nowBytes);
     }
-    if (!("file" in saved)) continue;
+    if (saved.kind !== "current") continue;
     const { bucket } = saved.file;
     countIn(bucketsBefore, saved);
     const found = await current.find(saved.file);
@@ -154,8 +154,8 @@ function mayBeGoneByDesign(saved: SavedObject, settings: BucketSettings | undefi
 
 async function* versionsIn(lines: AsyncIterable<Saved>) {
   for await (const saved of lines) {
-    if (!("file" in saved)) continue;
-    yield { file: { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, contents: saved.contents } };
+    if (saved.kind !== "current") continue;
+    yield { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, contents: saved.contents };
   }
 }
 

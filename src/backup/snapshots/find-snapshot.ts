@@ -5,7 +5,8 @@ import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
-import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
+import { isVersion, type Saved } from "../lines.ts";
+import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
@@ -104,7 +105,7 @@ export async function findSnapshotWithBlob(
     if (entry.blobs === 0) continue;
     try {
       for await (const saved of readSnapshot(target, entry.name)) {
-        if ("blob" in saved && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
+        if (saved.kind === "blob" && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
       }
     } catch (error) {
       if (!(error instanceof DamagedFile)) throw error;
@@ -142,7 +143,7 @@ async function addsVersions(target: Target, files: readonly ChangeFile[]): Promi
   if (!last) return false;
   const chain = await newestIntactChain(target, files);
   if (chain.at(-1)?.name !== last.name) return true;
-  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if ("contents" in line) return true;
+  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if (isVersion(line)) return true;
   return false;
 }
 

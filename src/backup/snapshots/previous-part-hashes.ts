@@ -1,5 +1,6 @@
 import { CaskError } from "../../core/errors.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { hasData, hashesIn, isMultipart } from "../lines.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
@@ -31,13 +32,7 @@ export class PreviousPartHashes {
     if (last === undefined) return known;
     try {
       for await (const saved of readSnapshot(this.target, last)) {
-        if (!("contents" in saved)) continue;
-        const object = "old" in saved ? saved.old : saved.file;
-        if ("sha1" in object && object.sha1 === "")
-          known.set(
-            `${saved.id} ${"etag" in object && object.etag}`,
-            saved.contents.map(([sha1]) => sha1),
-          );
+        if (hasData(saved) && isMultipart(saved.file)) known.set(`${saved.id} ${saved.file.etag}`, hashesIn(saved));
       }
     } catch (error) {
       if (!(error instanceof CaskError && error.code === "CORRUPT")) throw error;

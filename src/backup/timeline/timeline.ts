@@ -10,14 +10,14 @@ import { type BlobList, isIncludedIn, readBlobList } from "../changes/blob-lists
 import {
   type ChangeFile,
   type ChangeHeader,
-  type ChangeLine,
   changeMs,
   changePath,
   isComplete,
   readChanges,
 } from "../changes/change-file.ts";
 import { DamagedFile } from "../line-file.ts";
-import { readSnapshot, type Saved, sizeOf } from "../snapshot.ts";
+import { type Line, sizeOf } from "../lines.ts";
+import { readSnapshot } from "../snapshot.ts";
 import { stateMsOf } from "../snapshots/catalog.ts";
 import type { Candidate } from "../snapshots/choice.ts";
 import type { Target } from "../target.ts";
@@ -181,7 +181,7 @@ export class Timeline {
     return { ...delta, parent };
   }
 
-  private async collect(lines: AsyncIterable<Saved | ChangeLine>, name: string): Promise<Delta> {
+  private async collect(lines: AsyncIterable<Line>, name: string): Promise<Delta> {
     const delta = emptyDelta();
     for await (const line of lines) {
       try {
@@ -194,12 +194,12 @@ export class Timeline {
     return delta;
   }
 
-  private addLine({ items, named }: Delta, line: Saved | ChangeLine): void {
+  private addLine({ items, named }: Delta, line: Line): void {
     const { prefix = "" } = this.options;
     const blank = { group: BLOBS_GROUP, sizeBytes: 0, checksum: 0, firstPoint: 0, lastPoint: 0 };
-    if ("blob" in line && prefix === "") items.set(keyOfHex(line.blob), blank);
-    if ("key" in line && pathOf(line.key).startsWith(prefix)) named.insert(hashOf(line.key));
-    if (!("file" in line && pathOf(line.file).startsWith(prefix))) return;
+    if (line.kind === "blob" && prefix === "") items.set(keyOfHex(line.blob), blank);
+    if (line.kind === "changedKey" && pathOf(line.key).startsWith(prefix)) named.insert(hashOf(line.key));
+    if (!(line.kind === "current" && pathOf(line.file).startsWith(prefix))) return;
     const group = this.groups.get(line.file.bucket) ?? this.groups.size + 1;
     this.groups.set(line.file.bucket, group);
     items.set(hashOf(line.file), { ...blank, group, sizeBytes: sizeOf(line), checksum: crc32(line.contents.join()) });

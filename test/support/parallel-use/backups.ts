@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { readContent } from "../../../src/backup/contents.ts";
 import { FolderTarget } from "../../../src/backup/folder-target.ts";
-import { listSnapshots, readSnapshot, type Saved, type SavedObject } from "../../../src/backup/snapshot.ts";
+import type { Saved, SavedObject } from "../../../src/backup/lines.ts";
+import { listSnapshots, readSnapshot } from "../../../src/backup/snapshot.ts";
 import { Cipher, plainSize } from "../../../src/replica/cipher.ts";
 import type { Client } from "./client.ts";
 import { expectBody } from "./content.ts";
@@ -39,7 +40,7 @@ export async function backUp({ machine, workspace }: Client, folder: string): Pr
     }
   }
 
-  const savedBlobs = new Set(lines.flatMap((line) => ("blob" in line ? [line.blob] : [])));
+  const savedBlobs = new Set(lines.flatMap((line) => (line.kind === "blob" ? [line.blob] : [])));
   for (const blob of [...workspace.blobs]) {
     const sha1 = blob.hash.replace("sha1:", "");
     if (savedBlobs.has(sha1)) await expectBody(readContent(target, sha1), blob.content);
@@ -49,8 +50,8 @@ export async function backUp({ machine, workspace }: Client, folder: string): Pr
 }
 
 function versionIn(line: Saved): SavedVersion[] {
-  if ("file" in line) return [{ ...line, isCurrent: true }];
-  if ("old" in line && "metadata" in line.old) return [{ file: line.old, contents: line.contents, isCurrent: false }];
+  if (line.kind === "current") return [{ ...line, isCurrent: true }];
+  if (line.kind === "noncurrent") return [{ ...line, isCurrent: false }];
   return [];
 }
 

@@ -1,4 +1,5 @@
 import { Readable } from "node:stream";
+import { currentObjectsIn, type Listed } from "../../../../src/backup/listing.ts";
 import { Restore } from "../../../../src/backup/restore.ts";
 import { CurrentSettings } from "../../../../src/backup/restoring/current-settings.ts";
 import { ListingCursor, savedFormOf } from "../../../../src/backup/restoring/listed-objects.ts";
@@ -7,7 +8,6 @@ import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { settingsOfPolicy } from "../../../../src/iam/policy/bucket-policy.ts";
 import { restoreObject } from "../../../../src/objects/restore.ts";
-import type { BackupLine } from "../../../../src/protocol/backup.ts";
 import { settingsIn } from "../../../../src/protocol/restore-line.ts";
 import { allow, deny, forEverybody } from "../../access/policies.ts";
 import { versionsIn } from "../../metadata/listed-versions.ts";
@@ -22,7 +22,7 @@ const NO_BODY = { take: () => Readable.from([]), end: async () => undefined };
 export class Operator {
   readonly uploads: { bucket: string; path: string; content: string; id: string; atMs: number }[] = [];
   private readonly site: Site;
-  private readonly backups = new Map<string, ReturnType<Ledger["save"]> & { lines: BackupLine[] }>();
+  private readonly backups = new Map<string, ReturnType<Ledger["save"]> & { lines: Listed[] }>();
 
   constructor(site: Site) {
     this.site = site;
@@ -130,7 +130,7 @@ export class Operator {
     if (!saved) return;
     const prefix = site.machines.pick(["", "", "pay/", "logo"]);
     site.note("restore", `${bucket}/${prefix}`);
-    if (prefix === "" && !lines.some((line) => "file" in line) && saved.rules.isPublic)
+    if (prefix === "" && !lines.some((line) => line.kind === "current") && saved.rules.isPublic)
       site.ledger.set(bucket, { isPublic: true });
     const store = async (body: AsyncGenerator<Buffer>) => {
       const { settings, file, expected } = JSON.parse(String((await body.next()).value));
@@ -150,22 +150,27 @@ export class Operator {
     const settings = await CurrentSettings.read(Readable.from(lines));
     const current = {
       settings,
-      current: new ListingCursor(Readable.from(lines)),
+      current: new ListingCursor(currentObjectsIn(Readable.from(lines))),
       lost: { count: 0, has: () => false },
     };
     const snapshot = saved.lines.map((line) =>
-      "file" in line ? { file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
+      line.kind === "current" ? { ...line, file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
     );
     await new Restore(options as never, current as never).run(Readable.from(snapshot));
   }
 
-  private linesOf(bucket: string): Promise<BackupLine[]> {
+  private linesOf(bucket: string): Promise<Listed[]> {
     return this.site.must(async ({ objects }) => {
       const files = versionsIn(await objects.listForBackup({ withNoncurrent: false }))
         .filter((file) => file.bucket === bucket)
-        .map((file) => ({ file }));
+        .map((file) => ({ kind: "current", file }));
       const { buckets } = objects;
-      const settings = { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket) };
+      const settings = {
+        kind: "bucket",
+        bucket,
+        settings: buckets.settings(bucket),
+        hasSettings: buckets.hasSettings(bucket),
+      };
       return JSON.parse(JSON.stringify(buckets.exists(bucket) ? [settings, ...files] : []));
     });
   }

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { contentPath } from "../../../../src/backup/contents.ts";
-import { hashesIn } from "../../../../src/backup/keep.ts";
-import { type Saved, sizeOf } from "../../../../src/backup/snapshot.ts";
+import { hashesIn, type Saved, sizeOf } from "../../../../src/backup/lines.ts";
 import { readCatalog } from "../../../../src/backup/snapshots/catalog.ts";
 import { findSnapshot, type SnapshotQuery } from "../../../../src/backup/snapshots/find-snapshot.ts";
 import { listRestorePoints } from "../../../../src/backup/snapshots/list.ts";
@@ -32,14 +31,17 @@ export async function restorable(target: MeasuredTarget, query: Partial<Snapshot
 }
 
 function decrypted(line: Saved): Saved {
-  if ("accessKey" in line) {
+  if (line.kind === "accessKey") {
     const text = SEALS.decrypt(line.accessKey.sealed, contextInBackup(line.accessKey));
-    return { accessKey: { ...line.accessKey, sealed: { text: text ?? assert.fail("an access key is unreadable") } } };
+    return {
+      ...line,
+      accessKey: { ...line.accessKey, sealed: { text: text ?? assert.fail("an access key is unreadable") } },
+    };
   }
-  if (!("accessPolicy" in line)) return line;
+  if (line.kind !== "policy") return line;
   const { name, sealed } = line.accessPolicy;
   const text = SEALS.decrypt(sealed, contextOfPolicy(name));
-  return { accessPolicy: { name, sealed: { text: text ?? assert.fail("a policy is unreadable") } } };
+  return { ...line, accessPolicy: { name, sealed: { text: text ?? assert.fail("a policy is unreadable") } } };
 }
 
 /** Asserts that the newest state in the target has the lines of a snapshot that is made now. Returns them. */
@@ -48,7 +50,7 @@ export async function assertEqualsFreshSnapshot(site: Site, target: MeasuredTarg
   assert.equal((await new BackupProcess(site, site.pick(site.hosts), fresh).backUp()).problems, 0);
   const { lines } = await restorable(target);
   const { lines: freshLines } = await restorable(fresh);
-  const isNoBlob = (line: Saved) => !("blob" in line);
+  const isNoBlob = (line: Saved) => line.kind !== "blob";
   assert.deepEqual(lines.filter(isNoBlob), freshLines.filter(isNoBlob));
   // Only a snapshot saves the blob of a failed upload, so `assertBlobsKept` judges which ones may be missing.
   const freshBlobs = blobsIn(freshLines);
@@ -63,7 +65,7 @@ export async function assertPointsAsListed(target: MeasuredTarget): Promise<void
   for await (const point of listRestorePoints(target, { onDamaged: assert.fail })) points.push(point);
   for (const { snapshot, at, files, bytes } of points.slice(-CHECKED_POINTS_COUNT)) {
     const { lines } = await restorable(target, { wanted: snapshot, atMs: at ? Date.parse(at) : undefined });
-    const sizes = lines.flatMap((line) => ("file" in line ? sizeOf(line) : []));
+    const sizes = lines.flatMap((line) => (line.kind === "current" ? sizeOf(line) : []));
     assert.deepEqual({ at, files, bytes }, { at, files: sizes.length, bytes: sizes.reduce((a, b) => a + b, 0) });
   }
 }
@@ -121,7 +123,7 @@ function assertBlobsKept(restored: ReadonlySet<string>, blobs: ReadonlyMap<strin
 }
 
 export function blobsIn(lines: readonly Saved[]): Set<string> {
-  return new Set(lines.flatMap((line) => ("blob" in line ? line.blob : [])));
+  return new Set(lines.flatMap((line) => (line.kind === "blob" ? line.blob : [])));
 }
 
 /** If the newest snapshot lacks objects, a restore advises taking an earlier one. Returns null if none lacks any. */
@@ -147,9 +149,9 @@ async function bytesAt(target: MeasuredTarget, path: string): Promise<Buffer> {
 export function valuesIn(lines: readonly Saved[]): Map<string, string | undefined> {
   const values = new Map<string, string | undefined>();
   for (const line of lines) {
-    if ("file" in line) values.set(`${line.file.bucket}/${line.file.name}`, hashesIn(line)[0]);
-    if ("settings" in line) values.set(`tags of ${line.bucket}`, line.settings.tags?.["color"]);
-    if ("accessKey" in line) values.set(`user ${line.accessKey.name}`, line.accessKey.sealed["text"]);
+    if (line.kind === "current") values.set(`${line.file.bucket}/${line.file.name}`, hashesIn(line)[0]);
+    if (line.kind === "bucket") values.set(`tags of ${line.bucket}`, line.settings.tags?.["color"]);
+    if (line.kind === "accessKey") values.set(`user ${line.accessKey.name}`, line.accessKey.sealed["text"]);
   }
   return values;
 }

@@ -1,7 +1,7 @@
 import assert, { AssertionError } from "node:assert/strict";
 import { checkBackup } from "../../../../src/backup/check.ts";
 import { removeOld } from "../../../../src/backup/keep.ts";
-import type { Saved } from "../../../../src/backup/snapshot.ts";
+import type { Saved } from "../../../../src/backup/lines.ts";
 import { parseKeep } from "../../../../src/config/backup-setting.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { EncryptedMemoryTarget } from "../../backup/encrypted-memory-target.ts";
