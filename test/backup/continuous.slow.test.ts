@@ -448,7 +448,8 @@ describe("blobs stored by hash", () => {
     await other.clients.begin();
     const { snapshot } = await other.site.skip(DAY_MS).then(() => other.runner.backUp());
     jest.spyOn(target, "get").mockImplementationOnce(failTarget);
-    await removeOld(target, [{ count: 1, unit: "d" }], { after: snapshot, clock: other.site.clock });
+    const pruning = removeOld(target, [{ count: 1, unit: "d" }], { after: snapshot, clock: other.site.clock });
+    await expect(pruning).rejects.toThrow("the target has failed");
     expect(paths("blobs/")).toHaveLength(1);
   });
 

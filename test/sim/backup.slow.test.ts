@@ -4,5 +4,7 @@ import { runBackup } from "../support/sim/backup/run-backup.ts";
 test("the continuous backup equals a fresh snapshot and keeps its promise through days of faults", async () => {
   const { problem, events } = await runBackup(1);
   expect(problem).toBeNull();
-  expect([...events.keys()]).toEqual(expect.arrayContaining(["overlapping rounds", "snapshot by a runner"]));
+  expect([...events.keys()]).toEqual(
+    expect.arrayContaining(["overlapping rounds", "snapshot by a runner", "drives replaced", "total loss"]),
+  );
 }, 120_000);

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { checkBackup } from "../../../../src/backup/check.ts";
 import { keyOfHex } from "../../../../src/core/key.ts";
-import { type MeasuredTarget, MemoryTarget } from "../../backup/memory-target.ts";
+import type { MeasuredTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { type Clients, GENERATION_BYTES } from "./clients.ts";
-import { blobsIn, restorable, valuesIn } from "./judge.ts";
+import { blobsIn, linesOfCluster, valuesIn } from "./judge.ts";
 import { Operator } from "./operator.ts";
 import { DAY_MS, HOUR_MS, type Site } from "./site.ts";
 
@@ -136,17 +136,11 @@ export class Disasters {
   }
 
   private async assertRecovered(): Promise<void> {
-    const { objects, blobs } = await this.clusterState();
+    const lines = await linesOfCluster(this.site);
+    const objects = valuesIn(lines);
+    const blobs = blobsIn(lines);
     for (const [path, sha1] of this.expected) assert.equal(objects.get(path), sha1, `${path} has not come back`);
     for (const sha1 of this.clients.blobs.keys()) assert(blobs.has(sha1), `the blob ${sha1} has not come back`);
-  }
-
-  /** Reads everything that the cluster has, by a backup to an empty target. */
-  private async clusterState() {
-    const fresh = new MemoryTarget();
-    await this.newProcess(fresh).backUp();
-    const { lines } = await restorable(fresh);
-    return { objects: valuesIn(lines), blobs: blobsIn(lines) };
   }
 
   /** Each day has a snapshot, a pruning, and a new generation of rotating keys. */

@@ -44,12 +44,17 @@ function decrypted(line: Saved): Saved {
   return { ...line, accessPolicy: { name, sealed: { text: text ?? assert.fail("a policy is unreadable") } } };
 }
 
-/** Asserts that the newest state in the target has the lines of a snapshot that is made now. Returns them. */
-export async function assertEqualsFreshSnapshot(site: Site, target: MeasuredTarget): Promise<Saved[]> {
+/** Reads everything that the cluster has, by a backup to an empty target. */
+export async function linesOfCluster(site: Site): Promise<Saved[]> {
   const fresh = new MemoryTarget();
   assert.equal((await new BackupProcess(site, site.pick(site.hosts), fresh).backUp()).problems, 0);
+  return (await restorable(fresh)).lines;
+}
+
+/** Asserts that the newest state in the target has the lines of a snapshot that is made now. Returns them. */
+export async function assertEqualsFreshSnapshot(site: Site, target: MeasuredTarget): Promise<Saved[]> {
+  const freshLines = await linesOfCluster(site);
   const { lines } = await restorable(target);
-  const { lines: freshLines } = await restorable(fresh);
   const isNoBlob = (line: Saved) => line.kind !== "blob";
   assert.deepEqual(lines.filter(isNoBlob), freshLines.filter(isNoBlob));
   // Only a snapshot saves the blob of a failed upload, so `assertBlobsKept` judges which ones may be missing.

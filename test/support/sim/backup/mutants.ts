@@ -184,4 +184,60 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [{ file: "src/backup/continuous/blob-search.ts", from: "if (revealsLosses) await", to: "if (false) await" }],
   },
+  {
+    name: "backup-prunes-unlisted-snapshot",
+    what: "pruning goes on although no listing shows the new snapshot",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/index-files.ts",
+        from: "after !== undefined && !paths.has(snapshotPath(after))",
+        to: "false",
+      },
+      { file: "src/backup/retention.ts", from: "const last = catalog[at];", to: "const last = catalog.at(at);" },
+    ],
+  },
+  {
+    name: "backup-trusts-one-listing",
+    what: "pruning takes one empty listing for an empty folder",
+    hunter: "backup",
+    edits: [{ file: "src/backup/index-files.ts", from: "LISTINGS_COUNT = 2", to: "LISTINGS_COUNT = 1" }],
+  },
+  {
+    name: "backup-trusts-404",
+    what: "a listed snapshot that gets a 404 counts as deleted",
+    hunter: "backup",
+    edits: [{ file: "src/backup/snapshots/catalog.ts", from: "return isStillListed ?", to: "return false ?" }],
+  },
+  {
+    name: "backup-offers-newest-last",
+    what: "a new cluster is told to restore the state before a loss first",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/snapshots/offers.ts",
+        from: "latest permissions and locks`, ...lines];",
+        to: "latest permissions and locks`, ...lines].reverse();",
+      },
+    ],
+  },
+  {
+    name: "backup-revives-keys",
+    what: "an older state brings back the access keys that were removed later",
+    hunter: "backup",
+    edits: [{ file: "src/backup/restore.ts", from: "this.newest?.hasKey(saved.accessKey) === false", to: "false" }],
+  },
+  {
+    name: "backup-reopens-bucket",
+    what: "an older state makes a bucket public that was closed later",
+    hunter: "backup",
+    test: "test/backup/recovered-access",
+    edits: [{ file: "src/backup/restore.ts", from: "this.newest?.restrict(saved) ?? saved", to: "saved" }],
+  },
+  {
+    name: "backup-knows-only-volumes",
+    what: "a cluster with new drives is taken for another one",
+    hunter: "backup",
+    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "volumes.length === 0", to: "true" }],
+  },
 ] as const;

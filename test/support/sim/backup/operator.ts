@@ -3,7 +3,12 @@ import { parseArgs } from "node:util";
 import { hasCode } from "../../../../src/core/errors.ts";
 import type { BackupProcess } from "./backup-process.ts";
 
-const OPTIONS = { snapshot: { type: "string" }, at: { type: "string" }, "accept-loss": { type: "boolean" } } as const;
+const OPTIONS = {
+  keys: { type: "boolean" },
+  snapshot: { type: "string" },
+  at: { type: "string" },
+  "accept-loss": { type: "boolean" },
+} as const;
 
 /** Knows nothing about a loss but what cask prints, and runs exactly that. */
 export class Operator {
@@ -13,7 +18,7 @@ export class Operator {
     this.terminal = terminal;
   }
 
-  /** Runs the restore that a warning advises. If that asks, runs each choice from before the loss. Returns their number. */
+  /** Runs the restore that a warning advises. If that asks, runs each choice that it needs, in order. Returns their number. */
   async restoreAsAdvised(warning: string): Promise<number> {
     const options = /restore with (--snapshot \S+ --at \S+Z)/.exec(warning)?.[1];
     const command = options ? `cask restore /backup ${options}` : commandIn(warning, "restore");
@@ -22,7 +27,9 @@ export class Operator {
       return 0;
     } catch (error) {
       if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
-      const choices = [...error.message.matchAll(/^ {2}(--.*?) {2}.*(before the loss|restore it too)/gm)];
+      const choices = [
+        ...error.message.matchAll(/^ {2}(--.*?) {2}.*(Restore it first|before the loss|restore it too)/gm),
+      ];
       for (const [, choice] of choices) await this.run(`${command} ${choice}`);
       return choices.length;
     }
@@ -40,7 +47,7 @@ export class Operator {
     const onProblem = (problem: string) => void problems.push(problem);
     const atMs = values.at === undefined ? undefined : Date.parse(values.at);
     if (name === "backup") await this.terminal.backUp({ acceptsLoss: values["accept-loss"], onProblem });
-    else await this.terminal.restore({ snapshot: values.snapshot, atMs, onProblem });
+    else await this.terminal.restore({ snapshot: values.snapshot, atMs, keys: values.keys, onProblem });
     assert.equal(problems.length, 0, `${command}: ${problems.join("; ")}`);
   }
 }

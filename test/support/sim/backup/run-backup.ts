@@ -11,7 +11,9 @@ import { BackupProcess } from "./backup-process.ts";
 import { Clients, GENERATION_BYTES } from "./clients.ts";
 import { DISASTER_EVENTS, Disasters } from "./disasters.ts";
 import { assertEqualsFreshSnapshot, assertPointsAsListed, RestoreCheck, restorable } from "./judge.ts";
+import { LIES, Lies } from "./lies.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
+import { recoverFromTotalLoss } from "./total-loss.ts";
 
 const EPISODES_COUNT = 5;
 const STEPS_COUNT = 6;
@@ -36,6 +38,8 @@ export const EVENTS = [
   ...["snapshots pruned", "changes pruned", "contents pruned", "earlier state restored"],
   ...["blob", "blobs pruned", "blobs behind", "rotation", "slow request", "slow chore", "round beside a chore"],
   ...["encrypted target", "plaintext target"],
+  ...["drives replaced", "total loss"],
+  ...LIES,
   ...DISASTER_EVENTS,
 ];
 
@@ -48,7 +52,7 @@ export async function runBackup(seed: number) {
   site.note(hasPassword ? "encrypted target" : "plaintext target");
   let problem: string | null = null;
   try {
-    await new Run(site, target).all();
+    await new Run(site, target).all(seed);
   } catch (error) {
     if (!(error instanceof AssertionError || error instanceof CaskError)) throw error;
     problem = error.message;
@@ -61,6 +65,7 @@ class Run {
   private readonly clients: Clients;
   private readonly target: MeasuredTarget;
   private readonly check: RestoreCheck;
+  private readonly lies: Lies;
   private readonly runners: (BackupProcess | undefined)[] = [];
   private readonly busy = new Set<BackupProcess>();
   private readonly earlierStates: { readonly atMs: number; readonly lines: Saved[] }[] = [];
@@ -77,11 +82,12 @@ class Run {
   constructor(site: Site, target: MeasuredTarget) {
     this.target = target;
     this.check = new RestoreCheck(target);
+    this.lies = new Lies(site, target);
     this.site = site;
     this.clients = new Clients(site);
   }
 
-  async all(): Promise<void> {
+  async all(seed: number): Promise<void> {
     const { site, target } = this;
     await this.clients.begin();
     await this.clients.rotate();
@@ -91,6 +97,7 @@ class Run {
       await this.clients.change();
       await site.skip(site.pick([2 * HOUR_MS, DAY_MS, DAY_MS, 3 * DAY_MS]));
       await this.injectFault();
+      if (site.chance(0.3)) this.lies.begin(site.pick(LIES));
       for (let step = 0; step < STEPS_COUNT; step++) await this.step();
       await this.calmDownAndCompare();
       // This follows the comparison, because it forces a change file, which would hide an overlooked change.
@@ -111,8 +118,42 @@ class Run {
     );
     const keptCount = target.sizeBytes / GENERATION_BYTES;
     assert(keptCount < KEPT_GENERATIONS_MAX_COUNT, `the target holds ${keptCount.toFixed(1)} generations`);
+    await this.pruneDespiteLie();
+    if (site.hosts.length > 1) await this.replaceAllDrives();
     await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
     await new Disasters(site, this.clients, target).all();
+    await recoverFromTotalLoss(site, this.clients, target, seed);
+  }
+
+  /** Gives a change file and a new snapshot a content of their own, and then prunes while the target lies. */
+  private async pruneDespiteLie(): Promise<void> {
+    const { site, clients, lies } = this;
+    await clients.put("docs", "a");
+    await this.round(0);
+    await clients.put("docs", "a");
+    const manual = this.newProcess();
+    const lie = site.pick(LIES);
+    await this.attempt(manual, async () => {
+      if (lie === "lagging listings") lies.begin(lie);
+      const { snapshot } = await manual.backUp();
+      if (lie !== "lagging listings") lies.begin(lie);
+      await removeOld(manual.target, parseKeep("1d"), { after: snapshot, clock: site.clock });
+    });
+    lies.end();
+  }
+
+  /** The cluster ends up without any volume of its snapshots. It is still the same one, so its backup must go on. */
+  private async replaceAllDrives(): Promise<void> {
+    const { site } = this;
+    for (const host of site.hosts) {
+      site.cluster.kill(host, "for a new drive", 0);
+      host.disk = new SimDisk({ totalBytes: host.disk.totalBytes });
+      await site.heal();
+    }
+    site.note("drives replaced");
+    this.runners.length = 0;
+    await this.clients.put("docs", "a");
+    assert(await this.round(0), "the backup has stopped after all drives were replaced");
   }
 
   /** One runner fails after it has sent a generation, and its successor before it has seen that. Nothing is sent twice. */
@@ -220,7 +261,7 @@ class Run {
 
   private newProcess(): BackupProcess {
     const { site } = this;
-    const process = new BackupProcess(site, site.pick(site.hosts), this.target);
+    const process = new BackupProcess(site, site.pick(site.hosts), this.lies.target);
     process.onPoint = async (point) => {
       if (point === this.failingPoint) {
         this.failingPoint = undefined;
@@ -252,6 +293,7 @@ class Run {
   private async calmDownAndCompare(): Promise<void> {
     const { site, target } = this;
     this.isCalm = true;
+    this.lies.end();
     await site.heal();
     await this.finishChores();
     if (!(await this.round(0))) {

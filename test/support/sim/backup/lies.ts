@@ -1,0 +1,40 @@
+import type { Target } from "../../../../src/backup/target.ts";
+import { onceFor, UnreliableTarget } from "../../backup/unreliable-target.ts";
+import type { Site } from "./site.ts";
+
+const INDEX_FOLDERS = ["snapshots/", "changes/", "blobs/"];
+
+export const LIES = ["lagging listings", "empty listing", "false 404"] as const;
+
+/** Decides when the target lies to the backup processes. The judge itself reads the honest target. */
+export class Lies {
+  readonly target: UnreliableTarget;
+  private readonly site: Site;
+
+  constructor(site: Site, honest: Target) {
+    this.site = site;
+    this.target = new UnreliableTarget(honest);
+  }
+
+  begin(lie: (typeof LIES)[number]): void {
+    const { site, target } = this;
+    const folder = site.pick(INDEX_FOLDERS);
+    site.note(lie, lie === "lagging listings" ? "" : folder);
+    if (lie === "false 404") target.isUnfound = onceFor(folder);
+    if (lie === "empty listing") target.isUnlisted = onceFor(folder);
+    if (lie !== "lagging listings") return;
+    // Contents are listed at once. Otherwise, they would merely be sent twice, which the judge counts as waste.
+    const lagging = site.pick([["snapshots/"], [...INDEX_FOLDERS, "locks/"]]);
+    const unlisted = new Set<string>();
+    target.onStored = (path) => {
+      if (lagging.some((each) => path.startsWith(each))) unlisted.add(path);
+    };
+    target.isUnlisted = (path) => unlisted.has(path);
+  }
+
+  end(): void {
+    this.target.isUnfound = () => false;
+    this.target.isUnlisted = () => false;
+    this.target.onStored = () => undefined;
+  }
+}
