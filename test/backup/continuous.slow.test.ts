@@ -322,6 +322,26 @@ describe("a round", () => {
     expect(await listSnapshots(target)).toHaveLength(2);
   });
 
+  test("says that an old loss holds the pruning, after new objects have ended its warning", async () => {
+    const { site, clients, runner, round } = await setUp();
+    for (let i = 0; i < 10; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`);
+    expect((await site.skip(DAY_MS).then(round)).hasLoss).toBe(true);
+    await clients.begin();
+    expect((await site.skip(DAY_MS).then(round)).problem).toBeNull();
+    expect(await site.skip(DAY_MS).then(round)).toMatchObject({
+      hasLoss: false,
+      problem: expect.stringContaining('run "cask backup /backup --accept-loss"'),
+    });
+    await runner.backUp({ acceptsLoss: true });
+    expect((await round()).problem).toBeNull();
+  });
+
+  test("advises no restore to a cluster that has saved to the target, even if only another's snapshots are left", async () => {
+    const { target } = await setUp();
+    const { round } = await newServer(target, 2);
+    await expect(round()).rejects.toThrow(/this cluster's snapshots are gone(?!.*cask restore)/);
+  });
+
   test("writes nothing to another cluster's target, nor to an empty one that held its backup", async () => {
     const { target, round } = await setUp();
     const before = new Map(target.files);

@@ -9,6 +9,7 @@ import { EncryptedTarget } from "../../src/backup/encryption/encrypted-target.ts
 import { KEY_PATH } from "../../src/backup/encryption/key-file.ts";
 import { PlaintextTarget } from "../../src/backup/encryption/plaintext-target.ts";
 import { changePassword, ENCRYPTION_MARKER } from "../../src/backup/encryption/unlock.ts";
+import { Lock } from "../../src/backup/lock.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { SystemRandom } from "../../src/core/random.ts";
@@ -152,6 +153,14 @@ test("a process that has the key stops saving while the key file is lost or dama
   await expect(check()).rejects.toThrow(/key file .* is damaged/);
   stored.files.set(KEY_PATH, keyFile);
   expect(await site.backUp()).toMatchObject({ files: 2, sent: 0 });
+});
+
+test("the advice about a lock names the file as the target stores it", async () => {
+  const clock = new SystemClock();
+  await Lock.hold(open(), "removal", clock, async () => {
+    const [path] = storedPaths(/^locks/);
+    await expect(Lock.hold(open(), "backup", clock, async () => undefined)).rejects.toThrow(`delete ${path} in`);
+  });
 });
 
 test("a new password changes only the key file, and works however its accents are encoded", async () => {

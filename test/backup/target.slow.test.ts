@@ -1,4 +1,7 @@
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { openTarget } from "../../src/backup/open-target.ts";
@@ -122,4 +125,17 @@ test("the SDK adds no retries of its own to a request, and has five seconds to c
     true,
     { connectionTimeout: 5_000, httpAgent: { maxSockets: 2_000 } },
   ]);
+});
+
+test("a bare 404, as from a proxy, proves no file absent or deleted", async () => {
+  const proxy = createServer((_req, res) => res.writeHead(404).end()).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const target = openTarget("s3://backups/cask", { endpoint });
+  try {
+    await expect(target.get("snapshots/a")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    await expect(target.delete("snapshots/a")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  } finally {
+    proxy.close().closeAllConnections();
+  }
 });

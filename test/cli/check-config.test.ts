@@ -63,6 +63,8 @@ test.each([
   ["CASK_BACKUP=/backup every=5min", "Put quotes around"],
   ["CASK_BACKUP=/backup\nevery=5m", "the backup ignores it"],
   ["AWS_SECRET_ACCESS_KEY=abc#def", "read AWS_SECRET_ACCESS_KEY differently"],
+  ["CASK_BACKUP_PASSWORD=two words", "would get another CASK_BACKUP_PASSWORD"],
+  ["AWS_SECRET_ACCESS_KEY=a;b&c", "would get another AWS_SECRET_ACCESS_KEY"],
   ["NOTIFY_SOCKET=/unused", "Type=exec"],
   ["MINIO_BROWSER_REDIRECT_URL=https://example.test/minio/ui", "MINIO_BROWSER_REDIRECT_URL has the path /minio/ui"],
 ])("warns of %j", async (content, warning) => {

@@ -1,0 +1,204 @@
+import { cpSync, globSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { allow, forEverybody } from "../../support/access/policies.ts";
+import { backupStatusOf, clientOf, untilSaved } from "../../support/backup/offsite.ts";
+import { commandIn, inShell, offeredIn, succeeding, untilNotice } from "../../support/backup/operator-shell.ts";
+import { until } from "../../support/processes/processes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { CASK, Server } from "../../support/takeover/server.ts";
+
+jest.setTimeout(180_000);
+
+/**
+ * The commands that messages of the backup advise. The tests below run each where it is advised, and with the options that
+ * messages name: --accept-loss, --every never, --points, --keys, --snapshot, --at, --replace and --expired.
+ */
+const ADVISED_COMMANDS = [
+  "cask backup",
+  "cask backup list",
+  "cask key remove",
+  "cask lost",
+  "cask restore",
+  "cask restore TARGET sha1:…",
+];
+const MESSAGE_SOURCES = ["src/backup/**/*.ts", "src/cli/backup*.ts", "src/serving/status/health/backup-notices.ts"];
+const PASSWORD = { CASK_BACKUP_PASSWORD: "four words and a 5th" };
+
+const folders = new TemporaryFolders();
+let folder: string;
+let target: string;
+beforeEach(async () => {
+  folder = await folders.make();
+  target = join(folder, "backup");
+});
+afterEach(() => Server.stopAll());
+afterAll(() => folders.removeAll());
+
+const startWithBackup = (drive: string, more = {}) =>
+  Server.start(CASK, join(folder, drive), { CASK_BACKUP: `${target} every=1s`, ...more });
+
+const statusOf = async (server: Server, line: string) => (await server.send(line)).status;
+
+const untilNoProblem = (server: Server) =>
+  until("the backup has no problem", async () => (await backupStatusOf(server)).error === null, 60_000);
+
+test("messages advise no command that this file leaves out", () => {
+  const advised = new Set<string>();
+  for (const path of globSync(MESSAGE_SOURCES)) {
+    // The names of encryption purposes begin with "cask backup" too.
+    if (path.includes("/encryption/")) continue;
+    for (const [, command] of readFileSync(path, "utf8").matchAll(/"(cask [^"]*)"/g)) advised.add(command as string);
+  }
+  expect([...advised].sort()).toEqual(ADVISED_COMMANDS);
+});
+
+test("the advice for an encrypted target sends no plaintext, and brings back a lost key file", async () => {
+  const server = await startWithBackup("data", PASSWORD);
+  await server.send("PUT /docs");
+  await server.send("PUT /docs/a", "a");
+  await untilSaved(server);
+  expect((await inShell(server, "cask status")).output).toMatch(/saved until .*, encrypted$/m);
+
+  const keyPath = join(target, "cask-key/key.json");
+  rmSync(keyPath);
+  await untilNotice(server, /key file .* is missing.*The log .* has a copy/);
+  const logged = server.output.replaceAll('\\"', '"');
+  writeFileSync(keyPath, /Its text was: (\{.*?\})/.exec(logged)?.[1] ?? "");
+  await untilSaved(server);
+
+  await server.stop();
+  rmSync(target, { recursive: true });
+  const restarted = await startWithBackup("data", PASSWORD);
+  const notice = await untilNotice(restarted, /snapshots are gone/);
+  expect(notice).toContain("needs the server's CASK_BACKUP_PASSWORD");
+  symlinkSync(folder, join(folder, "link"));
+  for (const command of [commandIn(notice, "cask backup"), `cask backup ${folder}/link/backup/`]) {
+    expect(await inShell(restarted, command)).toEqual({ code: 1, output: expect.stringContaining("cluster encrypts") });
+  }
+  expect(readdirSync(folder)).not.toContain("backup");
+  expect(await succeeding(restarted, `cask backup ${folder}/second`)).toContain("this one is not encrypted");
+  await succeeding(restarted, commandIn(notice, "cask backup"), PASSWORD);
+  await untilSaved(restarted);
+});
+
+test("the advice after a mass deletion and the loss of all disks brings back objects, but no access", async () => {
+  const server = await startWithBackup("data", { CASK_BACKUP_PASSWORD: "" });
+  for (const bucket of ["docs", "exports"]) await server.send(`PUT /${bucket}`);
+  await server.send("PUT /docs/contract", "a");
+  await server.send("PUT /docs?policy=", forEverybody(allow("GetObject", "docs/*")));
+  for (const name of "abc") await server.send(`PUT /exports/${name}`, name);
+  await succeeding(server, "cask key add employee docs && cask key add former-employee docs");
+  await untilSaved(server);
+  await succeeding(server, `cask backup ${target}`);
+  expect((await inShell(server, "cask status")).output).toMatch(/saved until .*, not encrypted$/m);
+  for (const name of "abc") await server.send(`DELETE /exports/${name}`);
+  await untilSaved(server);
+  await server.send("DELETE /docs?policy=");
+  await succeeding(server, "cask key remove former-employee");
+  await untilSaved(server);
+  await server.stop("SIGKILL");
+
+  const replacement = await startWithBackup("new");
+  const notice = await untilNotice(replacement, /another cluster/);
+  const restore = commandIn(notice, "cask restore");
+  const question = (await inShell(replacement, restore)).output;
+  const list = `${commandIn(question, "cask backup list")} ${target}`;
+  expect(await succeeding(replacement, `${list} --points`)).toMatch(/ 3 {2}--snapshot/);
+  expect(await succeeding(replacement, `${list} ${offeredIn(question)[1]}`)).toContain("exports/a");
+  for (const options of offeredIn(question)) await succeeding(replacement, `${restore} ${options}`);
+  expect(await statusOf(replacement, "GET /exports/a")).toBe(200);
+  expect((await replacement.send("GET /docs/contract", "", {}, null)).status).toBe(403);
+  expect((await succeeding(replacement, "cask key list")).match(/\S*employee/g)).toEqual(["employee"]);
+  await succeeding(replacement, commandIn(notice, "cask backup"));
+  await untilSaved(replacement);
+});
+
+test("the advice after a mass deletion, and after a rollback of the disks, brings back the objects", async () => {
+  const first = await startWithBackup("data");
+  await first.send("PUT /docs");
+  for (const name of "abc") await first.send(`PUT /docs/${name}`, name);
+  await untilSaved(first);
+  await succeeding(first, `cask backup ${target}`);
+  for (const name of "ab") await first.send(`DELETE /docs/${name}`);
+  expect(await succeeding(first, `cask backup ${target}`)).toContain('If they were lost, run "cask restore"');
+  const loss = await untilNotice(first, /continuous backup .* lacks many objects/);
+  const restore = commandIn(loss, "cask restore");
+  for (const options of offeredIn((await inShell(first, restore)).output)) {
+    await succeeding(first, `${restore} ${options}`);
+  }
+  expect(await statusOf(first, "GET /docs/a")).toBe(200);
+  await succeeding(first, commandIn(loss, "cask backup"));
+  await untilNoProblem(first);
+
+  await first.stop();
+  cpSync(join(folder, "data"), join(folder, "copy"), { recursive: true });
+  const second = await startWithBackup("data");
+  await second.send("PUT /docs/later", "later");
+  await untilSaved(second);
+  await second.stop();
+  const rolledBack = await startWithBackup("copy");
+  const rollback = await untilNotice(rolledBack, /put back from a copy/);
+  await succeeding(rolledBack, `cask restore ${target} ${/--snapshot \S+ --at \S+Z/.exec(rollback)?.[0]}`);
+  expect(await statusOf(rolledBack, "GET /docs/later")).toBe(200);
+  await succeeding(rolledBack, commandIn(rollback, "cask backup"));
+  await untilNoProblem(rolledBack);
+});
+
+test("the advice of a restore gets what it has left out", async () => {
+  const server = await Server.start(CASK, join(folder, "data"));
+  const docs = clientOf(server).bucket("docs");
+  await server.send("PUT /docs");
+  await docs.put("edited", "saved");
+  await succeeding(server, `cask key add removed docs && cask backup ${target}`);
+  await docs.put("edited", "newer");
+  await succeeding(server, "cask key remove removed && cask key add added docs");
+
+  const restore = `cask restore ${target}`;
+  const advice = await succeeding(server, restore);
+  expect(advice).toContain("--replace replaces them");
+  expect(advice).toContain("--keys restores it");
+  const withKeys = await succeeding(server, `${restore} --keys --replace`);
+  expect(withKeys).toContain("the access key removed returns");
+  expect(await (await docs.get("edited"))?.text()).toBe("saved");
+  await succeeding(server, `${commandIn(withKeys, "cask key remove")} added`);
+  expect((await inShell(server, "cask status")).output).toMatch(/^last backup: .* ago, not encrypted$/m);
+});
+
+test("the advice about expired objects brings them back", async () => {
+  const server = await Server.start(CASK, join(folder, "data"));
+  const docs = clientOf(server).bucket("docs");
+  await server.send("PUT /docs");
+  await docs.put("old", "a");
+  await succeeding(server, `cask backup ${target}`);
+  const body = () => new Blob(['{"ttl": 1}'], { type: "application/json" });
+  await clientOf(server).requests.json("/files/docs/", { method: "PUT", body });
+  await until("the object has expired", async () => (await statusOf(server, "GET /docs/old")) === 404);
+
+  expect(await succeeding(server, `cask restore ${target}`)).toContain("--expired restores them");
+  expect(await succeeding(server, `cask restore ${target} --expired`)).toContain("restored 1,");
+});
+
+test("the advice about lost data brings it back, and that about a failing job ends its warning", async () => {
+  const server = await Server.start(CASK, join(folder, "data"), { CASK_CACHE_BYTES: "0" });
+  const large = (text: string) => text.repeat(2e6);
+  await server.send("PUT /docs");
+  await server.send("PUT /docs/a", large("a"));
+  const blob = await clientOf(server).store(large("b"));
+  await succeeding(server, `cask backup ${target}`);
+  for (const entry of readdirSync(join(folder, "data"), { recursive: true, withFileTypes: true })) {
+    if (entry.isFile() && entry.parentPath.includes("/sha1")) rmSync(join(entry.parentPath, entry.name));
+  }
+
+  const warning = (await inShell(server, `cask backup ${target}`)).output;
+  expect((await inShell(server, commandIn(warning, "cask lost"))).output).toContain("docs/a");
+  await succeeding(server, `${commandIn(warning, "cask restore")} ${target} ${blob.key}`);
+  await succeeding(server, `${commandIn(warning, "cask restore")} ${target}`);
+  await succeeding(server, "cask lost");
+  expect(await statusOf(server, "GET /docs/a")).toBe(200);
+
+  const job = `cask backup ${folder}/unmounted/backup`;
+  await inShell(server, `${job} --every 1d`);
+  await untilNotice(server, /run that once with --every never/);
+  await inShell(server, `${job} --every never`);
+  expect((await inShell(server, "cask status")).output).not.toContain("--every never");
+});
