@@ -334,7 +334,7 @@ test.each<[string, () => Html]>([
           status: {
             ...STATUS,
             members: [member("b", "alive"), member("c", "alive"), member("d", "left"), member("e", "suspect")],
-            last_backup: { age_seconds: 60, ended: TIME },
+            last_backup: { age_seconds: 60, ended: TIME, encrypted: false },
           },
           nodes: [
             shownNode("a", {
