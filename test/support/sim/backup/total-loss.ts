@@ -11,9 +11,9 @@ import { linesOfCluster, valuesIn } from "./judge.ts";
 import { Operator } from "./operator.ts";
 import { DAY_MS, HOUR_MS, type Node, Site } from "./site.ts";
 
-/** The exports outweigh all other data, so that their deletion is a loss. */
+/** The exports outweigh all other data, including what earlier restores have brought back, so that their deletion is a loss. */
 const EXPORTS_COUNT = 3;
-const EXPORT_BYTES = 250_000;
+const EXPORT_BYTES = 500_000;
 /** Gives the new cluster other random ids than any seed of a campaign has. */
 const NEW_SEED_OFFSET = 1_000_000;
 
@@ -43,7 +43,8 @@ export async function recoverFromTotalLoss(site: Site, clients: Clients, target:
   await newSite.skip(site.nowMs - newSite.nowMs + HOUR_MS);
   const terminal = new BackupProcess(newSite, newSite.first, target);
   const refusal = await terminal.rounds.run(true).then(() => assert.fail("a new cluster took the target"), messageOf);
-  await new Operator(terminal).restoreAsAdvised(refusal);
+  const statesCount = await new Operator(terminal).restoreAsAdvised(refusal);
+  assert(statesCount > 1, "the restore has not noticed the deletion");
   const recovered = await linesOfCluster(newSite);
 
   assert.deepEqual(accessIn(recovered), accessIn(last), "permissions, locks or keys differ after the recovery");
