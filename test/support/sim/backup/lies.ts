@@ -20,7 +20,13 @@ export class Lies {
     const { site, target } = this;
     const folder = site.pick(INDEX_FOLDERS);
     site.note(lie, lie === "lagging listings" ? "" : folder);
-    if (lie === "false 404") target.isUnfound = onceFor(folder);
+    if (lie === "false 404") {
+      // Only one read fails, because a target that seems to have no files at all is easy to distrust.
+      target.isUnfound = (path) => {
+        if (path.startsWith(folder)) target.isUnfound = () => false;
+        return path.startsWith(folder);
+      };
+    }
     if (lie === "empty listing") target.isUnlisted = onceFor(folder);
     if (lie !== "lagging listings") return;
     // Contents are listed at once. Otherwise, they would merely be sent twice, which the judge counts as waste.

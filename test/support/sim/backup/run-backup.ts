@@ -118,7 +118,7 @@ class Run {
     );
     const keptCount = target.sizeBytes / GENERATION_BYTES;
     assert(keptCount < KEPT_GENERATIONS_MAX_COUNT, `the target holds ${keptCount.toFixed(1)} generations`);
-    await this.pruneDespiteLie();
+    for (const lie of LIES) await this.pruneDespite(lie);
     if (site.hosts.length > 1) await this.replaceAllDrives();
     await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
     await new Disasters(site, this.clients, target).all();
@@ -126,13 +126,12 @@ class Run {
   }
 
   /** Gives a change file and a new snapshot a content of their own, and then prunes while the target lies. */
-  private async pruneDespiteLie(): Promise<void> {
+  private async pruneDespite(lie: (typeof LIES)[number]): Promise<void> {
     const { site, clients, lies } = this;
     await clients.put("docs", "a");
     await this.round(0);
     await clients.put("docs", "a");
     const manual = this.newProcess();
-    const lie = site.pick(LIES);
     await this.attempt(manual, async () => {
       if (lie === "lagging listings") lies.begin(lie);
       const { snapshot } = await manual.backUp();
@@ -140,6 +139,7 @@ class Run {
       await removeOld(manual.target, parseKeep("1d"), { after: snapshot, clock: site.clock });
     });
     lies.end();
+    await checkBackup({ target: this.target, bytesPerSecond: 1e12, onProblem: assert.fail });
   }
 
   /** The cluster ends up without any volume of its snapshots. It is still the same one, so its backup must go on. */
