@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { checkBackup } from "../../../../src/backup/check.ts";
 import { keyOfHex } from "../../../../src/core/key.ts";
 import type { MeasuredTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { type Clients, GENERATION_BYTES } from "./clients.ts";
-import { blobsIn, linesOfCluster, valuesIn } from "./judge.ts";
+import { assertIntact, blobsIn, linesOfCluster, valuesIn } from "./judge.ts";
 import { Operator } from "./operator.ts";
 import { DAY_MS, HOUR_MS, type Site } from "./site.ts";
 
@@ -43,7 +42,7 @@ export class Disasters {
   async all(): Promise<void> {
     await this.massDeletion();
     await this.rollback();
-    await checkBackup({ target: this.target, bytesPerSecond: 1e12, onProblem: assert.fail });
+    await assertIntact(this.target);
   }
 
   private async massDeletion(): Promise<void> {

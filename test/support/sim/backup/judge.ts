@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
+import { checkBackup } from "../../../../src/backup/check.ts";
 import { contentPath } from "../../../../src/backup/contents.ts";
 import { hashesIn, type Saved, sizeOf } from "../../../../src/backup/lines.ts";
 import { readCatalog } from "../../../../src/backup/snapshots/catalog.ts";
@@ -42,6 +43,13 @@ function decrypted(line: Saved): Saved {
   const { name, sealed } = line.accessPolicy;
   const text = SEALS.decrypt(sealed, contextOfPolicy(name));
   return { ...line, accessPolicy: { name, sealed: { text: text ?? assert.fail("a policy is unreadable") } } };
+}
+
+/** Asserts that every saved state has all its contents. The check would swallow an error that `onProblem` throws. */
+export async function assertIntact(target: MeasuredTarget): Promise<void> {
+  const problems: string[] = [];
+  await checkBackup({ target, bytesPerSecond: 1e12, onProblem: (problem) => problems.push(problem) });
+  assert.equal(problems.length, 0, problems[0]);
 }
 
 /** Reads everything that the cluster has, by a backup to an empty target. */

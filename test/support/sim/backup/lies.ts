@@ -2,9 +2,11 @@ import type { Target } from "../../../../src/backup/target.ts";
 import { onceFor, UnreliableTarget } from "../../backup/unreliable-target.ts";
 import type { Site } from "./site.ts";
 
-const INDEX_FOLDERS = ["snapshots/", "changes/", "blobs/"];
+export const INDEX_FOLDERS = ["snapshots/", "changes/", "blobs/"];
 
 export const LIES = ["lagging listings", "empty listing", "false 404"] as const;
+
+export type Lie = (typeof LIES)[number];
 
 /** Decides when the target lies to the backup processes. The judge itself reads the honest target. */
 export class Lies {
@@ -16,9 +18,9 @@ export class Lies {
     this.target = new UnreliableTarget(honest);
   }
 
-  begin(lie: (typeof LIES)[number]): void {
+  /** `folder` is where a listing is empty, or a read fails. */
+  begin(lie: Lie, folder = this.site.pick(INDEX_FOLDERS)): void {
     const { site, target } = this;
-    const folder = site.pick(INDEX_FOLDERS);
     site.note(lie, lie === "lagging listings" ? "" : folder);
     if (lie === "false 404") {
       // Only one read fails, because a target that seems to have no files at all is easy to distrust.

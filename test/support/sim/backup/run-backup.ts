@@ -1,5 +1,4 @@
 import assert, { AssertionError } from "node:assert/strict";
-import { checkBackup } from "../../../../src/backup/check.ts";
 import { removeOld } from "../../../../src/backup/keep.ts";
 import type { Saved } from "../../../../src/backup/lines.ts";
 import { parseKeep } from "../../../../src/config/backup-setting.ts";
@@ -10,8 +9,8 @@ import { SimDisk } from "../sim-disk.ts";
 import { BackupProcess } from "./backup-process.ts";
 import { Clients, GENERATION_BYTES } from "./clients.ts";
 import { DISASTER_EVENTS, Disasters } from "./disasters.ts";
-import { assertEqualsFreshSnapshot, assertPointsAsListed, RestoreCheck, restorable } from "./judge.ts";
-import { LIES, Lies } from "./lies.ts";
+import { assertEqualsFreshSnapshot, assertIntact, assertPointsAsListed, RestoreCheck, restorable } from "./judge.ts";
+import { INDEX_FOLDERS, LIES, type Lie, Lies } from "./lies.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 import { recoverFromTotalLoss } from "./total-loss.ts";
 
@@ -118,15 +117,19 @@ class Run {
     );
     const keptCount = target.sizeBytes / GENERATION_BYTES;
     assert(keptCount < KEPT_GENERATIONS_MAX_COUNT, `the target holds ${keptCount.toFixed(1)} generations`);
-    for (const lie of LIES) await this.pruneDespite(lie);
+    await this.pruneDespite("lagging listings");
+    for (const folder of INDEX_FOLDERS) {
+      await this.pruneDespite("empty listing", folder);
+      await this.pruneDespite("false 404", folder);
+    }
     if (site.hosts.length > 1) await this.replaceAllDrives();
-    await checkBackup({ target, bytesPerSecond: 1e12, onProblem: assert.fail });
+    await assertIntact(target);
     await new Disasters(site, this.clients, target).all();
     await recoverFromTotalLoss(site, this.clients, target, seed);
   }
 
   /** Gives a change file and a new snapshot a content of their own, and then prunes while the target lies. */
-  private async pruneDespite(lie: (typeof LIES)[number]): Promise<void> {
+  private async pruneDespite(lie: Lie, folder?: string): Promise<void> {
     const { site, clients, lies } = this;
     await clients.put("docs", "a");
     await this.round(0);
@@ -135,11 +138,11 @@ class Run {
     await this.attempt(manual, async () => {
       if (lie === "lagging listings") lies.begin(lie);
       const { snapshot } = await manual.backUp();
-      if (lie !== "lagging listings") lies.begin(lie);
+      if (lie !== "lagging listings") lies.begin(lie, folder);
       await removeOld(manual.target, parseKeep("1d"), { after: snapshot, clock: site.clock });
     });
     lies.end();
-    await checkBackup({ target: this.target, bytesPerSecond: 1e12, onProblem: assert.fail });
+    await assertIntact(this.target);
   }
 
   /** The cluster ends up without any volume of its snapshots. It is still the same one, so its backup must go on. */
