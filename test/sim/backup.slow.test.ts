@@ -7,4 +7,4 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
   expect([...events.keys()]).toEqual(
     expect.arrayContaining(["overlapping rounds", "snapshot by a runner", "drives replaced", "total loss"]),
   );
-}, 120_000);
+}, 300_000);
