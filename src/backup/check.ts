@@ -12,17 +12,10 @@ import {
   readBlobList,
   readBlobLists,
 } from "./changes/blob-lists.ts";
-import {
-  type ChangeFile,
-  type ChangeLine,
-  changePath,
-  listAllChanges,
-  readChanges,
-  verifyChanges,
-} from "./changes/change-file.ts";
+import { type ChangeFile, changePath, listAllChanges, readChanges, verifyChanges } from "./changes/change-file.ts";
 import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
-import { hashesIn } from "./keep.ts";
-import { listSnapshots, readSnapshot, type Saved } from "./snapshot.ts";
+import { hashesIn, isVersion, type Line } from "./lines.ts";
+import { listSnapshots, readSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import { paced } from "./streams/paced.ts";
 import type { Target } from "./target.ts";
@@ -77,7 +70,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   });
   const contents = unproven.count;
   let bytes = 0;
-  const check = async (key: Key) => {
+  const check = async (key: Key, isRepeated = false): Promise<Key | null> => {
     try {
       for await (const chunk of paced(readContent(target, hexOf(key)), rate)) bytes += chunk.length;
       return key;
@@ -85,7 +78,10 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
       const isDamaged = hasCode(error, "KEY_MISMATCH");
       if (error instanceof UnreadableContent) options.onNote?.(error.message);
       else if (!isDamaged && !hasCode(error, "NOT_FOUND")) throw error;
-      if (isDamaged && options.deletesDamaged) await target.delete(contentPath(hexOf(key)));
+      if (!isDamaged || !options.deletesDamaged) return null;
+      // The bytes may have been damaged on their way, and the target may have the last copy.
+      if (!isRepeated) return check(key, true);
+      await target.delete(contentPath(hexOf(key)));
       return null;
     }
   };
@@ -95,7 +91,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
       if (key && unproven.has(key)) yield key;
     }
   }
-  for await (const key of inOrder(referencedContents(), CONCURRENCY, check)) {
+  for await (const key of inOrder(referencedContents(), CONCURRENCY, (each) => check(each))) {
     if (key) unproven.delete(key);
     onProgress?.(bytes);
   }
@@ -120,8 +116,6 @@ async function* missingBlobLists(target: Target, catalog: readonly CatalogEntry[
     yield* describeMissingLists(await readBlobLists(target, listsAfter(newest, lists)), newest, catalog);
   }
 }
-
-type Line = Saved | ChangeLine;
 
 /** A snapshot, a change file or a blob list. */
 interface IndexFile {
@@ -168,6 +162,7 @@ async function eachLine(lines: AsyncIterable<Line>, use: (line: Line) => void): 
 }
 
 function describeLine(saved: Line): string {
-  if ("old" in saved) return `${saved.old.bucket}/${saved.old.name} (version ${saved.id})`;
-  return "file" in saved ? `${saved.file.bucket}/${saved.file.name}` : "a blob";
+  if (!isVersion(saved)) return "a blob";
+  const path = `${saved.file.bucket}/${saved.file.name}`;
+  return saved.kind === "current" ? path : `${path} (version ${saved.id})`;
 }

@@ -1,6 +1,7 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
+import type { Vector } from "../peer/replication-protocol.ts";
 import type { ClusterState } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
@@ -9,10 +10,16 @@ export interface ClusterInfo {
   readonly clock: Clock;
   /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
   readonly volumes: readonly string[];
+  /** See `ClusterState`. */
+  readonly encryptedTarget: string | undefined;
 }
 
 export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
-  const { time_ms: timeMs = own.wallMs(), volumes = [] } = await cask.requests
+  const {
+    time_ms: timeMs = own.wallMs(),
+    volumes = [],
+    encrypted_target: encryptedTarget,
+  } = await cask.requests
     .json<Partial<ClusterState>>(pathTo("backup-state"))
     .catch((error: unknown): Partial<ClusterState> => {
       if (hasCode(error, "BAD_METHOD")) return {};
@@ -25,5 +32,15 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     sleep: (ms, signal) => own.sleep(ms, signal),
     timer: (ms, then) => own.timer(ms, then),
   };
-  return { clock, volumes };
+  return { clock, volumes, encryptedTarget };
+}
+
+/**
+ * Whether the cluster has all changes up to a position, or undefined if its nodes are older than 0.6. Rejects with DONT_KNOW
+ * if too few nodes respond.
+ */
+export async function hasPosition(cask: Cask, position: Vector): Promise<boolean | undefined> {
+  const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;
+  const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
+  return state.has_position;
 }

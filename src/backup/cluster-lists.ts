@@ -14,9 +14,11 @@ import type { Vector } from "../peer/replication-protocol.ts";
 import type { BackupLine, ListingPosition, LostFile, LostLine } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { KeyTable } from "../storage/key-table.ts";
+import { BLOB_LISTS } from "./changes/blob-lists.ts";
+import { decodeListed, type Listed } from "./listing.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { jsonLines } from "./streams/json-lines.ts";
-import type { Target } from "./target.ts";
+import { type Target, unfoundFile } from "./target.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;
@@ -52,7 +54,7 @@ export class ClusterLists {
   }
 
   /** Returns the lines of `requestMetadata`. They can be read several times. */
-  metadata(since?: Vector): Promise<AsyncIterable<BackupLine>> {
+  metadata(since?: Vector): Promise<AsyncIterable<Listed>> {
     return this.withRetries(() => this.copy(requestMetadata(this.cask, since)));
   }
 
@@ -65,20 +67,31 @@ export class ClusterLists {
     return { [Symbol.asyncIterator]: () => linesIn<T>(file) };
   }
 
-  /** Returns a view of the target that downloads each snapshot only once, however often it is read. */
+  /**
+   * Returns a view of the target that downloads each snapshot only once, however often it is read.
+   *
+   * The caller must hold a lock, and read only snapshots and blob lists that it has listed. No removal can have deleted these,
+   * so the view rejects if one is not found. Without that file, a new snapshot could overlook a loss, which pruning would
+   * then make final.
+   */
   caching(target: Target): Target {
-    const downloads = new Map<string, Promise<FileHandle | null>>();
+    const downloads = new Map<string, Promise<FileHandle>>();
+    const getListed = async (path: string) => {
+      const chunks = await target.get(path);
+      if (!chunks) throw unfoundFile(target, path);
+      return chunks;
+    };
     const download = async (path: string) => {
       const file = await this.newFile();
-      const chunks = await target.get(path);
-      for await (const chunk of chunks ?? []) await file.writeFile(chunk);
-      return chunks && file;
+      for await (const chunk of await getListed(path)) await file.writeFile(chunk);
+      return file;
     };
     const get = async (path: string) => {
+      if (path.startsWith(BLOB_LISTS)) return getListed(path);
       if (!path.startsWith(SNAPSHOTS)) return target.get(path);
-      if (!downloads.has(path)) downloads.set(path, download(path));
-      const file = await downloads.get(path);
-      return file ? chunksIn(file) : null;
+      const downloading = downloads.get(path) ?? download(path);
+      downloads.set(path, downloading);
+      return chunksIn(await downloading);
     };
     return Object.create(target, { get: { value: get } }) as Target;
   }
@@ -151,9 +164,12 @@ export interface Losses {
  * Yields the position, access keys and the settings of all buckets, then all versions in order. With `since`, it yields only
  * the object keys that have changed, and may reject with CURSOR_EXPIRED.
  */
-export function requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<BackupLine> {
+export async function* requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<Listed> {
   const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";
-  return requestList(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`);
+  for await (const line of requestList<BackupLine>(cask, `${pathTo("backup")}?versions&encrypted&rewritten&${scope}`)) {
+    const listed = decodeListed(line);
+    if (listed) yield listed;
+  }
 }
 
 /** One attempt of `ClusterLists.blobs`. With `isStrict`, nodes that are being rebuilt also give reason for `doubt`. */
@@ -171,8 +187,8 @@ export async function listBlobs(
 }
 
 /** Returns the position of a metadata listing. Nodes before 0.6 send none. */
-export async function positionOf(metadata: AsyncIterable<BackupLine>): Promise<ListingPosition | undefined> {
-  for await (const first of metadata) return "position" in first ? first : undefined;
+export async function positionOf(metadata: AsyncIterable<Listed>): Promise<ListingPosition | undefined> {
+  for await (const first of metadata) return first.kind === "position" ? first : undefined;
   return undefined;
 }
 

@@ -322,6 +322,26 @@ describe("a round", () => {
     expect(await listSnapshots(target)).toHaveLength(2);
   });
 
+  test("says that an old loss holds the pruning, after new objects have ended its warning", async () => {
+    const { site, clients, runner, round } = await setUp();
+    for (let i = 0; i < 10; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`);
+    expect((await site.skip(DAY_MS).then(round)).hasLoss).toBe(true);
+    await clients.begin();
+    expect((await site.skip(DAY_MS).then(round)).problem).toBeNull();
+    expect(await site.skip(DAY_MS).then(round)).toMatchObject({
+      hasLoss: false,
+      problem: expect.stringContaining('run "cask backup /backup --accept-loss"'),
+    });
+    await runner.backUp({ acceptsLoss: true });
+    expect((await round()).problem).toBeNull();
+  });
+
+  test("advises no restore to a cluster that has saved to the target, even if only another's snapshots are left", async () => {
+    const { target } = await setUp();
+    const { round } = await newServer(target, 2);
+    await expect(round()).rejects.toThrow(/this cluster's snapshots are gone(?!.*cask restore)/);
+  });
+
   test("writes nothing to another cluster's target, nor to an empty one that held its backup", async () => {
     const { target, round } = await setUp();
     const before = new Map(target.files);
@@ -448,7 +468,8 @@ describe("blobs stored by hash", () => {
     await other.clients.begin();
     const { snapshot } = await other.site.skip(DAY_MS).then(() => other.runner.backUp());
     jest.spyOn(target, "get").mockImplementationOnce(failTarget);
-    await removeOld(target, [{ count: 1, unit: "d" }], { after: snapshot, clock: other.site.clock });
+    const pruning = removeOld(target, [{ count: 1, unit: "d" }], { after: snapshot, clock: other.site.clock });
+    await expect(pruning).rejects.toThrow("the target has failed");
     expect(paths("blobs/")).toHaveLength(1);
   });
 
@@ -539,7 +560,7 @@ describe("a restore", () => {
   test("offers the states before and after many small deletions", async () => {
     const { clients, round, saved } = await setUp();
     for (let i = 0; i < 7; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`).then(round);
-    await expect(saved()).rejects.toThrow(/--at \S+ {2}12 files.*\n.*--at \S+ {2}5 files.*after the loss/);
+    await expect(saved()).rejects.toThrow(/--at \S+ {2}5 files.*after the loss.*\n.*--at \S+ {2}12 files/);
     expect((await saved(NOW)).has("docs/lasting/1")).toBe(false);
   });
 

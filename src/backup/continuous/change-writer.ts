@@ -6,11 +6,20 @@ import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
 import { whileHeld } from "../announcement.ts";
-import { asPartial, type ChangeFile, changeMs, changeName, listChanges, writeChanges } from "../changes/change-file.ts";
+import {
+  asPartial,
+  type ChangeFile,
+  changeMs,
+  changeName,
+  changePath,
+  listChanges,
+  writeChanges,
+} from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
 import { SavedVersions } from "../changes/saved-versions.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
+import { hasData } from "../lines.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
 import type { SharedTarget } from "../shared-target.ts";
@@ -113,7 +122,7 @@ export class ChangeWriter {
     try {
       for await (const line of readSnapshot(target, this.snapshot.name)) {
         // Any other object costs at most one request when it changes, which is not worth the memory.
-        if ("contents" in line && (line.version || line.contents.length > 1)) savedVersions.add(line);
+        if (hasData(line) && (line.version || line.contents.length > 1)) savedVersions.add(line);
       }
     } catch (error) {
       if (!hasCode(error, "CORRUPT")) throw error;
@@ -149,7 +158,9 @@ export class ChangeWriter {
       listedMs,
     };
     const isPartial = saved.unreadable > 0;
-    await writeChanges(target, isPartial ? asPartial(file) : file, { parent, position }, lock.guard(lines));
+    const written = isPartial ? asPartial(file) : file;
+    await writeChanges(target, written, { parent, position }, lock.guard(lines));
+    shared.lastWritten.set("changes", changePath(written));
     if (isPartial) return saved;
     for await (const line of lines) this.savedVersions.add(line);
     // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved
@@ -175,8 +186,8 @@ export class ChangeWriter {
 async function probeSince(cask: Cask, since: Vector): Promise<Probe> {
   let first: ListingPosition | undefined;
   for await (const line of requestMetadata(cask, since)) {
-    if ("position" in line) first = line;
-    if (first && "key" in line) return { ...first, hasChangedKeys: true };
+    if (line.kind === "position") first = line;
+    if (first && line.kind === "changedKey") return { ...first, hasChangedKeys: true };
   }
   if (!first) throw new CaskError("NOT_BUILT", "this node can't list changes: upgrade it");
   return { ...first, hasChangedKeys: false };

@@ -11,14 +11,16 @@ import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
+import { KeyFileLost } from "../encryption/unlock.ts";
 import { isTargetFull, withAdviceIfFull } from "../full-target.ts";
 import { type RemovalOptions, removeOld } from "../keep.ts";
 import { assertIntended } from "../new-target.ts";
 import { MIN_AGE_MS } from "../retention.ts";
 import { SharedTarget } from "../shared-target.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
-import { type CatalogEntry, clusterWith, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
+import { type CatalogEntry, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
 import { describeRollbacks, lastLoss } from "../snapshots/losses.ts";
+import { findOwnCluster } from "../snapshots/own-cluster.ts";
 import type { Target } from "../target.ts";
 import { BlobWriter } from "./blob-writer.ts";
 import { ChangeWriter, type RoundContext } from "./change-writer.ts";
@@ -41,7 +43,7 @@ export interface RoundsOptions {
 }
 
 interface Round extends RoundContext {
-  /** The cluster's volume ids, which identify its snapshots. */
+  /** The ids of the cluster's volumes. */
   readonly volumes: readonly string[];
 }
 
@@ -72,6 +74,7 @@ export class Rounds {
   private readonly rate: RateLimit;
   private target: Target | undefined;
   private inventory: Inventory | undefined;
+  private hasLoggedKeyFile = false;
   private readonly shared = new SharedTarget();
   private readonly blobs = new BlobWriter();
   /** Limits the snapshots that an expired position forces. */
@@ -109,8 +112,21 @@ export class Rounds {
       this.target = undefined;
       // The first round after an outage must not fail with an error from its beginning.
       this.blobs.dismissFailure();
-      throw withAdviceIfFull(error, "keep=");
+      throw error instanceof KeyFileLost ? this.rescueKeyFile(error) : withAdviceIfFull(error, "keep=");
     }
+  }
+
+  /**
+   * This process may have the last copy of a lost key file, so it logs the text, which is useless without the password. It
+   * does not write the file back: the target may be an unmounted disk, or may hide a newer key file behind a false 404.
+   */
+  private rescueKeyFile(error: KeyFileLost): CaskError {
+    if (error.text !== undefined) {
+      this.options.onNote(`the target's key file is gone. Its text was: ${error.text.trim()}`);
+      this.hasLoggedKeyFile = true;
+    }
+    if (!this.hasLoggedKeyFile) return error;
+    return new CaskError(error.code, `${error.message}. The log of the node that runs the backup has a copy`, error);
   }
 
   /** Resolves when the work that rounds have left running has ended. */
@@ -146,11 +162,12 @@ export class Rounds {
     const failure = catchUp.state === "complete" ? choreProblem : catchUp.problem;
     // A loss may be reported for weeks, so it must not hide a failure.
     const loss = this.lossIn(inventory);
+    const warning = loss ?? this.heldPruningIn(inventory);
     return {
       savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
       blobsSavedUntilMs: this.blobs.savedUntilMs,
       snapshotMs: completeSnapshotMs(inventory),
-      problem: failure && loss ? `${failure}. Also, ${loss}` : (failure ?? loss),
+      problem: failure && warning ? `${failure}. Also, ${warning}` : (failure ?? warning),
       hasLoss: loss !== null,
     };
   }
@@ -161,7 +178,7 @@ export class Rounds {
   }
 
   /** Costs one request, unless somebody has added or removed a snapshot. */
-  private async takeInventory({ target, volumes }: Round): Promise<Inventory> {
+  private async takeInventory({ cask, target, volumes }: Round): Promise<Inventory> {
     const listed = await listSnapshotFolder(target);
     if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
       return { ...this.inventory, ...listed };
@@ -173,7 +190,7 @@ export class Rounds {
     // A snapshot that can't be read now, or that a later release wrote, may be the one that a restore would choose.
     const unknown = catalog.at(-1)?.error;
     if (unknown && unknown.code !== "CORRUPT") throw unknown;
-    const cluster = clusterWith(volumes, catalog);
+    const cluster = await findOwnCluster({ cask, volumes }, catalog);
     const own = snapshotsOf(cluster, catalog);
     const newest = own.at(-1);
     const isSameSnapshot = newest?.name === former?.own.at(-1)?.name;
@@ -186,17 +203,20 @@ export class Rounds {
   /**
    * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the backup.
    * And an empty target that had a backup before is probably a disk that is not mounted.
+   *
+   * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back removed
+   * access keys and deleted objects.
    */
   private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
-    const reason =
-      catalog.length === 0
-        ? "the snapshots are gone from the target. Mount its disk or bring them back. To start a new backup"
-        : `the target has the backup of another cluster, or of lost disks. To recover it, run "${this.command("restore")} --keys". To continue it from this cluster afterwards`;
+    const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
+    const reason = mayReplaceOther
+      ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
+      : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
     throw new CaskError(
       "PRECONDITION_FAILED",
-      `nothing is saved, because ${reason}, run "${this.command("backup")}" once`,
+      `nothing is saved, because ${reason}, run "${this.command("backup")}" once${this.neededVariables()}`,
     );
   }
 
@@ -323,7 +343,26 @@ export class Rounds {
       );
     }
     if (losses.length === 0) return null;
-    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"`;
+    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`;
+  }
+
+  /** The warning about a loss ends when the objects are back or replaced, but pruning still waits for the operator. */
+  private heldPruningIn({ own }: Inventory): string | null {
+    const loss = lastLoss(own);
+    const newest = own.at(-1);
+    if (!loss || !newest || snapshotMs(newest.name) - snapshotMs(loss.name) < MIN_AGE_MS) return null;
+    return (
+      `no state up to ${loss.name} is pruned, because that snapshot showed a loss. ` +
+      `If you need nothing more from them, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`
+    );
+  }
+
+  /** Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. */
+  private neededVariables(): string {
+    const names: string[] = [];
+    if (this.target?.isEncrypted) names.push("CASK_BACKUP_PASSWORD");
+    if (this.options.setting.target.startsWith("s3://")) names.push("AWS credentials");
+    return names.length > 0 ? `. Each command needs the server's ${names.join(" and ")}` : "";
   }
 
   /** Returns a command line for this target, for advice to the operator. */

@@ -1,6 +1,8 @@
-/** Compares a saved object with the cluster's current version. */
-import { type SavedObject, sizeOf } from "../snapshot.ts";
-import type { ListedObject } from "./listed-objects.ts";
+/** Compares saved objects and access keys with those of the cluster. */
+import { isDeepStrictEqual } from "node:util";
+import type { SealedKey } from "../../iam/iam-records.ts";
+import { isMultipart, type SavedObject, sizeOf } from "../lines.ts";
+import type { ListedObject } from "../listing.ts";
 
 /** Re-encryption keeps the version and its plaintext, but changes the stored size and hashes. */
 export function isReencrypted(saved: SavedObject, { id, details }: ListedObject): boolean {
@@ -10,7 +12,7 @@ export function isReencrypted(saved: SavedObject, { id, details }: ListedObject)
 /** A multipart object has no SHA-1, so its ETag is compared instead. */
 export function hasSameBytes(saved: SavedObject, { sizeBytes, details }: ListedObject): boolean {
   const { sha1, etag } = saved.file;
-  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (sha1 !== "" || etag === details.etag);
+  return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (!isMultipart(saved.file) || etag === details.etag);
 }
 
 export function isSame(saved: SavedObject, current: ListedObject): boolean {
@@ -20,4 +22,17 @@ export function isSame(saved: SavedObject, current: ListedObject): boolean {
     JSON.stringify([type, modifiedMs, headers, metadata, acl, tags]);
   const hasContent = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);
   return hasContent && file.expiresMs === expiresMs && attributesOf(file) === attributesOf(details);
+}
+
+/** The creation time stands for the secret in this comparison, because a restore preserves both. */
+export function isSameKey(saved: SealedKey, other: SealedKey | undefined): boolean {
+  const compared = (key: SealedKey) => ({
+    right: key.right,
+    buckets: key.buckets,
+    createdMs: key.createdMs,
+    policies: key.policies,
+    isDisabled: key.isDisabled,
+    accountPolicy: key.account?.policy,
+  });
+  return other !== undefined && isDeepStrictEqual(compared(saved), compared(other));
 }

@@ -1,7 +1,7 @@
 import { inOrder } from "../../core/async/concurrently.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Header, listSnapshots, readBeginning, snapshotMs, snapshotPath } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import { type Target, unfoundFile } from "../target.ts";
 
 const CONCURRENCY = 8;
 
@@ -53,11 +53,6 @@ export function stateMsOf({ name, listedMs }: CatalogEntry): number {
   return listedMs ?? snapshotMs(name);
 }
 
-/** Returns the `cluster` of the snapshots that were made while it had one of these volumes. */
-export function clusterWith(volumes: readonly string[], entries: readonly CatalogEntry[]): string | undefined {
-  return entries.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))?.cluster;
-}
-
 /** Returns the readable snapshots that cask has made of one cluster. */
 export function snapshotsOf<Entry extends CatalogEntry>(
   cluster: string | undefined,
@@ -66,13 +61,15 @@ export function snapshotsOf<Entry extends CatalogEntry>(
   return entries.filter((entry) => entry.cluster === cluster && hasGeneratedName(entry) && !entry.error);
 }
 
-/** Returns null if a removal has deleted the snapshot since it was listed. */
+/** Returns null if a removal has deleted the snapshot since it was listed. A 404 alone does not prove that. */
 async function entryOf(target: Target, name: string): Promise<CatalogEntry | null> {
   const unknown = { number: 0, cluster: "" };
   try {
     return { ...unknown, ...(await readBeginning(target, name)), name };
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
-    return error.code === "NOT_FOUND" ? null : { ...unknown, name, isEmpty: false, error };
+    if (error.code !== "NOT_FOUND") return { ...unknown, name, isEmpty: false, error };
+    const isStillListed = (await listSnapshots(target)).includes(name);
+    return isStillListed ? { ...unknown, name, isEmpty: false, error: unfoundFile(target, snapshotPath(name)) } : null;
   }
 }

@@ -5,13 +5,15 @@ import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
-import { readSnapshot, type Saved, snapshotMs, snapshotPath } from "../snapshot.ts";
+import { isVersion, type Saved } from "../lines.ts";
+import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
-import { type CatalogEntry, clusterWith, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
+import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { describeRollbacks, sinceAccepted } from "./losses.ts";
 import { Offers } from "./offers.ts";
+import { findOwnCluster, type RunningCluster } from "./own-cluster.ts";
 
 const SHOWN_COUNT = 20;
 
@@ -20,8 +22,8 @@ export interface SnapshotQuery<T> {
   readonly wanted: string;
   /** Only states up to this time count. Without it, a `wanted` snapshot comes without its change files. */
   readonly atMs?: number | undefined;
-  /** The volume ids of the cluster that is restored, which identify its own snapshots. */
-  readonly volumes: readonly string[];
+  /** The cluster that is restored, if there is one. Its own snapshots are preferred. */
+  readonly into?: RunningCluster;
   /** Must read the snapshot to its end, because only the checksum there shows that all lines are right. */
   readonly read: (lines: AsyncIterable<Saved>) => Promise<T>;
   /** Called for each damaged snapshot or change file that would have been chosen. */
@@ -36,6 +38,8 @@ export interface FoundSnapshot<T> {
   readonly lines: T;
   /** Lets `readState` read the lines again. */
   readonly state: SavedState;
+  /** Only if the state is from another cluster, and may be outdated: the name of that cluster's newest snapshot. */
+  readonly newestOfOther?: string | undefined;
 }
 
 /**
@@ -44,7 +48,7 @@ export interface FoundSnapshot<T> {
  */
 export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
   const catalog = await readCatalog(target);
-  const ownCluster = clusterWith(query.volumes, catalog);
+  const ownCluster = query.into && (await findOwnCluster(query.into, catalog));
   let candidates = await candidatesFor(target, catalog, query);
   while (candidates.length > 0) {
     const choices = nextToTry(candidates, ownCluster);
@@ -65,7 +69,11 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      return { name: entry.name, changesUntil: changesUntilOf({ ...entry, changes: chain }), lines, state };
+      const newest = snapshotsOf(entry.cluster, catalog).at(-1)?.name;
+      const isNewestState = entry.name === newest && query.wanted === "" && query.atMs === undefined;
+      const newestOfOther = entry.cluster === ownCluster || isNewestState ? undefined : newest;
+      const changesUntil = changesUntilOf({ ...entry, changes: chain });
+      return { name: entry.name, changesUntil, lines, state, newestOfOther };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
@@ -97,7 +105,7 @@ export async function findSnapshotWithBlob(
     if (entry.blobs === 0) continue;
     try {
       for await (const saved of readSnapshot(target, entry.name)) {
-        if ("blob" in saved && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
+        if (saved.kind === "blob" && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
       }
     } catch (error) {
       if (!(error instanceof DamagedFile)) throw error;
@@ -135,7 +143,7 @@ async function addsVersions(target: Target, files: readonly ChangeFile[]): Promi
   if (!last) return false;
   const chain = await newestIntactChain(target, files);
   if (chain.at(-1)?.name !== last.name) return true;
-  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if ("contents" in line) return true;
+  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if (isVersion(line)) return true;
   return false;
 }
 
@@ -191,9 +199,9 @@ function noteCaveats(
   chosen: CatalogEntry,
   catalog: readonly CatalogEntry[],
   ownCluster: string | undefined,
-  { wanted, volumes, onNote }: SnapshotQuery<unknown>,
+  { wanted, into, onNote }: SnapshotQuery<unknown>,
 ): void {
-  const areVolumesKnown = Boolean(chosen.volumes?.length) && volumes.length > 0;
+  const areVolumesKnown = Boolean(chosen.volumes?.length && into?.volumes.length);
   if (areVolumesKnown && chosen.cluster !== ownCluster) {
     onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks`);
   }
