@@ -1,5 +1,7 @@
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../blobs/put.ts";
 import type { Expiry } from "../buckets/expiry.ts";
+import { KeyedMutex } from "../core/async/keyed-mutex.ts";
+import { inTurn, WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { CUSTOMER_KEY } from "../encryption/hashes.ts";
 import type { KeySelector } from "../encryption/key-selector.ts";
@@ -13,6 +15,7 @@ import type { NewVersion } from "../metadata/store/stored-row.ts";
 import { inheritedAcl } from "../metadata/store/versions/inheritance.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { hasEncryption } from "../peer/encryption-protocol.ts";
+import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import { encryptedSize } from "../replica/cipher.ts";
 import { rowFingerprintOf } from "../replica/fingerprints.ts";
 import { type ConditionalWrite, type Expected, proposeWrite, type WriteOutcome } from "./conditional-writes.ts";
@@ -82,6 +85,7 @@ export interface PublishRequest {
 export class Uploads {
   private readonly options: UploadsOptions;
   private readonly deferred: DeferredRows;
+  private readonly editing = new KeyedMutex();
 
   constructor(options: UploadsOptions) {
     this.options = options;
@@ -134,6 +138,19 @@ export class Uploads {
     if (!version)
       throw new CaskError("DONT_KNOW", "the object was replaced and forgotten while this node was suspended");
     return { version: lookup.forClient(version), isNew, copies, replicas: blob.copies.length, wanted: blob.wanted };
+  }
+
+  /**
+   * Repeats an edit that another write has overtaken, until `attempt` resolves with true. The repetitions for one object
+   * take turns, because only one of those that run together can succeed. Rejects with DONT_KNOW after a long time.
+   */
+  async repeatEdit({ bucket, name }: ObjectLocation, attempt: () => Promise<boolean>): Promise<void> {
+    const { clock } = this.options;
+    const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
+    await inTurn(clock, this.editing, `${bucket}/${name}`, async () => {
+      while (clock.nowMs() < deadlineMs) if (await attempt()) return;
+      throw new CaskError("DONT_KNOW", "nothing was changed, because the object is changed all the time: try again");
+    });
   }
 
   /** Makes an edit a conditional write. Without a majority, `commit` checks the condition on this node instead. */

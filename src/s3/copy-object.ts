@@ -51,8 +51,6 @@ const CHANGES = [...NOT_COPIED, ...CUSTOMER_KEY_HEADERS, ...SOURCE_KEY_HEADERS];
 /** S3's size limit for a single copy request. */
 const COPY_MAX_BYTES = 5 * 2 ** 30;
 
-const EDIT_ATTEMPTS_MAX_COUNT = 3;
-
 /** A copy uploads nothing, so a low CASK_MAX_UPLOAD_SIZE does not limit it. */
 export function checkCopySize({ context }: S3Exchange, sizeBytes: number): void {
   const maxBytes = Math.max(COPY_MAX_BYTES, context.maxUploadBytes);
@@ -128,13 +126,20 @@ export function partObserver({
 
 /**
  * A copy onto itself is how clients edit an object, so it replaces only the version that it has read. If another request
- * overtakes it, it begins again. Once the response has begun, or after a few attempts, it leaves that to the client.
+ * overtakes it, it begins again. Once the response has begun, it leaves that to the client.
  */
 export const copyObject: Answer = async (exchange) => {
-  for (let attempt = 1; (await tryCopy(exchange)) === "overtaken"; attempt++) {
-    if (attempt < EDIT_ATTEMPTS_MAX_COUNT && !exchange.response.headersSent) continue;
+  const { context, request, response } = exchange;
+  if ((await tryCopy(exchange)) === "answered") return;
+  const assertRepeatable = () => {
+    if (!response.headersSent) return;
     throw new CaskError("DONT_KNOW", "nothing was changed, because the object changed during the copy: try again");
-  }
+  };
+  assertRepeatable();
+  await context.objects.uploads.repeatEdit({ bucket: request.bucket, name: request.key }, async () => {
+    assertRepeatable();
+    return (await tryCopy(exchange)) === "answered";
+  });
 };
 
 async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> {
@@ -161,13 +166,18 @@ async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> 
     ? described.tags
     : (described.tags ?? tagsForCopy(context.access, exchange, source, described));
   const expected = await expectedOf(exchange);
-  const edits = isSame && !onlyAdds(exchange, described) ? source : undefined;
-  if (edits && expected !== undefined) await checkNow(context.objects, source, request.headers);
   const isOfCurrent =
     isSame || (isOwnKey && context.objects.findUnguarded(source.bucket, source.name)?.id === source.id);
+  const edits = isOfCurrent && !onlyAdds(exchange, described) ? source : undefined;
+  if (edits && expected !== undefined) await checkNow(context.objects, source, request.headers);
   const keepsTags = !replacesTags && !described.tags && mayCopyTags(context.access, exchange, source, described);
   const inherits = isOfCurrent && keepsTags ? { tags: attributeSinceMs(source, "tags") } : undefined;
-  const afterBarrier = () => mustStillExist(exchange);
+  // A noncurrent version that is deleted during the copy must not come back either.
+  const isSourceGone = () => isOwnKey && !isOfCurrent && !context.objects.history.isOldUnguarded(source.id);
+  const afterBarrier = async () => {
+    await mustStillExist(exchange);
+    if (isSourceGone()) throw new CaskError("DONT_KNOW", "the version was deleted during the copy: try again");
+  };
   const object = { ...described, ...lock, type, headers, metadata, tags, expected, edits, inherits, afterBarrier };
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);

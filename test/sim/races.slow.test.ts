@@ -10,6 +10,7 @@ const CLOSE_RACES = [
     pair: "PutObjectAcl:private+PutObject,PutObjectAcl:private+CompleteMultipartUpload",
     state: "versioned/public/plain",
   },
+  { pair: "CopyObject:version+DeleteObject:version", state: "versioned/public/private" },
   { pair: "DeleteBucket+PutObject", state: "empty/deny" },
   { pair: "http:add-key+http:add-key", state: "policy" },
 ];

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { Upload } from "../../blobs/put.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
-import { withinLimit } from "../../core/async/request-limit.ts";
+import { inTurn } from "../../core/async/request-limit.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
 import { asTransfer } from "../../core/memory/transfers.ts";
@@ -178,19 +178,8 @@ export class MultipartUploads {
   }
 
   /** Lets requests that complete the same upload wait for each other. Rejects with DONT_KNOW after a long wait. */
-  async inTurn<T>(id: string, complete: () => Promise<T>): Promise<T> {
-    const begun = Promise.withResolvers<void>();
-    const ended = Promise.withResolvers<void>();
-    void this.completing.run(id, () => {
-      begun.resolve();
-      return ended.promise;
-    });
-    try {
-      await withinLimit(this.options.clock, begun.promise);
-      return await complete();
-    } finally {
-      ended.resolve();
-    }
+  inTurn<T>(id: string, complete: () => Promise<T>): Promise<T> {
+    return inTurn(this.options.clock, this.completing, id, complete);
   }
 
   /**

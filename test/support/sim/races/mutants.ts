@@ -8,7 +8,7 @@ export const RACE_MUTANTS = [
     edits: [
       {
         file: "src/s3/copy-object.ts",
-        from: "const edits = isSame && !onlyAdds(exchange, described) ? source : undefined;",
+        from: "const edits = isOfCurrent && !onlyAdds(exchange, described) ? source : undefined;",
         to: "const edits = undefined;",
       },
     ],
