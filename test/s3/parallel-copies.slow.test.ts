@@ -65,3 +65,15 @@ test("copying a range as a part changes no concurrent copy or download of the so
     expect((await read(`${source}-copy`)).equals(Body)).toBe(true);
   }
 });
+
+test("many concurrent copies of an object onto itself all succeed without a retry by the client", async () => {
+  const Key = "edited";
+  const Body = randomBytes(100 * KIB);
+  await s3.send(new S3.PutObjectCommand({ Bucket, Key, Body }));
+  const edit = new S3.CopyObjectCommand({ Bucket, Key, CopySource: `${Bucket}/${Key}`, MetadataDirective: "REPLACE" });
+
+  const answers = await Promise.all(Array.from({ length: 24 }, () => s3.send(edit)));
+
+  expect(answers.filter(({ $metadata }) => $metadata.attempts !== 1)).toEqual([]);
+  expect((await read(Key)).equals(Body)).toBe(true);
+});
