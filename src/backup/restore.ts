@@ -8,6 +8,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { type Key, keyOfHex, parseKey } from "../core/key.ts";
 import { etagOf } from "../metadata/object-version.ts";
+import type { RestoredObject } from "../objects/restore.ts";
 import type { RestoreLine } from "../protocol/backup.ts";
 import type { KeyTable } from "../storage/key-table.ts";
 import { fetchClusterInfo } from "./cluster-info.ts";
@@ -40,7 +41,7 @@ import {
   restoreVersions,
   type SavedHistory,
 } from "./restoring/versions.ts";
-import { findSnapshot, findSnapshotWithBlob } from "./snapshots/find-snapshot.ts";
+import { type FoundSnapshot, findSnapshot, findSnapshotWithBlob } from "./snapshots/find-snapshot.ts";
 import type { Target } from "./target.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
@@ -109,12 +110,8 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   };
   return ClusterLists.use(cask, async (lists) => {
     const read = (saved: AsyncIterable<Saved>) => lists.copy(saved);
-    const {
-      name: snapshot,
-      changesUntil,
-      lines,
-      newestOfOther,
-    } = await findSnapshot(target, { wanted, atMs, into: { cask, volumes }, read, onDamaged, onNote });
+    const found = await findSnapshot(target, { wanted, atMs, into: { cask, volumes }, read, onDamaged, onNote });
+    const { name: snapshot, changesUntil, lines } = found;
     const metadata = await lists.metadata();
     const settings = await CurrentSettings.read(metadata);
     const blobs = await lists.blobs();
@@ -125,7 +122,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
       settings,
       blobs,
       lost,
-      newest: await accessLimitFor(options, newestOfOther, settings),
+      newest: await accessLimitFor(options, found, settings),
     };
     const counts = await new Restore({ ...options, clock }, cluster).run(lines);
     return { snapshot, changes_until: changesUntil, ...counts, problems: counts.problems + damaged };
@@ -133,18 +130,22 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
 }
 
 /**
- * Returns the access that an older state of another cluster must not exceed. There is no limit if the operator wants that
- * state as it was: with `replace`, or by naming it for a cluster that has nothing of the newest state yet.
+ * Returns the access that an older state of a lost cluster must not exceed.
+ *
+ * The only exception is an operator who wants that state as it was, and so names it for a cluster that has nothing yet. A
+ * cluster also has nothing after the restore of an empty newest state. In that case only `replace` shows the intent,
+ * because no message advises it for an empty cluster.
  */
 async function accessLimitFor(
   { target, snapshot, atMs, replace }: RestoreOptions,
-  newestSnapshot: string | undefined,
+  found: FoundSnapshot<unknown>,
   cluster: CurrentSettings,
 ): Promise<NewestAccess | undefined> {
-  if (newestSnapshot === undefined || replace) return undefined;
-  const newest = await NewestAccess.read(target, newestSnapshot);
+  const newest = found.newestOfOther === undefined ? undefined : await NewestAccess.read(target, found.newestOfOther);
+  if (!newest || newest.isOf(found)) return undefined;
   const isNamed = snapshot !== undefined || atMs !== undefined;
-  return !isNamed || newest?.isPartlyIn(cluster) ? newest : undefined;
+  const isWantedAsItWas = isNamed && cluster.isEmpty && (replace === true || !newest.isEmpty);
+  return isWantedAsItWas ? undefined : newest;
 }
 
 /** Returns the standalone blob that `place` names, if any. No bucket's name has a colon. Throws BAD_KEY. */
@@ -179,6 +180,7 @@ export class Restore {
   private readonly histories: ListingCursor<ListedHistory>;
   /** The buckets that were reported to lack the versioning or object lock that their saved versions need. */
   private readonly bucketsLackingSettings = new Set<string>();
+  private readonly bucketsWithPublicObjects = new Set<string>();
   private readonly settings: CurrentSettings;
   private readonly blobs: KeyTable;
   private readonly lost: Losses;
@@ -281,14 +283,20 @@ export class Restore {
   private async stepOf(saved: SavedHistory): Promise<Step> {
     const current = await this.currentVersion(saved);
     const listed = await this.histories.find(saved);
+    const present = new PresentVersions(listed?.versions);
     const restoring = {
-      present: new PresentVersions(listed?.versions),
+      present,
       settings: this.settings.get(saved.bucket),
       mayHide: current === null || this.options.replace === true,
       isExpired: (object: SavedObject) => this.isDue(object),
       isLost: (id: string) => this.noteIfLost(id),
       onUnfit: (setting: string) => this.noteMissingSetting(saved.bucket, setting),
-      restoreCurrent: (object: SavedObject, isPlaced = false) => this.restoreObject(object, current, isPlaced),
+      restoreCurrent: (object: SavedObject, isPlaced = false) => {
+        // A version that the newest state has may have been made private since.
+        const isPrivateNow = this.newest !== undefined && present.isPrivate(object);
+        const file = isPrivateNow ? { ...object.file, acl: "private" as const } : object.file;
+        return this.restoreObject({ ...object, file }, current, isPlaced);
+      },
       send: (line: RestoreLine, hashes: readonly string[], id: string) =>
         this.sendProtected(`${pathOf(saved)} (version ${id})`, line, hashes),
       sendAgain: async (line: RestoreLine) => this.options.onPlanned ?? this.sender.sendLine(line),
@@ -310,7 +318,9 @@ export class Restore {
     const { name } = saved.accessPolicy;
     const { keys, onNote, onPlanned } = this.options;
     const exists = this.settings.policies.has(name);
-    if (!exists && this.newest?.hasPolicy(name) === false) {
+    // The policy may have been narrowed since, so only its newest text returns.
+    const latest = this.newest?.policyNamed(name);
+    if (!exists && this.newest && !latest) {
       this.unrestoredPolicies.add(name);
       if (keys) onNote?.(`left out the policy ${name}, because it was removed later`);
       return null;
@@ -319,7 +329,7 @@ export class Restore {
     if (!keys || (exists && onPlanned)) return null;
     // Only a node can compare the texts.
     const outcome = await this.attempt(`the policy ${name}`, () =>
-      this.sender.sendLine({ accessPolicy: saved.accessPolicy }),
+      this.sender.sendLine({ accessPolicy: (latest ?? saved).accessPolicy }),
     );
     if (outcome !== "restored") this.unrestoredPolicies.add(name);
     if (outcome === "newer") onNote?.(`the policy ${name} differs from the saved one, and stays`);
@@ -376,8 +386,12 @@ export class Restore {
     if (saved.isFromMinio && !this.settings.isFromMinio) await this.restoreOrigin();
     try {
       const wanted = this.newest?.restrict(saved) ?? saved;
-      const settings = this.settings.choose(wanted, { replace, isPartial, onNote, nowMs: this.clock.wallMs() });
+      // The settings of the newest state are meant to differ, so nobody should be told to replace them.
+      const isUpToDate = !replace && this.newest?.hasSettingsIn(this.settings, saved) === true;
+      const how = { replace, isPartial, onNote, nowMs: this.clock.wallMs() };
+      const settings = isUpToDate ? null : this.settings.choose(wanted, how);
       if (settings) {
+        if (wanted !== saved) onNote(`${bucket} gets no access that it lacked in the newest state`);
         await (onPlanned ? onPlanned(`the settings of ${bucket}`) : this.sender.sendLine({ bucket, settings }));
         this.noteIfPublished(bucket, settings);
         this.settings.set(bucket, settings);
@@ -470,11 +484,19 @@ export class Restore {
   ): Promise<Outcome> {
     try {
       const safe = "file" in line ? { ...line, file: this.guard.protect(line.file) } : line;
+      if ("file" in safe) this.noteIfPublicAcl(safe.file);
       return this.attempt(what, () => this.sender.sendLine(safe, hashes), detail);
     } catch (error) {
       this.options.onProblem(`${what}: ${messageOf(error)}`);
       return "problems";
     }
+  }
+
+  private noteIfPublicAcl({ bucket, name, acl }: RestoredObject): void {
+    if (acl !== "public-read" || this.bucketsWithPublicObjects.has(bucket)) return;
+    const { onNote, onPlanned } = this.options;
+    this.bucketsWithPublicObjects.add(bucket);
+    onNote?.(`${bucket}: objects such as ${name} ${onPlanned ? "would return" : "return"} with the ACL public-read`);
   }
 
   private isExpired(object: Parameters<CurrentSettings["expiryOf"]>[0]): boolean {

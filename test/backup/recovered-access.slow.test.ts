@@ -7,6 +7,7 @@ import { Calendar, DAY_MS, Site } from "../support/backup/site.ts";
 
 let site: Site;
 let whilePublic: string;
+let afterClosing: string;
 
 async function isPublic(): Promise<boolean> {
   const settings = await CurrentSettings.read(requestMetadata(site.cask));
@@ -28,7 +29,7 @@ beforeEach(async () => {
   calendar.nowMs += DAY_MS;
   await site.delete("docs/a");
   await setAcl("private");
-  await site.backUp();
+  afterClosing = (await site.backUp()).snapshot;
   await site.renew();
   site.notes.length = 0;
 });
@@ -49,3 +50,37 @@ test.each<Partial<RestoreOptions>>([{}, { replace: true }])(
     expect(await isPublic()).toBe(true);
   },
 );
+
+test.each([false, true])("after the newest state, an older one opens no bucket, with replace: %s", async (replace) => {
+  await site.restore({ snapshot: afterClosing });
+  expect(await site.restore({ snapshot: whilePublic, replace })).toMatchObject({ restored: 1 });
+  expect(await isPublic()).toBe(false);
+  expect(site.notes.filter((note) => note.includes("--replace"))).toEqual([]);
+});
+
+test("an older state opens no bucket on a cluster that is in use, although it has nothing of the newest state", async () => {
+  await site.put("other/b");
+  await site.restore({ snapshot: whilePublic });
+  expect(await isPublic()).toBe(false);
+  expect(site.notes).toContain("docs gets no access that it lacked in the newest state");
+});
+
+test("a state is limited by the cluster that was restored from it and then lost too", async () => {
+  const target = new MemoryTarget();
+  const calendar = new Calendar();
+  await site.stop();
+  site = await new Site(target, calendar).renew();
+  await site.put("docs/a");
+  await setAcl("public-read");
+  const ofFirstCluster = (await site.backUp()).snapshot;
+  await site.renew();
+  await site.restore();
+  await setAcl("private");
+  calendar.nowMs += DAY_MS;
+  const ofSecondCluster = (await site.backUp()).snapshot;
+  await site.renew();
+
+  await site.restore({ snapshot: ofSecondCluster });
+  await site.restore({ snapshot: ofFirstCluster, replace: true });
+  expect(await isPublic()).toBe(false);
+});

@@ -107,9 +107,9 @@ export class CurrentSettings {
     return [...this.buckets.values()].some(({ hasVersions }) => hasVersions);
   }
 
-  /** Whether the cluster listed this bucket. It is reliable only before the restore begins. */
-  has(bucket: string): boolean {
-    return this.buckets.has(bucket);
+  /** Whether the cluster has no bucket, stored access key or policy. It is reliable only before the restore begins. */
+  get isEmpty(): boolean {
+    return this.buckets.size + this.keys.size + this.policies.size === 0;
   }
 
   get(bucket: string): BucketSettings {

@@ -1,12 +1,15 @@
-import { strictest } from "../../buckets/restrictions.ts";
+import { haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import { ignoring } from "../../core/errors.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
-import type { Saved, SavedBucket } from "../lines.ts";
+import type { Saved, SavedBucket, SavedPolicy } from "../lines.ts";
+import type { FoundSnapshot } from "../snapshots/find-snapshot.ts";
 import { openState } from "../snapshots/list.ts";
 import type { Target } from "../target.ts";
 import { isSameKey } from "./comparison.ts";
 import type { CurrentSettings } from "./current-settings.ts";
+
+type StateName = Pick<FoundSnapshot<unknown>, "name" | "changesUntil">;
 
 /**
  * Who had access in the newest state of a lost cluster.
@@ -17,8 +20,13 @@ import type { CurrentSettings } from "./current-settings.ts";
  */
 export class NewestAccess {
   private readonly keys = new Map<string, SealedKey>();
-  private readonly policies = new Set<string>();
+  private readonly policies = new Map<string, SavedPolicy>();
   private readonly buckets = new Map<string, BucketSettings>();
+  private readonly state: StateName;
+
+  private constructor({ name, changesUntil }: StateName) {
+    this.state = { name, changesUntil };
+  }
 
   /** Reads the last state of a snapshot. Returns undefined if that snapshot is damaged, so that older ones stay restorable. */
   static async read(target: Target, snapshot: string): Promise<NewestAccess | undefined> {
@@ -26,7 +34,7 @@ export class NewestAccess {
     const query = { wanted: snapshot, atMs: Number.POSITIVE_INFINITY, onDamaged: ignore, onNote: ignore };
     const state = await openState(target, query).catch(ignoring("CORRUPT"));
     if (!state) return undefined;
-    const access = new NewestAccess();
+    const access = new NewestAccess(state);
     for await (const line of state.lines) {
       // Settings precede all objects and blobs.
       if (!access.add(line)) break;
@@ -36,34 +44,43 @@ export class NewestAccess {
 
   private add(line: Saved): boolean {
     if (line.kind === "accessKey") this.keys.set(line.accessKey.name, line.accessKey);
-    else if (line.kind === "policy") this.policies.add(line.accessPolicy.name);
+    else if (line.kind === "policy") this.policies.set(line.accessPolicy.name, line);
     else if (line.kind === "bucket") this.buckets.set(line.bucket, { ...DEFAULTS, ...line.settings });
     else return false;
     return true;
   }
 
-  /** Whether the cluster has one of this state's buckets or access keys, which shows that its recovery has begun. */
-  isPartlyIn(cluster: CurrentSettings): boolean {
-    const hasKey = [...this.keys.values()].some((key) => isSameKey(key, cluster.keys.get(key.name)));
-    const hasBucket = [...this.buckets].some(
-      ([name, { createdMs }]) => cluster.has(name) && cluster.get(name).createdMs === createdMs,
-    );
-    return hasKey || hasBucket;
+  /** Whether a restore has chosen this very state. */
+  isOf({ name, changesUntil }: StateName): boolean {
+    return name === this.state.name && changesUntil === this.state.changesUntil;
+  }
+
+  get isEmpty(): boolean {
+    return this.buckets.size + this.keys.size + this.policies.size === 0;
+  }
+
+  /** Whether this state and the cluster have the same bucket as an older state, and not just one of its name. */
+  hasSettingsIn(cluster: CurrentSettings, { bucket, settings }: SavedBucket): boolean {
+    const { createdMs = null } = settings;
+    const isInBoth = [this.buckets.get(bucket), cluster.get(bucket)].every((each) => each?.createdMs === createdMs);
+    return createdMs !== null && isInBoth;
   }
 
   hasKey(key: SealedKey): boolean {
     return isSameKey(key, this.keys.get(key.name));
   }
 
-  hasPolicy(name: string): boolean {
-    return this.policies.has(name);
+  policyNamed(name: string): SavedPolicy | undefined {
+    return this.policies.get(name);
   }
 
-  /** Returns an older state's bucket with the restrictions of both states. Throws as `strictest` does. */
+  /**
+   * Returns an older state's bucket with the restrictions of both states, or the argument if it has them. A bucket that was
+   * deleted later may have been closed before that, so it gets no grant. Throws as `strictest` does.
+   */
   restrict(saved: SavedBucket): SavedBucket {
-    const newest = this.buckets.get(saved.bucket);
-    if (!newest) return saved;
     const older = { ...DEFAULTS, ...saved.settings };
-    return { ...saved, settings: { ...older, ...strictest(saved.bucket, older, newest) } };
+    const access = strictest(saved.bucket, older, this.buckets.get(saved.bucket) ?? DEFAULTS);
+    return haveSameAccess(access, older) ? saved : { ...saved, settings: { ...older, ...access } };
   }
 }

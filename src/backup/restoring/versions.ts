@@ -76,11 +76,13 @@ export async function* listedHistories(lines: AsyncIterable<Listed>): AsyncGener
 /** The versions that an object has in the cluster before the restore. */
 export class PresentVersions {
   private readonly ids: ReadonlyMap<string, string>;
+  private readonly privateStems: ReadonlySet<string>;
   private readonly latest: ListedObject | undefined;
   private readonly hasNull: boolean;
 
   constructor(versions: readonly ListedObject[] = []) {
     this.ids = new Map(versions.map(({ id }) => [stemOf(id), id]));
+    this.privateStems = new Set(versions.flatMap(({ id, details }) => (details.acl === "private" ? stemOf(id) : [])));
     this.latest = versions[0];
     this.hasNull = versions.some(({ details }) => !details.isVersioned);
   }
@@ -88,6 +90,11 @@ export class PresentVersions {
   /** Returns the id that a saved version has in the cluster, if it is there. */
   idOf({ id }: Pick<SavedNoncurrent, "id">): string | undefined {
     return this.ids.get(stemOf(id));
+  }
+
+  /** Whether the cluster has a saved version with the ACL `private`. */
+  isPrivate({ id }: Pick<SavedObject, "id">): boolean {
+    return id !== undefined && this.privateStems.has(stemOf(id));
   }
 
   isLatest(saved: Pick<SavedNoncurrent, "id">): boolean {

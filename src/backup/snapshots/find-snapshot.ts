@@ -9,7 +9,7 @@ import { isVersion, type Saved } from "../lines.ts";
 import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
-import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
+import { type Candidate, changesUntilOf, lastAdditionTo, laterThan, nextToTry } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { describeRollbacks, sinceAccepted } from "./losses.ts";
 import { Offers } from "./offers.ts";
@@ -38,7 +38,7 @@ export interface FoundSnapshot<T> {
   readonly lines: T;
   /** Lets `readState` read the lines again. */
   readonly state: SavedState;
-  /** Only if the state is from another cluster, and may be outdated: the name of that cluster's newest snapshot. */
+  /** Only if the state is from another cluster: the name of the newest snapshot of that cluster or of its successors. */
   readonly newestOfOther?: string | undefined;
 }
 
@@ -69,9 +69,9 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      const newest = snapshotsOf(entry.cluster, catalog).at(-1)?.name;
-      const isNewestState = entry.name === newest && query.wanted === "" && query.atMs === undefined;
-      const newestOfOther = entry.cluster === ownCluster || isNewestState ? undefined : newest;
+      const { cluster } = entry;
+      const isOfOther = query.into !== undefined && cluster !== ownCluster;
+      const newestOfOther = isOfOther ? await lastOfLineage(target, catalog, { cluster, ownCluster }) : undefined;
       const changesUntil = changesUntilOf({ ...entry, changes: chain });
       return { name: entry.name, changesUntil, lines, state, newestOfOther };
     } catch (error) {
@@ -85,6 +85,29 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const names = catalog.slice(-SHOWN_COUNT).map(({ name }) => name);
   const what = Number.isFinite(query.atMs) ? "no snapshot from before that time" : "no such snapshot";
   throw new CaskError("NOT_FOUND", `${target.name} has ${what}: there are ${names.join(", ") || "none"}`);
+}
+
+/**
+ * Returns the name of the last snapshot of a cluster, or of the clusters that were restored from it and took its place. A
+ * copy does not count if the original went on saving, and neither does the cluster that is being restored.
+ */
+async function lastOfLineage(
+  target: Target,
+  catalog: readonly CatalogEntry[],
+  { cluster, ownCluster }: { readonly cluster: string; readonly ownCluster: string | undefined },
+): Promise<string | undefined> {
+  let last = snapshotsOf(cluster, catalog).at(-1);
+  const visited = new Set([ownCluster]);
+  while (last && !visited.has(last.cluster)) {
+    const { name } = last;
+    visited.add(last.cluster);
+    const successor = catalog.findLast((entry) => entry.origin === name && !visited.has(entry.cluster));
+    if (!successor) break;
+    const [original] = await candidatesFor(target, catalog, { wanted: name, atMs: Number.POSITIVE_INFINITY });
+    if (original && (lastAdditionTo(original) ?? "") > (successor.originChanges ?? "")) break;
+    last = snapshotsOf(successor.cluster, catalog).at(-1) ?? last;
+  }
+  return last?.name;
 }
 
 /**

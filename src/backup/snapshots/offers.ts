@@ -11,7 +11,7 @@ import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type LossHistory, readLossHistory } from "../timeline/before-loss.ts";
 import { optionsOf, type RestorePoint } from "../timeline/timeline.ts";
-import { snapshotsOf } from "./catalog.ts";
+import { snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { findMuchLarger, sinceAccepted } from "./losses.ts";
@@ -38,11 +38,11 @@ export class Offers {
     if (history) throw question(LOSS, this.describeLoss(entry, history));
   }
 
-  /** Returns the error that offers the newest state of each cluster, and those before its loss if it had one. */
+  /** Returns the error that offers the newest state of each cluster, the latest first, and those before its loss if it had one. */
   async askForCluster(newest: readonly Candidate[]): Promise<CaskError> {
     const { target } = this;
     const lines: string[] = [];
-    for (const entry of newest) {
+    for (const entry of newest.toSorted((a, b) => lastSavedMs(b) - lastSavedMs(a))) {
       const { blobs } = await readBlobLists(target, entry.laterLists);
       const state = { snapshot: entry.name, chain: await newestIntactChain(target, entry.changes), blobs };
       const totals = await totalsOf(target, state).catch(ignoring("CORRUPT"));
@@ -115,6 +115,11 @@ export class Offers {
   }
 }
 
+function lastSavedMs(entry: Candidate): number {
+  const changesUntil = changesUntilOf(entry);
+  return changesUntil === undefined ? stateMsOf(entry) : Date.parse(changesUntil);
+}
+
 async function totalsOf(target: Target, state: SavedState): Promise<Totals> {
   for await (const _line of readSnapshot(target, state.snapshot)); // verifies the checksum before any line is used
   const totals = new Totals();
@@ -124,7 +129,7 @@ async function totalsOf(target: Target, state: SavedState): Promise<Totals> {
 
 function question(reason: string, choices: readonly string[]): CaskError {
   const advice = [
-    "If you need several states of a cluster, restore them in this order.",
+    "Choose one cluster. If you need several of its states, restore them in this order.",
     '"cask backup list" takes these options too, and shows all restore points with --points.',
   ];
   return new CaskError(
