@@ -132,19 +132,20 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
 /**
  * Returns the access that an older state of a lost cluster must not exceed.
  *
- * The only exception is an operator who wants that state as it was, and so names it for a cluster that has nothing yet. A
- * cluster also has nothing after the restore of an empty newest state. In that case only `replace` shows the intent,
- * because no message advises it for an empty cluster.
+ * The only exception is an operator who wants that state as it was, and so names it for a cluster that has nothing yet. But a
+ * cluster can also be empty after the newest state was restored, if that state or the chosen part of it had nothing. In
+ * such a case only `replace` shows the intent, because no message advises it for an empty cluster.
  */
 async function accessLimitFor(
-  { target, snapshot, atMs, replace }: RestoreOptions,
+  { target, snapshot, atMs, place, replace }: RestoreOptions,
   found: FoundSnapshot<unknown>,
   cluster: CurrentSettings,
 ): Promise<NewestAccess | undefined> {
   const newest = found.newestOfOther === undefined ? undefined : await NewestAccess.read(target, found.newestOfOther);
   if (!newest || newest.isOf(found)) return undefined;
   const isNamed = snapshot !== undefined || atMs !== undefined;
-  const isWantedAsItWas = isNamed && cluster.isEmpty && (replace === true || !newest.isEmpty);
+  const wouldShowNewest = !place && newest.fillsCluster;
+  const isWantedAsItWas = isNamed && cluster.isEmpty && (replace === true || wouldShowNewest);
   return isWantedAsItWas ? undefined : newest;
 }
 

@@ -19,8 +19,8 @@ async function setAcl(acl: "private" | "public-read"): Promise<void> {
   await site.cask.requests.json("/backup/", { method: "POST", body: () => new Blob([`${line}\n`]) });
 }
 
-/** A public bucket is emptied and closed, and then all disks are lost. */
-beforeEach(async () => {
+/** A public bucket is emptied and closed, and then all disks are lost. `later`: objects that only the newest state has. */
+async function loseCluster(later: readonly string[] = []): Promise<void> {
   const calendar = new Calendar();
   site = await new Site(new MemoryTarget(), calendar).renew();
   await site.put("docs/a");
@@ -29,20 +29,27 @@ beforeEach(async () => {
   calendar.nowMs += DAY_MS;
   await site.delete("docs/a");
   await setAcl("private");
+  for (const path of later) await site.put(path);
   afterClosing = (await site.backUp()).snapshot;
   await site.renew();
   site.notes.length = 0;
-});
+}
+
 afterEach(() => site.stop());
 
 test("a restore that skips the newest snapshot for being empty keeps its bucket closed", async () => {
+  await loseCluster();
   expect(await site.restore()).toMatchObject({ snapshot: whilePublic, restored: 1 });
   expect(await isPublic()).toBe(false);
 });
 
-test.each<Partial<RestoreOptions>>([{}, { replace: true }])(
+test.each<{ later: string[]; options: Partial<RestoreOptions> }>([
+  { later: ["docs/b"], options: {} },
+  { later: [], options: { replace: true } },
+])(
   "a state that the operator names for an empty cluster comes back as it was, and says what becomes public: %j",
-  async (options) => {
+  async ({ later, options }) => {
+    await loseCluster(later);
     await site.restore({ ...options, snapshot: whilePublic, onPlanned: async () => undefined });
     expect(site.notes).toContain("the bucket docs would become public");
     await site.restore({ ...options, snapshot: whilePublic });
@@ -52,6 +59,7 @@ test.each<Partial<RestoreOptions>>([{}, { replace: true }])(
 );
 
 test.each([false, true])("after the newest state, an older one opens no bucket, with replace: %s", async (replace) => {
+  await loseCluster();
   await site.restore({ snapshot: afterClosing });
   expect(await site.restore({ snapshot: whilePublic, replace })).toMatchObject({ restored: 1 });
   expect(await isPublic()).toBe(false);
@@ -59,6 +67,7 @@ test.each([false, true])("after the newest state, an older one opens no bucket, 
 });
 
 test("an older state opens no bucket on a cluster that is in use, although it has nothing of the newest state", async () => {
+  await loseCluster(["docs/b"]);
   await site.put("other/b");
   await site.restore({ snapshot: whilePublic });
   expect(await isPublic()).toBe(false);
@@ -68,7 +77,6 @@ test("an older state opens no bucket on a cluster that is in use, although it ha
 test("a state is limited by the cluster that was restored from it and then lost too", async () => {
   const target = new MemoryTarget();
   const calendar = new Calendar();
-  await site.stop();
   site = await new Site(target, calendar).renew();
   await site.put("docs/a");
   await setAcl("public-read");

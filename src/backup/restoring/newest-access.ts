@@ -2,7 +2,7 @@ import { haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import { ignoring } from "../../core/errors.ts";
 import type { SealedKey } from "../../iam/iam-records.ts";
-import type { Saved, SavedBucket, SavedPolicy } from "../lines.ts";
+import { isVersion, type Saved, type SavedBucket, type SavedPolicy } from "../lines.ts";
 import type { FoundSnapshot } from "../snapshots/find-snapshot.ts";
 import { openState } from "../snapshots/list.ts";
 import type { Target } from "../target.ts";
@@ -23,6 +23,7 @@ export class NewestAccess {
   private readonly policies = new Map<string, SavedPolicy>();
   private readonly buckets = new Map<string, BucketSettings>();
   private readonly state: StateName;
+  private hasVersions = false;
 
   private constructor({ name, changesUntil }: StateName) {
     this.state = { name, changesUntil };
@@ -37,7 +38,9 @@ export class NewestAccess {
     const access = new NewestAccess(state);
     for await (const line of state.lines) {
       // Settings precede all objects and blobs.
-      if (!access.add(line)) break;
+      if (access.add(line)) continue;
+      access.hasVersions = isVersion(line);
+      break;
     }
     return access;
   }
@@ -55,8 +58,9 @@ export class NewestAccess {
     return name === this.state.name && changesUntil === this.state.changesUntil;
   }
 
-  get isEmpty(): boolean {
-    return this.buckets.size + this.keys.size + this.policies.size === 0;
+  /** Whether every restore of this whole state creates a bucket. Access keys don't count, because they need an option. */
+  get fillsCluster(): boolean {
+    return this.hasVersions || [...this.buckets.values()].some(({ createdMs }) => createdMs !== null);
   }
 
   /** Whether this state and the cluster have the same bucket as an older state, and not just one of its name. */
