@@ -59,7 +59,7 @@ test.each<{ later: string[]; options: Partial<RestoreOptions> }>([
 );
 
 test.each([false, true])("after the newest state, an older one opens no bucket, with replace: %s", async (replace) => {
-  await loseCluster();
+  await loseCluster(replace ? ["docs/b"] : []); // an empty cluster would give `replace` its other meaning
   await site.restore({ snapshot: afterClosing });
   expect(await site.restore({ snapshot: whilePublic, replace })).toMatchObject({ restored: 1 });
   expect(await isPublic()).toBe(false);
