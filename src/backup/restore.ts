@@ -456,7 +456,11 @@ export class Restore {
   /** Without `replace`, the write is conditional, because an object that was uploaded since the listing is newer too. */
   private async makeCurrent(saved: SavedObject, current: ListedObject | null, isPlaced: boolean): Promise<Outcome> {
     const exists = current !== null;
-    if (this.options.replace) return this.sendObject(saved, undefined, exists);
+    if (this.options.replace) {
+      const staysPrivate = this.newest !== undefined && current?.details.acl === "private";
+      const file = staysPrivate ? { ...saved.file, acl: "private" as const } : saved.file;
+      return this.sendObject({ ...saved, file }, undefined, exists);
+    }
     if (isPlaced) {
       // The placed version stays current until a worker applies the lifecycle rule, so expect its ETag first.
       const outcome = await this.sendObject(saved, saved.file.etag ?? saved.file.sha1);

@@ -5,7 +5,7 @@
  * and the bucket lives on with that object, but without its policy or its lock configuration. An upload must not pay a
  * round trip to prevent that, so the deletion does all the work:
  *
- * 1. It stores a *fence*. A node that has the fence publishes no version in the bucket (`store/bucket-fence.ts`).
+ * 1. It stores a *fence*. A node that has the fence publishes no upload in the bucket (`store/bucket-fence.ts`).
  * 2. It pushes the fence to every node, and then pulls from that node. Whatever the node has published before the fence
  *    arrives with that pull, and it publishes nothing afterwards.
  * 3. If the bucket is still empty, it drops the settings and records the deletion. That record goes on refusing the uploads
@@ -13,7 +13,8 @@
  * 4. Either way, it removes the fence.
  *
  * A node that does not respond can't hold up the deletion, because that must work while a node is down. It gets the fence
- * from the read barrier of its next write. Only an upload that has passed that barrier already can still slip through.
+ * from the read barrier of its next write. Only an upload that has passed that barrier already can still slip through,
+ * and so can a version that a restore or an import puts at its former place.
  */
 
 import { CaskError } from "../core/errors.ts";

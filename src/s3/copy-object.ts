@@ -142,7 +142,8 @@ export const copyObject: Answer = async (exchange) => {
   });
 };
 
-async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> {
+/** Reads the source, and returns it with the object that the request makes of it. */
+async function planCopy(exchange: S3Exchange) {
   const { context, request } = exchange;
   const replaces = isReplaced(exchange, "x-amz-metadata-directive");
   const replacesTags = isReplaced(exchange, "x-amz-tagging-directive");
@@ -179,6 +180,13 @@ async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> 
     if (isSourceGone()) throw new CaskError("DONT_KNOW", "the version was deleted during the copy: try again");
   };
   const object = { ...described, ...lock, type, headers, metadata, tags, expected, edits, inherits, afterBarrier };
+  return { source, object, algorithm };
+}
+
+async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> {
+  const { context } = exchange;
+  const { source, object, algorithm } = await planCopy(exchange);
+  const { headers, tags, edits } = object;
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
   const uploader = { ...asking, requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined) };

@@ -17,13 +17,12 @@ interface Labels {
  * An empty target takes the form of its first backup, and an operator's shell rarely has the server's password. The command
  * would send everything in plaintext, and the server could not continue that backup.
  *
- * A target has many spellings, so a name that may mean the same one is refused too, unless it has a plaintext backup already.
+ * A target has many spellings, so a name that may mean the same one is refused too. A plaintext backup that exists
+ * already may be continued.
  */
 export async function assertMayBePlaintext(target: Target, { given, encrypted }: Labels): Promise<void> {
-  if (given !== encrypted) {
-    const mayBeSame = (await locationOf(given)) === (await locationOf(encrypted));
-    if (!mayBeSame || (await listSnapshots(target)).length > 0) return;
-  }
+  const mayBeSame = (await locationOf(given)) === (await locationOf(encrypted));
+  if (!mayBeSame || (await listSnapshots(target)).length > 0) return;
   throw new CaskError(
     "BAD_CONFIG",
     `nothing was saved, because the cluster encrypts its backup to ${encrypted}. Give this command the server's password in CASK_BACKUP_PASSWORD or CASK_BACKUP_PASSWORD_FILE`,

@@ -53,9 +53,9 @@ export class NewestAccess {
     return true;
   }
 
-  /** Whether a restore has chosen this very state. */
-  isOf({ name, changesUntil }: StateName): boolean {
-    return name === this.state.name && changesUntil === this.state.changesUntil;
+  /** Whether a restore has chosen this very state, or a later one of its snapshot. */
+  isOf({ name, changesUntil = "" }: StateName): boolean {
+    return name === this.state.name && changesUntil >= (this.state.changesUntil ?? "");
   }
 
   /** Whether every restore of this whole state creates a bucket. Access keys don't count, because they need an option. */

@@ -38,7 +38,7 @@ export interface FoundSnapshot<T> {
   readonly lines: T;
   /** Lets `readState` read the lines again. */
   readonly state: SavedState;
-  /** Only if the state is from another cluster: the name of the newest snapshot of that cluster or of its successors. */
+  /** Only if the state is from another cluster, and may be outdated: the name of the newest snapshot of that cluster or of its successors. */
   readonly newestOfOther?: string | undefined;
 }
 
@@ -71,7 +71,9 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
       const { cluster } = entry;
       const isOfOther = query.into !== undefined && cluster !== ownCluster;
-      const newestOfOther = isOfOther ? await lastOfLineage(target, catalog, { cluster, ownCluster }) : undefined;
+      const newest = isOfOther ? await lastOfLineage(target, catalog, { cluster, ownCluster }) : undefined;
+      const isNewestState = entry.name === newest && query.wanted === "" && query.atMs === undefined;
+      const newestOfOther = isNewestState ? undefined : newest;
       const changesUntil = changesUntilOf({ ...entry, changes: chain });
       return { name: entry.name, changesUntil, lines, state, newestOfOther };
     } catch (error) {
@@ -89,7 +91,8 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
 
 /**
  * Returns the name of the last snapshot of a cluster, or of the clusters that were restored from it and took its place. A
- * copy does not count if the original went on saving, and neither does the cluster that is being restored.
+ * copy does not count if the original went on saving, or if it may be a test copy (`diverged`). Neither does the cluster
+ * that is being restored.
  */
 async function lastOfLineage(
   target: Target,
@@ -105,7 +108,9 @@ async function lastOfLineage(
     if (!successor) break;
     const [original] = await candidatesFor(target, catalog, { wanted: name, atMs: Number.POSITIVE_INFINITY });
     if (original && (lastAdditionTo(original) ?? "") > (successor.originChanges ?? "")) break;
-    last = snapshotsOf(successor.cluster, catalog).at(-1) ?? last;
+    const lastOfSuccessor = snapshotsOf(successor.cluster, catalog).at(-1);
+    if (!lastOfSuccessor || lastOfSuccessor.diverged) break;
+    last = lastOfSuccessor;
   }
   return last?.name;
 }

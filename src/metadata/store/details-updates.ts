@@ -73,9 +73,10 @@ export function withAttributes(
   nowMs: number,
   isCurrent = false,
 ): string {
-  const { attributeTimesMs, publication } = decodeHistory(row);
+  const { attributeTimesMs, publication, details } = decodeHistory(row);
   const setMs = { ...attributeTimesMs };
-  const lastMs = Math.max(publication.atMs, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
+  const initialMs = Math.max(publication.atMs, details.inherits?.acl ?? 0, details.inherits?.tags ?? 0);
+  const lastMs = Math.max(initialMs, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
   const changeMs = Math.max(nowMs, lastMs + 1);
   for (const attribute of MUTABLE_ATTRIBUTES) {
     if (attribute in attributes) setMs[attribute] = changeMs;

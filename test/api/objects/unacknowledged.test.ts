@@ -36,7 +36,7 @@ test("tags are deleted also where a file has none, if silent nodes may know some
     return 1;
   });
   await remove();
-  expect(changes()).toStrictEqual([["setAttributes", expect.anything(), { tags: undefined }]]);
+  expect(changes()).toStrictEqual([["setAttributes", expect.anything(), { tags: undefined }, true]]);
 });
 
 /** Otherwise a client would believe in a change that is lost with this node. */

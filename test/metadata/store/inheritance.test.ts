@@ -165,6 +165,17 @@ describe("an earlier version", () => {
     expect(acls()).toEqual(expected);
   });
 
+  test("that is changed by its id does not hide an earlier PutObjectAcl from an overwrite", () => {
+    const { a, b, first, overwrite, set, converge, acls } = openCluster(true);
+    overwrite(a);
+    converge();
+    set(b, { acl: "private" });
+    set(a, { acl: "private" }, first);
+    overwrite(a);
+    converge();
+    expect(acls()).toEqual(ALL_PRIVATE);
+  });
+
   test("that is deleted by its id leaves its heir private", () => {
     const { a, rowOf, publish, overwrite, set, destroy, converge, acls } = openCluster(true);
     set(a, { acl: "public-read" });

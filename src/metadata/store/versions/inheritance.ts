@@ -12,7 +12,7 @@
  *
  * - The result does not depend on the order in which a node learns of the rows, and nodes that pass on the same change agree.
  *   Nodes of older releases receive it as an ordinary change.
- * - Without an overlap, nothing is passed on, because the heir has seen everything. Deleting or purging an earlier version
+ * - Without an overlap, a live heir gets nothing, because it has seen everything. Deleting or purging an earlier version
  *   therefore never changes an heir.
  * - A later change of the heir's own attribute wins, as the last writer always does.
  */
@@ -24,7 +24,7 @@ import { updatedDetails } from "../details-updates.ts";
 import { lastRows } from "../lists.ts";
 import { update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import type { NewVersion, RankedRow } from "../stored-row.ts";
+import { GONE, type NewVersion, type RankedRow } from "../stored-row.ts";
 import { CURRENT, ENDED, neighborsOf, OLD, PAST_RANK } from "./key-rows.ts";
 
 type Attribute = keyof ObjectAttributes;
@@ -37,11 +37,16 @@ const PASSED_OVER_MAX_COUNT = 32;
 /** Matches the details of every row that inherits or has anything to pass on, so that all others need no query. */
 const MAY_BE_CONCERNED = /"inherits":|"changedAsCurrentMs":|"acl":"private"/;
 
-/** The value of `Inheritance.acl` for an upload that looks at its object now. Ended versions count, because it has seen them. */
+/**
+ * The value of `Inheritance.acl` for an upload that looks at its object now. Ended versions count, because it has seen them.
+ * A change by version id does not: it may be later than a change of the current version that this node still lacks.
+ */
 export function lastAclChangeMs(db: SqliteFile, bucket: string, name: string): number {
-  const timesMs = db.checked(() =>
-    lastRows(db, bucket, name).map((row) => attributeSinceMs(decodeHistory(row), "acl")),
-  );
+  const versions = db.checked(() => lastRows(db, bucket, name).map((row) => decodeHistory(row)));
+  const timesMs = versions.flatMap((version) => [
+    attributeSinceMs({ ...version, attributeTimesMs: undefined }, "acl"),
+    inheritableChangeMs(version, "acl"),
+  ]);
   return Math.max(0, ...timesMs);
 }
 
@@ -73,6 +78,9 @@ function passOn(db: SqliteFile, predecessor: RankedRow, heir: RankedRow): Ranked
     const seenMs = own.details.inherits?.[attribute];
     const changeMs = inheritableChangeMs(source, attribute);
     if (seenMs === undefined || changeMs <= Math.max(seenMs, own.attributeTimesMs?.[attribute] ?? 0)) continue;
+    // With suspended versioning, the predecessor can become current again long after its heir has ended. A change that is
+    // made then must not publish the heir, which a rollback can bring back.
+    if (attribute === "acl" && heir.state === GONE && source.details.acl !== "private") continue;
     details = updatedDetails(
       { ...heir, details },
       {
