@@ -23,6 +23,9 @@ export interface Exception {
   readonly covers: (deviation: Deviation) => boolean;
 }
 
+const ENCRYPTION = "x-amz-server-side-encryption";
+const KMS_KEY_ID = "x-amz-server-side-encryption-aws-kms-key-id";
+
 const INHERITING_UPLOADS = [
   "PutObject",
   "PutObject:if-*",
@@ -74,6 +77,30 @@ export const EXCEPTIONS: readonly Exception[] = [
       { operations: ["admin:delete-service-account"], against: [...KEY_REMOVALS, "admin:delete-service-account"] },
     ],
     covers: (deviation) => succeedsInsteadOf404(deviation) || claimsRemoval(deviation),
+  },
+  {
+    name: "A policy is removed twice",
+    reason: "Removing a policy is idempotent, and each request tells what its node saw.",
+    pairs: [{ operations: ["http:remove-policy"], against: ["http:remove-policy", "admin:remove-canned-policy"] }],
+    onlyOnCluster: true,
+    covers: ({ answerOf, actual, expected }) =>
+      answerOf !== undefined && actual.body === expected.body.replace("found no policy", "removed the policy"),
+  },
+  {
+    name: "A copy stays unencrypted",
+    reason:
+      "The command encrypts the versions that it lists. Only default encryption covers those that are made meanwhile.",
+    pairs: [
+      { operations: ["CopyObject*", "http:undelete", "http:restore", "http:rollback"], against: ["http:encrypt"] },
+    ],
+    covers: (deviation) => differsOnlyInHeaders(deviation, [ENCRYPTION]),
+  },
+  {
+    name: "Encrypted, but not labelled",
+    reason: "The request has read its labels before the setting arrived. The data is encrypted with the same key.",
+    pairs: [{ operations: ["PutObject"], against: ["PutBucketEncryption"] }],
+    covers: (deviation) =>
+      deviation.actual.headers[ENCRYPTION] === "AES256" && differsOnlyInHeaders(deviation, [ENCRYPTION, KMS_KEY_ID]),
   },
   {
     name: "A different 404",
@@ -180,6 +207,14 @@ function differsOnlyInNoncurrentTags({ aspect, actual, expected }: Deviation): b
   if (aspect.startsWith("tags of noncurrent")) return true;
   const withoutCount = (outcome: Outcome) => JSON.stringify(outcome).replace(/"x-amz-tagging-count":"\d+",?/, "");
   return aspect.startsWith("download of noncurrent") && withoutCount(actual) === withoutCount(expected);
+}
+
+function differsOnlyInHeaders({ actual, expected }: Deviation, names: readonly string[]): boolean {
+  const without = (outcome: Outcome) => ({
+    ...outcome,
+    headers: Object.entries(outcome.headers).filter(([name]) => !names.includes(name)),
+  });
+  return isDeepStrictEqual(without(actual), without(expected));
 }
 
 function claimsRemoval({ answerOf, actual, expected }: Deviation): boolean {
