@@ -177,7 +177,7 @@ export class Rounds {
     if (!this.pruning.running && !this.blobs.needsReservations) this.shared.releaseAll();
   }
 
-  /** Costs one request, unless somebody has added or removed a snapshot. */
+  /** Costs one request, or two for an encrypted target, unless somebody has added or removed a snapshot. */
   private async takeInventory({ cask, target, volumes }: Round): Promise<Inventory> {
     const listed = await listSnapshotFolder(target);
     if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
