@@ -85,6 +85,8 @@ async function stateOf({ cask, node }: Running) {
       timesMs: _times,
       uploader: _key,
       setMs: _set,
+      changedAsCurrentMs: _changed,
+      inherits: _seen,
       sum: _sum,
       uploadChecksums: _upload,
       ...kept

@@ -99,7 +99,18 @@ export class FilledCluster {
   /** Returns a line for each bucket and file, with all that a restore must keep. Leaves out the bucket `load`. */
   async facts(): Promise<string[]> {
     const text = await send("GET", `${this.processes.node(1).url}/backup/`, null, { "x-cask-cluster-secret": SECRET });
-    const ofCluster = new Set(["id", "key", "blobBytes", "shownMs", "timesMs", "setMs", "sum", "uploadChecksums"]);
+    const ofCluster = new Set([
+      "id",
+      "key",
+      "blobBytes",
+      "shownMs",
+      "timesMs",
+      "setMs",
+      "changedAsCurrentMs",
+      "inherits",
+      "sum",
+      "uploadChecksums",
+    ]);
     const sorted = (name: string, value: unknown) => {
       if (ofCluster.has(name)) return undefined;
       return value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value;
