@@ -23,9 +23,11 @@ interface Labels {
 export async function assertMayBePlaintext(target: Target, { given, encrypted }: Labels): Promise<void> {
   const mayBeSame = (await locationOf(given)) === (await locationOf(encrypted));
   if (!mayBeSame || (await listSnapshots(target)).length > 0) return;
+  const isOtherAddress = given !== encrypted && given.startsWith("s3://");
+  const otherwise = isOtherAddress ? ". If you mean another server, choose another prefix" : "";
   throw new CaskError(
     "BAD_CONFIG",
-    `nothing was saved, because the cluster encrypts its backup to ${encrypted}. Give this command the server's password in CASK_BACKUP_PASSWORD or CASK_BACKUP_PASSWORD_FILE`,
+    `nothing was saved, because the cluster encrypts its backup to ${encrypted}. Give this command the server's password in CASK_BACKUP_PASSWORD or CASK_BACKUP_PASSWORD_FILE${otherwise}`,
   );
 }
 
