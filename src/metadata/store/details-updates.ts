@@ -64,8 +64,10 @@ export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetai
 }
 
 /**
- * Changes attributes. Their modification time exceeds the publication and all earlier changes, even under clock skew.
- * `isCurrent`: the version is the current one here, so heirs get the change too (`versions/inheritance.ts`).
+ * Changes attributes. Their modification time exceeds all earlier ones, even under clock skew.
+ *
+ * `isCurrent`: a client changes the current version, so heirs get the change too (`versions/inheritance.ts`). Its time must
+ * then also exceed whatever an heir may have seen. Other changes must not get that minimum: an import counts its times from 1.
  */
 export function withAttributes(
   row: CheckedColumns,
@@ -76,7 +78,7 @@ export function withAttributes(
   const { attributeTimesMs, publication, details } = decodeHistory(row);
   const setMs = { ...attributeTimesMs };
   const initialMs = Math.max(publication.atMs, details.inherits?.acl ?? 0, details.inherits?.tags ?? 0);
-  const lastMs = Math.max(initialMs, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
+  const lastMs = Math.max(isCurrent ? initialMs : 0, ...MUTABLE_ATTRIBUTES.map((attribute) => setMs[attribute] ?? 0));
   const changeMs = Math.max(nowMs, lastMs + 1);
   for (const attribute of MUTABLE_ATTRIBUTES) {
     if (attribute in attributes) setMs[attribute] = changeMs;

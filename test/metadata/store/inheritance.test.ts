@@ -1,3 +1,4 @@
+import { importedId } from "../../../src/metadata/foreign-ids.ts";
 import type { ObjectAttributes, ObjectDetails, ObjectVersion } from "../../../src/metadata/object-version.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
@@ -200,4 +201,14 @@ test("a version keeps a later ACL when a node that has missed it publishes the v
   a.replaceParts(first, [], []);
   converge();
   expect(acls()).toEqual(ALL_PRIVATE);
+});
+
+test("an import can change the attributes of its version again, because its changes get no real time", () => {
+  const table = Object.assign(openTable(":memory:", "own"), { nowMs: 2 ** 41 });
+  const id = importedId(KEY, "foreign");
+  const row = { ...KEY, id, expiresMs: null, sizeBytes: 0, details: '{"parts":[],"sha1":"","modifiedMs":1}' };
+  table.placeImported(row, { shownMs: 2 ** 40, isVersioned: true, foreignId: "foreign" }, {});
+  const target = { id, bucket: KEY.bucket, since: {}, certainMs: 0 };
+  expect(table.amendImported(target, { tags: { run: "1" } })).toBeNull();
+  expect(table.amendImported(target, { tags: { run: "2" } })).toBeNull();
 });
