@@ -207,6 +207,7 @@ test("an import can change the attributes of its version again, because its chan
   const table = Object.assign(openTable(":memory:", "own"), { nowMs: 2 ** 41 });
   const id = importedId(KEY, "foreign");
   const row = { ...KEY, id, expiresMs: null, sizeBytes: 0, details: '{"parts":[],"sha1":"","modifiedMs":1}' };
+  table.begin(row);
   table.placeImported(row, { shownMs: 2 ** 40, isVersioned: true, foreignId: "foreign" }, {});
   const target = { id, bucket: KEY.bucket, since: {}, certainMs: 0 };
   expect(table.amendImported(target, { tags: { run: "1" } })).toBeNull();
