@@ -30,16 +30,18 @@ describe("without a majority, a copy onto itself", () => {
   });
 
   test("does not undo an earlier overwrite that its node has missed", async () => {
-    const { a, b, finish, reunite } = await openDividedCluster();
+    const { a, b, clock, finish, reunite } = await openDividedCluster();
     await finish(b.put("new"));
+    await clock.advance(1_000); // by the clock alone, the copy would win
     await finish(edit(a));
     await reunite();
     expect(await a.textOf(a.current())).toBe("new");
   });
 
   test("does not undo an earlier deletion that its node has missed", async () => {
-    const { a, b, finish, reunite } = await openDividedCluster();
+    const { a, b, clock, finish, reunite } = await openDividedCluster();
     await finish(b.objects.remove("docs", "a"));
+    await clock.advance(1_000); // by the clock alone, the copy would win
     await finish(edit(a));
     await reunite();
     expect(a.current()).toBeNull();
