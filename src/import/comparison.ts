@@ -9,18 +9,26 @@ import { isVersionAbsent } from "./source/version.ts";
 
 const CONCURRENCY = 16;
 
-export async function compareBucket(run: Run, bucket: string, inventory: Inventory): Promise<void> {
-  for await (const versions of run.cask.versionsIn(bucket)) {
-    for (const version of versions) inventory.addStored(version);
+export async function compareBucket(run: Run, bucket: string, inventory: Inventory): Promise<{ isSwitched: boolean }> {
+  let isSwitched = false;
+  for await (const page of run.cask.pagesOf(bucket)) {
+    for (const version of page.versions) inventory.addStored(version);
+    isSwitched ||= page.isSwitched;
   }
   run.totals.matching += inventory.matchingCount();
-  if (run.isDryRun) return;
-  await forEachOf(byObject(inventory.missing()), CONCURRENCY, async ({ name, versions }) => {
+  if (!run.isDryRun) await nameMissing(run, bucket, inventory);
+  return { isSwitched };
+}
+
+function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<void> {
+  return forEachOf(byObject(inventory.missing()), CONCURRENCY, async ({ name, versions }) => {
     // Listings hide what has expired.
     const { objects } = await run.cask.ask({ action: "lookUp", bucket, names: [name] });
     const expired = new Set(objects[0]?.filter(({ endedBy }) => endedBy !== "client").map(contentOf));
-    for (const version of versions.filter(({ content }) => !expired.has(content)))
+    for (const version of versions.filter(({ content }) => !expired.has(content))) {
       run.problems.add(subjectOf(bucket, version), "it was changed or deleted in cask during the import");
+      inventory.addIncomplete(name);
+    }
   });
 }
 
@@ -36,12 +44,18 @@ export function confirmDeletions(run: Run, bucket: SourceBucket, inventory: Inve
   });
 }
 
-/** Deletes the oldest version of an object first, so that none of the others becomes current. */
+/**
+ * Deletes the oldest version of an object first, so that none of the others becomes current. For the same reason, it
+ * deletes nothing of an object that lacks a version: that may be the delete marker which hides the rest.
+ */
 export function bringDeletions(run: Run, bucket: string, inventory: Inventory): Promise<void> {
-  return forEachOf(byObject(inventory.surplus()), CONCURRENCY, async ({ versions }) => {
+  return forEachOf(byObject(inventory.surplus()), CONCURRENCY, async ({ name, versions }) => {
+    if (inventory.isIncomplete(name)) return;
     for (const version of versions) {
       const remove = () => run.cask.ask({ action: "removeVersion", bucket, id: version.id });
-      if (!(await bringDeletion(run, subjectOf(bucket, version), remove))) return;
+      if (await bringDeletion(run, subjectOf(bucket, version), remove)) continue;
+      inventory.addIncomplete(name);
+      if (run.deletes) return;
     }
   });
 }

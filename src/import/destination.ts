@@ -2,7 +2,7 @@ import { plainFetch } from "../backup/streams/plain-fetch.ts";
 import type { NodeRequest, NodeRequests } from "../client/node-requests.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { RestoredObject } from "../objects/restore.ts";
-import type { AnswerTo, ImportRequest, ListPosition, RequestOf, StoredVersion } from "../protocol/import.ts";
+import type { AnswerTo, ImportRequest, ListPosition, RequestOf } from "../protocol/import.ts";
 import { pathTo } from "../protocol/routes.ts";
 
 const REFUSALS = ["PRECONDITION_FAILED", "BAD_REQUEST", "KEY_MISMATCH", "KEY_COLLISION", "TOO_LARGE"] as const;
@@ -56,11 +56,11 @@ export class DestinationClient {
   }
 
   /** Yields the imported versions of a bucket. Those of one object come with the latest first. */
-  async *versionsIn(bucket: string): AsyncGenerator<readonly StoredVersion[]> {
+  async *pagesOf(bucket: string): AsyncGenerator<AnswerTo<"list">> {
     let position: ListPosition | null = { from: "" };
     while (position) {
       const page: AnswerTo<"list"> = await this.ask({ action: "list", bucket, ...position });
-      yield page.versions;
+      yield page;
       position = page.next;
     }
   }

@@ -2,17 +2,18 @@ import { dueForCurrent, dueForNoncurrent, type LifecycleRule } from "../buckets/
 import type { Attributes } from "../protocol/import.ts";
 import type { ListedVersion } from "./source/listing.ts";
 
-/** Returns when the source's present rules let a listed version expire. `newer`: the versions before it in the listing. */
+/** Returns when the source's present rules let one of an object's versions expire. The latest has the `position` 0. */
 export function expiryMsInSource(
   rules: readonly LifecycleRule[],
-  { name, sizeBytes, modifiedMs }: ListedVersion,
+  versions: readonly ListedVersion[],
+  position: number,
   { tags }: Attributes,
-  newer: readonly ListedVersion[],
 ): number {
+  const { name, sizeBytes, modifiedMs } = versions[position] as ListedVersion;
   const subject = { name, sizeBytes, details: { tags } };
-  const successor = newer.at(-1);
+  const successor = versions[position - 1];
   const due = successor
-    ? dueForNoncurrent(rules, subject, successor.modifiedMs, newer.length - 1)
+    ? dueForNoncurrent(rules, subject, successor.modifiedMs, position - 1)
     : dueForCurrent(rules, subject, modifiedMs);
   return due?.atMs ?? Number.POSITIVE_INFINITY;
 }

@@ -5,15 +5,17 @@ import { formatBytes } from "../core/format.ts";
 import { VERSION_OVERHEAD_BYTES } from "../takeover/survey.ts";
 import { bringBucketDeletion, importBucket } from "./buckets.ts";
 import { isRefusal } from "./destination.ts";
+import { isOfOtherKey, isOfSource } from "./identity.ts";
 import type { Run } from "./run.ts";
 import { hasStatus, type SourceConnection } from "./source/connection.ts";
 import { inspectSource, isBucketAbsent } from "./source/server.ts";
+import { Switches } from "./switches.ts";
 import { importUsers } from "./users.ts";
 
 const DELETIONS_UNKNOWN =
   "cask has got buckets of this server by a restore or a takeover, so an import could bring back what was deleted since";
 
-export interface ImportOptions extends Omit<Run, "source" | "destination"> {
+export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "hasOutdatedKeys"> {
   readonly connection: SourceConnection;
   /** Empty: all. */
   readonly buckets: readonly string[];
@@ -27,25 +29,41 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
     throw new CaskError("BAD_REQUEST", `can't read ${connection.url.origin}: ${messageOf(error)}${advice}`);
   });
   const destination = await options.cask.ask({ action: "describe", source: source.id });
-  const run = { ...options, source, destination };
+  if (destination.claimedBuckets === undefined)
+    throw new CaskError("NOT_BUILT", "the node is too old for this command: upgrade all nodes");
+  const ownBuckets = destination.claimedBuckets.filter((claimed) => isOfSource(claimed, source));
+  const switches = new Switches(
+    options.cask,
+    ownBuckets.map(({ name }) => name),
+  );
+  let run: Run = { ...options, source, destination, switches, hasOutdatedKeys: false };
 
-  const isCopy = isCopyOfSource(run);
-  if (isCopy && buckets.length === 0)
+  if (isCopyOfSource(run) && buckets.length === 0)
     throw new CaskError("PRECONDITION_FAILED", `${DELETIONS_UNKNOWN}. Name the buckets that you want to import`);
 
   // Permissions come first, so that none that was withdrawn applies to new objects.
   if (source.isMinio) {
     await adoptMinioBehaviour(run);
-    if (isCopy) run.problems.add("all users, service accounts and policies", DELETIONS_UNKNOWN);
-    else await importUsers(run);
+    const refusal = refusalOfUsers(run);
+    if (refusal !== undefined) run.problems.add("all users, service accounts and policies", refusal);
+    const currentKeys = refusal === undefined ? await importUsers(run) : new Set<string>();
+    run = { ...run, hasOutdatedKeys: destination.imported.keys.some((name) => !currentKeys.has(name)) };
     run.print('Note: unfinished uploads, temporary credentials and the settings of "mc admin config" are not imported');
   } else {
     run.print("Note: S3 does not show users, access keys, their policies and quotas: create them in cask");
     run.print("Note: unfinished uploads are not imported");
   }
 
+  await importBuckets(run, buckets);
+  if (buckets.length === 0) noteUnseenBuckets(run);
+  if (run.isDryRun) checkSpace(run);
+}
+
+/** `named`: the buckets that the operator has named. Empty: all. */
+async function importBuckets(run: Run, named: readonly string[]): Promise<void> {
+  const { source, destination } = run;
   const imported = new Set(destination.imported.buckets);
-  for (const name of new Set(buckets.length > 0 ? buckets : [...source.buckets.keys(), ...imported])) {
+  for (const name of new Set(named.length > 0 ? named : [...source.buckets.keys(), ...imported])) {
     try {
       if (source.buckets.has(name) || !(await isBucketAbsent(source, name))) await importBucket(run, name);
       else if (imported.has(name)) await bringBucketDeletion(run, name);
@@ -55,7 +73,25 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
       run.problems.add(`the bucket ${name}`, error);
     }
   }
-  if (run.isDryRun) checkSpace(run);
+}
+
+/** A bucket that another access key has seen may belong to another account, so this one can't tell whether it is deleted. */
+function noteUnseenBuckets({ source, destination, print }: Run): void {
+  for (const claimed of destination.claimedBuckets) {
+    if (claimed.isDeleted || !isOfOtherKey(claimed, source) || source.buckets.has(claimed.name)) continue;
+    const advice = "It stays in cask: delete it yourself if the source has deleted it";
+    print(`Note: this access key does not see the bucket ${claimed.name}, which came from the same address. ${advice}`);
+  }
+}
+
+function refusalOfUsers(run: Run): string | undefined {
+  const { source, destination } = run;
+  if (isCopyOfSource(run)) return DELETIONS_UNKNOWN;
+  // Policies name buckets, so those of a staging server would reach production's bucket of the same name.
+  const namesake = destination.claimedBuckets.find(
+    (claimed) => source.buckets.has(claimed.name) && !isOfSource(claimed, source),
+  );
+  return namesake && `they could reach the bucket ${namesake.name}, which cask has imported from another server`;
 }
 
 /** A restore and a takeover keep the creation times of buckets, but leave no record of what came from the source. */

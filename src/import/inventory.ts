@@ -9,18 +9,24 @@ const SCHEMA = `
   PRAGMA cache_size = -16000;
   CREATE TABLE listed (name TEXT, versionId TEXT, content TEXT, isExpected INTEGER, PRIMARY KEY (name, versionId)) WITHOUT ROWID;
   CREATE TABLE stored (name TEXT, versionId TEXT, content TEXT, id TEXT, UNIQUE (name, versionId));
+  CREATE TABLE incomplete (name TEXT PRIMARY KEY) WITHOUT ROWID;
+  CREATE TABLE unserved (name TEXT PRIMARY KEY) WITHOUT ROWID;
   BEGIN;`;
+
+const FROM_SURPLUS = "FROM stored LEFT JOIN listed USING (name, versionId) WHERE isExpected IS NULL";
 
 /** Compares the listings of one bucket. SQLite moves what exceeds its cache into a temporary file without a name. */
 export class Inventory {
   private readonly db = new DatabaseSync("");
   private readonly insertListed: StatementSync;
   private readonly insertStored: StatementSync;
+  private readonly selectUnserved: StatementSync;
 
   constructor() {
     this.db.exec(SCHEMA);
     this.insertListed = this.db.prepare("INSERT OR REPLACE INTO listed VALUES (?, ?, ?, ?)");
     this.insertStored = this.db.prepare("INSERT OR REPLACE INTO stored VALUES (?, ?, ?, ?)");
+    this.selectUnserved = this.db.prepare("SELECT 1 FROM unserved WHERE name = ?");
   }
 
   /** `isExpected`: false if the version was left out. */
@@ -31,6 +37,36 @@ export class Inventory {
   /** Add the versions of an object with the latest first. */
   addStored(version: StoredVersion): void {
     this.insertStored.run(version.name, version.versionId, contentOf(version), version.id);
+  }
+
+  /** Notes an object that lacks a version, a change or a deletion of the source. */
+  addIncomplete(name: string): void {
+    this.db.prepare("INSERT OR IGNORE INTO incomplete VALUES (?)").run(name);
+  }
+
+  isIncomplete(name: string): boolean {
+    return this.db.prepare("SELECT 1 FROM incomplete WHERE name = ?").get(name) !== undefined;
+  }
+
+  isComplete(): boolean {
+    return this.db.prepare("SELECT 1 FROM incomplete LIMIT 1").get() === undefined;
+  }
+
+  /** Notes an object that the source has listed, but then not found under that key. */
+  addUnserved(name: string): void {
+    this.db.prepare("INSERT OR IGNORE INTO unserved VALUES (?)").run(name);
+  }
+
+  hasUnserved(): boolean {
+    return this.db.prepare("SELECT 1 FROM unserved LIMIT 1").get() !== undefined;
+  }
+
+  isUnserved(name: string): boolean {
+    return this.selectUnserved.get(name) !== undefined;
+  }
+
+  surplusCount(): number {
+    return Number(this.db.prepare(`SELECT count(*) AS count ${FROM_SURPLUS}`).get()?.["count"]);
   }
 
   matchingCount(): number {
@@ -46,8 +82,7 @@ export class Inventory {
 
   /** The versions that only cask lists. Those of an object come with the oldest first. */
   surplus(): Iterable<VersionName & { readonly id: string }> {
-    return this.rows(`SELECT name, versionId, id FROM stored LEFT JOIN listed USING (name, versionId)
-      WHERE isExpected IS NULL ORDER BY stored.rowid DESC`);
+    return this.rows(`SELECT name, versionId, id ${FROM_SURPLUS} ORDER BY stored.rowid DESC`);
   }
 
   close(): void {

@@ -1,10 +1,13 @@
 /** Decides what an import does with the versions of one object. */
 
+import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { Order } from "../metadata/object-version.ts";
 import { LOWEST_ORDER, orderAfter } from "../metadata/store/order.ts";
 import type { Attributes, StoredVersion, VersionIdentity } from "../protocol/import.ts";
 import type { ListedVersion } from "./source/listing.ts";
+
+export const REWRITTEN = "the source has rewritten this version, and cask keeps its former content and metadata";
 
 type Decision =
   | { readonly kind: "copy"; readonly order: Order; readonly isDeletion: boolean }
@@ -25,15 +28,32 @@ export function planObject(
 ): Step[] {
   const storedById = Map.groupBy(stored, ({ versionId }) => versionId);
   const steps: Step[] = [];
+  let hidesVersions = false;
   let highest = LOWEST_ORDER;
   for (const listed of versions.toReversed()) {
     // Versions may share a millisecond, so their position decides.
     const order = laterOf({ ...LOWEST_ORDER, baseMs: listed.modifiedMs }, orderAfter(highest));
-    const decision = decide(listed, storedById.get(listed.versionId) ?? [], order, forgottenUntilMs);
+    const withSameId = storedById.get(listed.versionId) ?? [];
+    // A rule removes a delete marker that is alone. If its versions have arrived since, it is needed again.
+    const isNeededAgain: boolean = listed.etag === null && hidesVersions;
+    const known = isNeededAgain ? withSameId.filter(isNotExpired) : withSameId;
+    const decision = decide(listed, known, order, forgottenUntilMs);
+    hidesVersions ||= listed.etag !== null && (decision.kind === "keep" || decision.kind === "copy");
     highest = laterOf(highest, decision.kind === "keep" ? decision.stored.order : order);
     steps.push({ ...decision, listed });
   }
-  return steps.reverse();
+  steps.reverse();
+  return steps[0]?.kind === "expired" ? steps.map(withoutCopy) : steps;
+}
+
+/** If the latest version has expired in cask, an older one that arrives now would become current. */
+function withoutCopy(step: Step): Step {
+  if (step.kind !== "copy") return step;
+  return { kind: "refuse", reason: "the version after it has expired in cask", listed: step.listed };
+}
+
+function isNotExpired({ endedBy }: StoredVersion): boolean {
+  return endedBy !== "lifecycle";
 }
 
 function laterOf(a: Order, b: Order): Order {
@@ -51,8 +71,7 @@ function decide(
   if (withSameId.some(({ endedBy }) => endedBy === "client"))
     return { kind: "refuse", reason: "it was deleted in cask" };
   if (withSameId.some((ended) => contentOf(ended) === contentOf(listed))) return { kind: "expired" };
-  if (live && listed.versionId !== "null")
-    return { kind: "refuse", reason: "the source has rewritten this version, and cask keeps its former content" };
+  if (live && listed.versionId !== "null") return { kind: "refuse", reason: REWRITTEN };
   if (!live && listed.modifiedMs <= forgottenUntilMs)
     return { kind: "refuse", reason: "it was deleted in cask, or has expired there" };
   // While versioning is suspended, a delete marker destroys the null version.
@@ -60,8 +79,16 @@ function decide(
 }
 
 /** Returns a text that changes when a null version is overwritten. */
-export function contentOf({ modifiedMs, sizeBytes, etag }: VersionIdentity): string {
-  return `${modifiedMs} ${sizeBytes} ${etag}`;
+export function contentOf(version: VersionIdentity): string {
+  return `${version.modifiedMs} ${version.sizeBytes} ${etagInCask(version)}`;
+}
+
+/**
+ * A gateway has no ETag for files that were written past it. Caches need one that changes with the object, so it is made
+ * up from what does change. The suffix tells clients that it is no MD5.
+ */
+export function etagInCask({ name, modifiedMs, sizeBytes, etag }: VersionIdentity): string | null {
+  return etag === "" ? `${hash("md5", `${modifiedMs} ${sizeBytes} ${name}`)}-1` : etag;
 }
 
 export function haveSameAttributes(a: Attributes, b: Attributes): boolean {

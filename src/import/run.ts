@@ -4,6 +4,7 @@ import type { Destination } from "../protocol/import.ts";
 import type { Problems } from "../takeover/problems.ts";
 import { type DestinationClient, isRefusal } from "./destination.ts";
 import type { Source } from "./source/server.ts";
+import type { Switches } from "./switches.ts";
 
 /** What a run has done, or a dry run would do. Versions include delete markers. */
 export class Totals {
@@ -29,6 +30,9 @@ export interface Run {
   readonly source: Source;
   readonly cask: DestinationClient;
   readonly destination: Destination;
+  readonly switches: Switches;
+  /** Whether a user or service account of this source may have more permissions in cask than there. */
+  readonly hasOutdatedKeys: boolean;
   readonly isDryRun: boolean;
   readonly deletes: boolean;
   readonly clock: Clock;
@@ -39,12 +43,18 @@ export interface Run {
   readonly print: (line: string) => void;
 }
 
-/** Deletes or reports something that the source no longer has. Resolves with false if cask has refused. */
+export class SwitchedMeanwhile extends Error {
+  constructor() {
+    super("a client has changed it in cask during this run. Another run only adds objects with new keys");
+  }
+}
+
+/** Deletes or reports something that the source no longer has. Resolves with whether it is deleted, or would be. */
 export async function bringDeletion(run: Run, subject: string, remove: () => Promise<unknown>): Promise<boolean> {
   if (!run.deletes) {
     run.totals.surplus++;
     run.print(`Deleted in the source: ${subject}`);
-    return true;
+    return false;
   }
   if (run.isDryRun) run.print(`Would delete: ${subject}`);
   const isDeleted = run.isDryRun || (await unlessRefused(run, `the deletion of ${subject}`, remove));

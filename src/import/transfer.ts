@@ -3,25 +3,42 @@
 import { createHash } from "node:crypto";
 import { paced } from "../backup/streams/paced.ts";
 import { hasCode } from "../core/errors.ts";
-import { ALGORITHMS } from "../core/hashing/hashers.ts";
-import type { Proof } from "../objects/imports/proof.ts";
+import { type Proof, proofOfChecksums } from "../objects/imports/proof.ts";
 import type { RestoredVersion } from "../objects/restore.ts";
 import type { Attributes } from "../protocol/import.ts";
 import { fileIn } from "../protocol/restore-line.ts";
 import { ENCRYPTION, KMS_KEY_ID } from "../s3/attributes/encryption.ts";
+import { STORAGE_CLASS } from "../s3/attributes/storage-class.ts";
 import { CHECKSUM_PREFIX, type Checksums } from "../s3/content/checksums.ts";
 import { KMS } from "../serving/rules/encryption.ts";
 import { descriptionIn, type ObjectHeaders } from "../takeover/headers.ts";
+import { etagInCask } from "./plan.ts";
 import { type Run, subjectOf } from "./run.ts";
 import { brokenResponse } from "./source/connection.ts";
 import { NO_MASTER_KEY } from "./source/settings.ts";
 import type { OpenedVersion, SourceVersion } from "./source/version.ts";
+
+/** The bytes do not match the source's digests. Either they are damaged, or the source makes its digests up. */
+export class Unverified extends Error {
+  constructor() {
+    super(
+      "its bytes do not match its ETag or checksum. If it is intact, copy it with rclone --ignore-checksum after the last run",
+    );
+  }
+}
+
+export interface TransferOptions {
+  readonly cover?: RestoredVersion | undefined;
+  /** Set for a switched bucket. */
+  readonly access?: string | undefined;
+}
 
 export async function transfer(
   run: Run,
   source: SourceVersion,
   version: RestoredVersion,
   attributes: Attributes,
+  options: TransferOptions,
 ): Promise<void> {
   const { name, modifiedMs, sizeBytes } = source.listed;
   const bucket = source.bucket.name;
@@ -53,7 +70,7 @@ export async function transfer(
       bucket,
       name,
       modifiedMs,
-      etag,
+      etag: etagInCask(source.listed),
       sha1: "",
       expiresMs: null,
       partBytes: knownParts ?? [sizeBytes],
@@ -64,19 +81,19 @@ export async function transfer(
     });
     if (!knownParts)
       run.print(`Note: ${subjectOf(bucket, source.listed)} gets one part, because the source does not tell its parts`);
-    if (run.isDryRun) return;
+    if (run.isDryRun) return await assertNotArchived(source, headers);
 
     const send = (proof: Proof) =>
-      run.cask.putObject({ action: "putObject", file, version, isMultipart, isEncrypted, proof }, read);
-    const proofs = [proofByEtag(etag, headers), proofByChecksum(headers)];
-    const proof = sizeBytes === 0 ? NO_CONTENT : proofs.find((each) => each && (knownParts || !each.isOfParts));
-    try {
-      await send(proof ?? (await proofByReading(read())));
-    } catch (error) {
-      // Where MinIO has computed no MD5, it makes up an ETag that ends with "-1".
-      if (partCount !== 1 || !hasCode(error, "KEY_MISMATCH")) throw error;
-      await send(proofByChecksum(headers) ?? (await proofByReading(read())));
+      run.cask.putObject({ action: "putObject", file, version, ...options, isMultipart, isEncrypted, proof }, read);
+    const digests = sizeBytes === 0 ? [NO_CONTENT] : [proofByEtag(etag, headers), proofByChecksum(headers)];
+    const proofs = digests.filter((proof) => proof !== undefined).filter((proof) => knownParts || !proof.isOfParts);
+    // An ETag can look like an MD5 without being one, and a checksum can be wrong, so either is enough.
+    for (const proof of proofs) {
+      if (await matches(send(proof))) return;
     }
+    // Where MinIO has computed no MD5, it makes up an ETag that ends with "-1".
+    const lacksDigest = proofs.length === 0 || (partCount === 1 && proofByChecksum(headers) === undefined);
+    if (!lacksDigest || !(await matches(send(await proofByReading(read()))))) throw new Unverified();
   } finally {
     for (const response of responses)
       if (!response.complete) response.destroy();
@@ -99,11 +116,24 @@ function proofByEtag(etag: string, headers: ObjectHeaders): Proof | undefined {
 }
 
 function proofByChecksum(headers: ObjectHeaders): Proof | undefined {
-  const algorithm = Object.keys(ALGORITHMS).find((name) => headers.get(CHECKSUM_PREFIX + name));
-  if (!algorithm) return undefined;
-  const [value = "", partCount] = (headers.get(CHECKSUM_PREFIX + algorithm) as string).split("-");
-  const isOfParts = partCount !== undefined || headers.get(`${CHECKSUM_PREFIX}type`) === "COMPOSITE";
-  return { algorithm, digest: Buffer.from(value, "base64").toString("hex"), isOfParts };
+  return proofOfChecksums(Object.fromEntries(headers));
+}
+
+/** Resolves with false if cask has refused an upload for its digest. */
+async function matches(upload: Promise<void>): Promise<boolean> {
+  try {
+    await upload;
+    return true;
+  } catch (error) {
+    if (hasCode(error, "KEY_MISMATCH")) return false;
+    throw error;
+  }
+}
+
+/** An object in an archive answers HEAD like any other, so a dry run must begin its download. */
+async function assertNotArchived(source: SourceVersion, headers: ObjectHeaders): Promise<void> {
+  const mayBeArchived = headers.has("x-amz-archive-status") || /GLACIER|ARCHIVE/.test(headers.get(STORAGE_CLASS) ?? "");
+  if (mayBeArchived) (await source.open("GET")).content.destroy();
 }
 
 /** If the source has no digest, two downloads must agree. */

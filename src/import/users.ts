@@ -1,7 +1,7 @@
 /** Imports MinIO's policies, users and service accounts. */
 
 import type { AccessKey } from "../core/access-key.ts";
-import { messageOf } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import type { RequestOf } from "../protocol/import.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import { translateIam } from "../takeover/iam.ts";
@@ -10,16 +10,24 @@ import { bringDeletion, type Run, unlessRefused } from "./run.ts";
 import { hasStatus } from "./source/connection.ts";
 import { type IamExport, readIamExport } from "./source/iam.ts";
 
-export async function importUsers(run: Run): Promise<void> {
+const INCOMPLETE_ACCOUNT =
+  'this MinIO exports neither its policy nor its expiry. Create it in cask with "mc admin user svcacct add"';
+const SWITCHED =
+  "clients have changed a bucket of this source in cask, so existing users and policies stay as they are";
+
+/** Resolves with the access keys that have the same permissions in cask as in the source now. */
+export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
   const { source, destination, problems } = run;
   let exported: IamExport;
   try {
     exported = await readIamExport(source.connection);
   } catch (error) {
     const advice = hasStatus(error, 403) ? ". Use MinIO's root credentials" : "";
-    return problems.add("all users, service accounts and policies", messageOf(error) + advice);
+    problems.add("all users, service accounts and policies", messageOf(error) + advice);
+    return new Set();
   }
   const { files } = exported;
+  for (const name of exported.incompleteAccounts) problems.add(`the service account ${name}`, INCOMPLETE_ACCOUNT);
   const iam = await translateIam(files, destination.configuredKeys, problems);
   for (const note of [...iam.notes, ...addressRuleNotes([], iam)]) run.print(`Note: ${note}`);
   if (iam.keys.length > 0 && destination.bucketCount > destination.imported.buckets.length)
@@ -53,23 +61,29 @@ export async function importUsers(run: Run): Promise<void> {
   }
 
   await retireOutdated(run, exported, new Set([...storedKeys, ...unchangedKeys]));
+  return storedKeys;
 }
 
 /** Of what earlier runs have imported, removes what the source has deleted, and disables keys that could not be updated. */
 async function retireOutdated(
   run: Run,
-  { files, policyNames }: IamExport,
+  { files, policyNames, incompleteAccounts }: IamExport,
   currentKeys: ReadonlySet<string>,
 ): Promise<void> {
   const { destination } = run;
   for (const name of destination.imported.keys) {
-    if (!files.users.has(name) && !files.accounts.has(name))
-      await bringDeletion(run, `the access key ${name}`, () => setKey(run, name, "removed"));
+    if (!files.users.has(name) && !files.accounts.has(name) && !incompleteAccounts.includes(name))
+      await bringRemoval(run, `the access key ${name}`, () => setKey(run, name, "removed"));
     else if (!currentKeys.has(name)) await disable(run, name);
   }
   for (const name of destination.imported.policies) {
-    if (!policyNames.has(name)) await bringDeletion(run, `the policy ${name}`, () => setPolicy(run, name, null));
+    if (!policyNames.has(name)) await bringRemoval(run, `the policy ${name}`, () => setPolicy(run, name, null));
   }
+}
+
+async function bringRemoval(run: Run, subject: string, remove: () => Promise<unknown>): Promise<void> {
+  if (await run.switches.includesAny()) run.problems.add(`the deletion of ${subject}`, SWITCHED);
+  else await bringDeletion(run, subject, remove);
 }
 
 /**
@@ -98,21 +112,25 @@ function fieldsOf({ secret, endsMs, isDisabled, policies, account }: AccessKey) 
   return { secret, endsMs, isDisabled, policies, account };
 }
 
-async function setKey(
-  { cask, source, isDryRun, totals }: Run,
-  name: string,
-  key: RequestOf<"setKey">["key"],
-): Promise<boolean> {
-  const { isChanged } = await cask.ask({ action: "setKey", source: source.id, name, key, isDryRun });
+async function setKey(run: Run, name: string, key: RequestOf<"setKey">["key"]): Promise<boolean> {
+  const { source, destination, isDryRun, totals } = run;
+  const request = { action: "setKey", source: source.id, name, key, isDryRun } as const;
+  const isChanged = await send(run, request, destination.imported.keys.includes(name));
   if (isChanged && key !== "removed") totals.settings++;
   return isChanged;
 }
 
-async function setPolicy(
-  { cask, source, isDryRun, totals }: Run,
-  name: string,
-  document: string | null,
-): Promise<void> {
-  const { isChanged } = await cask.ask({ action: "setPolicy", source: source.id, name, document, isDryRun });
+async function setPolicy(run: Run, name: string, document: string | null): Promise<void> {
+  const { source, destination, isDryRun, totals } = run;
+  const request = { action: "setPolicy", source: source.id, name, document, isDryRun } as const;
+  const isChanged = await send(run, request, destination.imported.policies.includes(name));
   if (isChanged && document !== null) totals.settings++;
+}
+
+/** Resolves with whether cask had something else. After the first switch, it refuses to change what `exists` there. */
+async function send(run: Run, request: RequestOf<"setKey" | "setPolicy">, exists: boolean): Promise<boolean> {
+  const { cask, switches } = run;
+  const wouldChange = exists && (await cask.ask({ ...request, isDryRun: true })).isChanged;
+  if (wouldChange && (await switches.includesAny())) throw new CaskError("PRECONDITION_FAILED", SWITCHED);
+  return (await cask.ask(request)).isChanged;
 }

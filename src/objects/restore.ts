@@ -47,6 +47,8 @@ export interface RestoreOptions {
   readonly placer?: VersionPlacer;
   /** The delete marker that keeps the version noncurrent. A lifecycle rule may have removed it during the upload. */
   readonly cover?: RestoredVersion | undefined;
+  /** Called after the last byte. If it returns false, the object is stored without its checksum. */
+  readonly hasValidChecksum?: () => boolean;
   /** Computes the checksum of a part again, if the object has one. A backup does not keep those. */
   readonly observerOf?: (object: Restorable) => ContentObserver | undefined;
 }
@@ -63,7 +65,7 @@ export interface BodyReader {
 export async function restoreObject(object: Restorable, body: BodyReader, options: RestoreOptions): Promise<void> {
   const { objects, expected, signal, requested, copyOf } = options;
   if (object.sha1 === "") return restoreParts(object, body, options);
-  const { whole, upload } = wholeOf(object, body);
+  const { whole, upload } = wholeOf(object, body, options);
   await objects.put({ ...whole, ...originOf(object, objects), expected, copyOf }, { ...upload, requested }, signal);
 }
 
@@ -81,7 +83,7 @@ export async function restoreVersion(
     return body.end();
   }
   if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });
-  const { whole, upload: bytes } = wholeOf(object, body);
+  const { whole, upload: bytes } = wholeOf(object, body, options);
   const isVersioned = reserved.isUnversioned ? undefined : (placement.isVersioned ?? false);
   const history = { isVersioned, ...importedFieldsOf(placement) };
   const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history };
@@ -92,12 +94,12 @@ export async function restoreVersion(
 /** Restores the delete marker first, so the version is never current, and again in case a lifecycle rule removed it. */
 async function covered(
   { bucket, name }: Restorable,
-  { cover, objects }: RestoreOptions,
+  { cover, objects, placer }: RestoreOptions,
   publish: () => Promise<unknown>,
 ) {
-  if (cover) await restoreMarker({ bucket, name }, cover, objects);
+  if (cover) await restoreMarker({ bucket, name }, cover, objects, placer);
   await publish();
-  if (cover) await restoreMarker({ bucket, name }, cover, objects);
+  if (cover) await restoreMarker({ bucket, name }, cover, objects, placer);
 }
 
 /** Stores a delete marker with its former id and position. Does nothing if the marker exists. */
@@ -115,12 +117,20 @@ function originOf({ bucket }: Restorable, { buckets }: Objects): Pick<ObjectDeta
   return buckets.hasVersioning(bucket) ? { isFromBackup: true } : {};
 }
 
-function wholeOf({ partBytes, etag, checksums, encryption, ...attributes }: Restorable, body: BodyReader) {
+function wholeOf(
+  { partBytes, etag, checksums, encryption, ...attributes }: Restorable,
+  body: BodyReader,
+  options: RestoreOptions,
+) {
   const [sizeBytes, ...others] = partBytes;
   if (sizeBytes === undefined || others.length > 0)
     throw new CaskError("BAD_REQUEST", "an object with a hash has one part");
-  const digests = { ...(etag === undefined ? {} : { etag }), ...(checksums ? { checksums } : {}) };
-  const upload = uploadOf(body.take(sizeBytes), sizeBytes, () => body.end().then(() => digests));
+  const complete = async () => {
+    await body.end();
+    const hasChecksum = checksums !== undefined && options.hasValidChecksum?.() !== false;
+    return { ...(etag !== undefined && { etag }), ...(hasChecksum && { checksums }) };
+  };
+  const upload = uploadOf(body.take(sizeBytes), sizeBytes, complete);
   return { whole: attributes, upload: { ...upload, encrypted: encryption } };
 }
 
@@ -161,7 +171,7 @@ async function restoreParts(
     const restored = { modifiedMs, ...(etag === undefined ? {} : { etag }) };
     const place = reserved && publisherAt(reserved.placement, object, options);
     const publish = place && ((publication: PublishRequest) => covered(object, options, () => place(publication)));
-    const check = async () => checksums;
+    const check = async () => (options.hasValidChecksum?.() === false ? undefined : checksums);
     await multipart.complete({ id, parts: chosen, expected, check, restored, publish, isEncrypted });
   } catch (error) {
     // With a reserved id, the upload stays for the next attempt. It expires after a day anyway.

@@ -1,11 +1,14 @@
 /** The messages of `POST /import/`. A request is one line of JSON, which an object's content may follow. */
 
 import * as v from "valibot";
+import type { BucketSettings } from "../buckets/settings.ts";
 import type { AccessKey } from "../core/access-key.ts";
 import { ALGORITHMS } from "../core/hashing/hashers.ts";
 import { count, listOf, type Parsed, parserOf, text } from "../core/json.ts";
-import type { Lock, ObjectAttributes, Order } from "../metadata/object-version.ts";
-import { SETTING_TITLES } from "../objects/imports/imported-buckets.ts";
+import type { Lock, ObjectAttributes, ObjectDetails, Order } from "../metadata/object-version.ts";
+import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import { digestOf } from "../objects/imports/ledger.ts";
+import { SETTING_TITLES } from "../objects/imports/settings.ts";
 import { ATTRIBUTES } from "./restore-line.ts";
 
 /** So many object keys of the greatest length fit into one line, even if all their characters are escaped. */
@@ -37,7 +40,7 @@ function request<const Action extends string, Fields extends v.ObjectEntries>(ac
 const REQUEST = v.variant("action", [
   request("describe", { source }),
   request("setMinioOrigin", {}),
-  request("openBucket", { bucket, source, settings: asInRestore, isDryRun }),
+  request("openBucket", { bucket, source, formerSource: v.optional(source), settings: asInRestore, isDryRun }),
   request("setBucket", { bucket, title: v.picklist(SETTING_TITLES), settings: asInRestore, isDryRun }),
   request("noteComplete", { bucket, completeMs: count() }),
   request("removeBucket", { bucket, isDryRun }),
@@ -50,6 +53,10 @@ const REQUEST = v.variant("action", [
     isMultipart: v.boolean(),
     isEncrypted: v.boolean(),
     proof: PROOF,
+    /** The delete marker that keeps the version noncurrent. */
+    cover: v.optional(asInRestore),
+    /** Set for a new key in a switched bucket: the digest of the bucket's access settings in the source. */
+    access: v.optional(text),
   }),
   request("amendVersion", { bucket, id: text, attributes: v.strictObject(ATTRIBUTES) }),
   request("removeVersion", { bucket, id: text }),
@@ -73,6 +80,8 @@ export interface Destination {
   readonly bucketCount: number;
   /** The buckets that no import has created, as far as this cluster knows. */
   readonly otherBuckets: readonly { readonly name: string; readonly createdMs: number }[];
+  /** The buckets that imports from any source have created. A node of 0.8 leaves this out. */
+  readonly claimedBuckets: readonly ClaimedBucket[];
   readonly isFromMinio: boolean;
   /** An estimate of how much object data fits, with all its replicas. Null: unknown. */
   readonly roomBytes: number | null;
@@ -97,23 +106,44 @@ export interface StoredVersion extends VersionIdentity {
   readonly id: string;
   readonly order: Order;
   readonly attributes: Attributes;
+  /** The result of `descriptionDigestOf`. Only a lookup has it, and only for objects. */
+  readonly description?: string;
   /** Set if it was deleted in cask. */
   readonly endedBy?: "client" | "lifecycle";
   /** Set if a lifecycle rule in cask has put a delete marker on top of it. */
   readonly hasExpiryMarker?: true;
 }
 
+/** Changes with an object's type, headers and metadata. It ignores the headers that follow from cask's own encryption. */
+export function descriptionDigestOf({ type, headers = {}, metadata = {} }: Description): string {
+  const kept = Object.entries(headers).filter(([name]) => !name.startsWith("x-amz-server-side-encryption"));
+  return digestOf({ type, headers: Object.fromEntries(kept), metadata });
+}
+
+type Description = Pick<ObjectDetails, "type" | "headers" | "metadata">;
+
 export type ListPosition = Pick<RequestOf<"list">, "from" | "below">;
 
 interface Answers {
   readonly describe: Destination;
-  readonly openBucket: { readonly isClaimed: boolean; readonly hasPolicy: boolean };
+  readonly openBucket: {
+    readonly isClaimed: boolean;
+    readonly hasPolicy: boolean;
+    /** The bucket's present settings in cask. */
+    readonly settings: BucketSettings;
+  };
   /** See `ImportedObjects`. */
   readonly lookUp: {
     readonly objects: readonly (readonly StoredVersion[] | null)[];
     readonly forgottenUntilMs: number;
+    readonly isSwitched: boolean;
   };
-  readonly list: { readonly versions: readonly StoredVersion[]; readonly next: ListPosition | null };
+  readonly list: {
+    readonly versions: readonly StoredVersion[];
+    readonly next: ListPosition | null;
+    /** Whether a client has changed the bucket, or one of these versions. */
+    readonly isSwitched: boolean;
+  };
 }
 
 export type AnswerTo<Action> = Action extends keyof Answers ? Answers[Action] : { readonly isChanged: boolean };

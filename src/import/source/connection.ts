@@ -7,10 +7,15 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 
 const ATTEMPTS_COUNT = 4;
+/** A source that says "slow down" gets 12 seconds of pauses, and others 1.4. */
+const ATTEMPTS_IF_BUSY_COUNT = 7;
 const PAUSE_MS = 200;
 const IDLE_MS = 120_000;
 const HEADERS_MAX_BYTES = 65_536;
 const DOCUMENT_MAX_BYTES = 32 * MIB;
+
+/** Proxies and providers rewrite this header, which would break a signature that covers it. */
+const UNSIGNED_HEADERS = new Set(["accept-encoding"]);
 
 /** If these are not set, Garage answers without an error code. For others, such a 404 may come from a proxy. */
 const WITH_BARE_404 = ["lifecycle", "cors", "website"];
@@ -63,6 +68,7 @@ export class SourceConnection {
   readonly url: URL;
   private readonly clock: Clock;
   private readonly agent: http.Agent;
+  private readonly sdk: S3Client["config"];
   private readonly signer: ReturnType<S3Client["config"]["signer"]>;
   /** The subresources of objects that the server does not implement. */
   private readonly unimplemented = new Set<string>();
@@ -80,7 +86,12 @@ export class SourceConnection {
     this.clock = clock;
     this.region = region ?? "us-east-1";
     this.agent = new (url.protocol === "https:" ? https : http).Agent({ keepAlive: true });
-    this.signer = new S3Client({ region: this.region }).config.signer();
+    this.sdk = new S3Client({ region: this.region }).config;
+    this.signer = this.sdk.signer();
+  }
+
+  async accessKeyId(): Promise<string> {
+    return (await this.sdk.credentials()).accessKeyId;
   }
 
   /** Resolves with a successful response, whose body the caller must read or destroy. Rejects with a SourceError. */
@@ -123,7 +134,8 @@ export class SourceConnection {
         return await attempt();
       } catch (error) {
         const maySucceed = error instanceof SourceError && (error.isTemporary || region !== this.region);
-        if (!maySucceed || count === ATTEMPTS_COUNT) throw error;
+        const maxCount = hasStatus(error, 429, 503) ? ATTEMPTS_IF_BUSY_COUNT : ATTEMPTS_COUNT;
+        if (!maySucceed || count >= maxCount) throw error;
       }
       await this.clock.sleep(PAUSE_MS * 2 ** (count - 1));
     }
@@ -139,7 +151,9 @@ export class SourceConnection {
     const code = field("Code");
     if (code === "AuthorizationHeaderMalformed") this.region = field("Region") || this.region;
     const reason = code === "" ? "" : ` ${code} (${field("Message")})`;
-    throw new SourceError(`the source answered ${status}${reason}`, status, code);
+    const endpoint = status < 400 && (field("Endpoint") || response.headers.location);
+    const advice = endpoint ? `. It redirects to ${endpoint}: import from that server` : "";
+    throw new SourceError(`the source answered ${status}${reason}${advice}`, status, code);
   }
 
   private async send(request: SourceRequest): Promise<IncomingMessage> {
@@ -148,7 +162,8 @@ export class SourceConnection {
     const path = `/${request.path.split("/").map(encoded).join("/")}`;
     const unsigned = { method, protocol, hostname, path, query, headers: { host, ...request.headers } };
     const signer = await this.signer;
-    const { headers } = request.isAnonymous ? unsigned : await signer.sign(unsigned, { signingRegion: this.region });
+    const signing = { signingRegion: this.region, unsignableHeaders: UNSIGNED_HEADERS };
+    const { headers } = request.isAnonymous ? unsigned : await signer.sign(unsigned, signing);
     const parameters = Object.entries(query).map(([name, value]) => `${name}=${encoded(value)}`);
     const target = parameters.length === 0 ? path : `${path}?${parameters.join("&")}`;
     const limits = { timeout: IDLE_MS, maxHeaderSize: HEADERS_MAX_BYTES };

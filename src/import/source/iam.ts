@@ -18,7 +18,7 @@ const ACCOUNT = v.object({
   ...USER.entries,
   ...v.entriesFromList(["expiration", "name", "description"], maybeText),
   parent: text,
-  claims: DOCUMENT,
+  claims: v.nullish(DOCUMENT),
 });
 const entriesIn = jsonParser(v.custom<object>((given) => typeof given === "object" && given !== null));
 
@@ -28,6 +28,8 @@ export interface IamExport {
   readonly files: IamFiles;
   /** Includes the built-in policies, which `files` lacks unless they were changed. */
   readonly policyNames: ReadonlySet<string>;
+  /** The service accounts whose limits the export lacks. They are not in `files`. */
+  readonly incompleteAccounts: readonly string[];
 }
 
 /** Rejects unless the export is complete. MinIO ends the archive early after an error, so every file must be there. */
@@ -49,7 +51,13 @@ export async function readIamExport(connection: SourceConnection): Promise<IamEx
   const users = new Map<string, { credentials: Credentials }>();
   for (const [name, user] of read("users", USER)) users.set(name, { credentials: { ...NO_ACCOUNT, ...user } });
   const accounts = new Map<string, { credentials: Credentials }>();
+  const incompleteAccounts: string[] = [];
   for (const [name, { parent, claims, ...account }] of read("svcaccts", ACCOUNT)) {
+    // MinIO of 2023 and early 2024 exports no claims and no expiry. Such an account must not become permanent.
+    if (!claims) {
+      incompleteAccounts.push(name);
+      continue;
+    }
     const credentials = { ...NO_ACCOUNT, ...account, parentUser: parent, claims: Buffer.from(JSON.stringify(claims)) };
     accounts.set(name, { credentials });
   }
@@ -59,6 +67,7 @@ export async function readIamExport(connection: SourceConnection): Promise<IamEx
   return {
     files: { policies, users, accounts, groups, ofUsers, ofGroups, hasGaps: false },
     policyNames: new Set(documents.keys()),
+    incompleteAccounts,
   };
 }
 

@@ -77,26 +77,38 @@ function latestFirst(versions: readonly ListedVersion[]): ListedVersion[] {
   return [latest, ...others.map((version) => ({ ...version, isLatest: false }))];
 }
 
-async function readPage({ connection, isMinio }: Source, bucket: SourceBucket, position: Query): Promise<Page> {
+async function readPage(source: Source, bucket: SourceBucket, position: Query): Promise<Page> {
+  const { keyDecoder } = source;
+  const { page, entries, keys } = await fetchPage(source, bucket, position);
+  await keyDecoder.learn(keys, async (prefix) => (await fetchPage(source, bucket, { prefix, "max-keys": "10" })).keys);
+  const decode = (key: string) => keyDecoder.decode(key, page["EncodingType"] === "url");
+  const versions = entries.map((entry) => versionIn(entry, decode(keyIn(entry))));
+  if (page["IsTruncated"] === "false") return { versions, next: null };
+
+  const token = textIn(page["NextContinuationToken"]);
+  if (token) return { versions, next: { "continuation-token": token } };
+  const marker = textIn(page["NextKeyMarker"]) ?? "";
+  // Older releases of Ceph encode the keys, but not the marker. Decoding it could skip objects.
+  const isPlainMarker = !keys.includes(marker) && versions.some(({ name }) => name === marker);
+  const key = isPlainMarker ? marker : decode(marker);
+  const id = textIn(page["NextVersionIdMarker"]);
+  if (key) return { versions, next: { "key-marker": key, ...(id && { "version-id-marker": id }) } };
+  throw new Error("the source's listing is incomplete, and does not say where it continues");
+}
+
+/** The keys are not decoded yet. */
+async function fetchPage({ connection, isMinio }: Source, bucket: SourceBucket, position: Query) {
   const isVersioned = bucket.settings.versioning !== undefined;
   const operation = isVersioned ? { versions: "" } : { "list-type": "2" };
   const query = { ...operation, ...position, "encoding-type": "url", ...(isMinio && { metadata: "true" }) };
   const { body } = await connection.read({ path: bucket.name, query });
   const page = parseListing(body.toString(), isVersioned ? "ListVersionsResult" : "ListBucketResult");
-  const keyIn = (value: unknown) => {
-    const key = textIn(value) ?? "";
-    return page["EncodingType"] === "url" ? decodeURIComponent(key.replaceAll("+", " ")) : key;
-  };
   const entries = listOf(page[isVersioned ? "Version" : "Contents"]);
-  const versions = entries.map((entry) => versionIn(entry, keyIn(entry["Key"])));
-  if (page["IsTruncated"] === "false") return { versions, next: null };
+  return { page, entries, keys: entries.map(keyIn) };
+}
 
-  const token = textIn(page["NextContinuationToken"]);
-  if (token) return { versions, next: { "continuation-token": token } };
-  const key = keyIn(page["NextKeyMarker"]);
-  const id = textIn(page["NextVersionIdMarker"]);
-  if (key) return { versions, next: { "key-marker": key, ...(id && { "version-id-marker": id }) } };
-  throw new Error("the source's listing is incomplete, and does not say where it continues");
+function keyIn(entry: Element): string {
+  return textIn(entry["Key"]) ?? "";
 }
 
 function parseListing(text: string, root: string): Element {

@@ -1,9 +1,11 @@
 /** Finds out what kind of server the source is, and which buckets it has. */
 
+import { hash } from "node:crypto";
 import * as v from "valibot";
 import { listOf, parseXml, textIn } from "../../s3/xml.ts";
 import { jsonParser } from "../../takeover/problems.ts";
 import { hasStatus, isAbsent, type SourceConnection, SourceError } from "./connection.ts";
+import { KeyDecoder } from "./key-decoder.ts";
 
 export const ADMIN_API = "minio/admin/v3";
 
@@ -11,9 +13,10 @@ const infoIn = jsonParser(v.object({ deploymentID: v.optional(v.string()) }));
 
 export interface Source {
   readonly connection: SourceConnection;
-  /** MinIO's deployment id, or else the address. An import changes and deletes only what came from the same source. */
+  /** MinIO's deployment id, or else the address and a digest of the account. `../identity.ts` says what follows from it. */
   readonly id: string;
   readonly isMinio: boolean;
+  readonly keyDecoder: KeyDecoder;
   /** The creation time of each listed bucket. */
   readonly buckets: ReadonlyMap<string, number | null>;
   /** When the run began by the source's clock, rounded up. Null: unknown. */
@@ -22,11 +25,13 @@ export interface Source {
 
 /** `needsList`: false if the operator has named the buckets, so the access key need not be able to list them. */
 export async function inspectSource(connection: SourceConnection, needsList: boolean): Promise<Source> {
-  const { origin } = connection.url;
   const response = await connection.read({ path: "" }).catch((error: unknown) => {
     if (needsList || !hasStatus(error, 403) || error.code !== "AccessDenied") throw error;
   });
-  if (!response) return { connection, id: origin, isMinio: false, buckets: new Map(), beganMs: null };
+  if (!response) {
+    const id = await accountAt(connection, "");
+    return { connection, id, isMinio: false, keyDecoder: new KeyDecoder(false), buckets: new Map(), beganMs: null };
+  }
 
   const text = response.body.toString();
   if (!text.includes("<ListAllMyBucketsResult")) throw new Error("this is not the port of an S3 API");
@@ -40,8 +45,20 @@ export async function inspectSource(connection: SourceConnection, needsList: boo
   // A proxy may replace the header. All MinIO servers name the same owner.
   const ownerId = textIn(childOf(document, "Owner")["ID"]) ?? "";
   const isMinio = /^MinIO/.test(String(response.headers["server"])) || ownerId.startsWith("02d6176db174dc93");
-  const id = (isMinio && (await deploymentIdOf(connection))) || origin;
-  return { connection, id, isMinio, buckets, beganMs: Date.parse(response.headers.date ?? "") + 1_000 || null };
+  const id = (isMinio && (await deploymentIdOf(connection))) || (await accountAt(connection, ownerId));
+  const beganMs = Date.parse(response.headers.date ?? "") + 1_000 || null;
+  return { connection, id, isMinio, keyDecoder: new KeyDecoder(isMinio), buckets, beganMs };
+}
+
+/** Some servers name the same owner for all accounts, so the access key counts too. */
+async function accountAt(connection: SourceConnection, ownerId: string): Promise<string> {
+  const account = hash("sha256", JSON.stringify([ownerId, await connection.accessKeyId()]));
+  return `${connection.url.origin} ${account.slice(0, 32)}`;
+}
+
+/** Returns the address in the id of a source. Release 0.8 recorded nothing else. */
+export function addressOf(id: string): string {
+  return id.split(" ", 1)[0] as string;
 }
 
 /** Returns the content of an element that may be missing or empty. */

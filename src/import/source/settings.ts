@@ -5,7 +5,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { messageOf } from "../../core/errors.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { COCKATIEL_BUCKET } from "../../metadata/object-version.ts";
-import type { SettingTitle } from "../../objects/imports/imported-buckets.ts";
+import type { SettingTitle } from "../../objects/imports/settings.ts";
 import { corsIn } from "../../s3/buckets/cors.ts";
 import { ownershipIn, publicAccessBlockIn } from "../../s3/buckets/public-access.ts";
 import { parseXml } from "../../s3/xml.ts";

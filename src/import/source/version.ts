@@ -1,11 +1,12 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { inOrder } from "../../core/async/concurrently.ts";
-import type { Acl } from "../../metadata/object-version.ts";
-import type { Attributes, VersionIdentity } from "../../protocol/import.ts";
+import type { Acl, Lock, Retention } from "../../metadata/object-version.ts";
+import { type Attributes, descriptionDigestOf, type VersionIdentity } from "../../protocol/import.ts";
 import { tagsInXml } from "../../s3/attributes/tags.ts";
 import { parseXml } from "../../s3/xml.ts";
-import { lockIn, type ObjectHeaders } from "../../takeover/headers.ts";
+import { descriptionIn, lockIn, type ObjectHeaders } from "../../takeover/headers.ts";
 import { grantsIn, PUBLIC_READ } from "./acl.ts";
+import { dependsOnSender, isUnderPolicy } from "./anonymous.ts";
 import { hasStatus, isAbsent, type SourceRequest } from "./connection.ts";
 import { type ListedVersion, unquoted } from "./listing.ts";
 import type { Source } from "./server.ts";
@@ -20,6 +21,12 @@ export class ChangedMeanwhile extends Error {
   }
 }
 
+/** Hears of the attributes that can't be imported. */
+export interface AttributeReport {
+  readonly onLostGrants: (grants: string) => void;
+  readonly onUnknownLock: () => void;
+}
+
 export interface OpenedVersion {
   readonly headers: ObjectHeaders;
   /** The caller must read or destroy it. */
@@ -32,6 +39,7 @@ export class SourceVersion {
   readonly listed: ListedVersion;
   private readonly source: Source;
   private readonly request: SourceRequest;
+  private head: Promise<ObjectHeaders> | undefined;
 
   constructor(source: Source, bucket: SourceBucket, listed: ListedVersion) {
     this.source = source;
@@ -44,10 +52,9 @@ export class SourceVersion {
     const asked = { "x-amz-checksum-mode": "ENABLED", "accept-encoding": "identity" };
     const content = await this.source.connection.open({ ...this.request, method, headers: asked }).catch(explain);
     const { etag, "content-length": sizeBytes = this.listed.sizeBytes } = content.headers;
-    // Servers make up the ETags of folders.
-    const isSame =
-      Number(sizeBytes) === this.listed.sizeBytes && (unquoted(etag) === this.listed.etag || sizeBytes === "0");
-    if (!isSame) {
+    // Servers make up the ETags of folders, and those that their listings lack.
+    const hasSameEtag = unquoted(etag) === this.listed.etag || this.listed.etag === "" || sizeBytes === "0";
+    if (Number(sizeBytes) !== this.listed.sizeBytes || !hasSameEtag) {
       content.destroy();
       throw new ChangedMeanwhile();
     }
@@ -55,13 +62,25 @@ export class SourceVersion {
     return { content, headers: headersIn(content.headers) };
   }
 
-  /** `onLoss` gets the grants of the ACL that cask can't keep. */
-  async attributes(onLoss: (grants: string) => void): Promise<Attributes> {
+  /** `stored`: what cask has for this version. It stays where the source does not tell its own value. */
+  async attributes(report: AttributeReport, stored: Attributes = {}): Promise<Attributes> {
     if (this.listed.attributes) return this.listed.attributes;
-    const { settings, unknown } = this.bucket;
-    const mayBeLocked = settings.objectLock !== undefined || unknown.has("object lock");
-    const lock = mayBeLocked ? lockIn((await this.open("HEAD")).headers) : {};
-    return { ...lock, tags: await this.tags(), acl: this.source.isMinio ? undefined : await this.acl(onLoss) };
+    const lock = await this.lock(report, stored);
+    return { ...lock, tags: await this.tags(), acl: this.source.isMinio ? undefined : await this.acl(report) };
+  }
+
+  /**
+   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them, and some servers
+   * keep the date and the ETag then, so no listing shows it. MinIO gives such a copy a new date.
+   */
+  async hasOtherDescription(digest: string | undefined): Promise<boolean> {
+    if (this.source.isMinio || digest === undefined) return false;
+    const differs = (headers: ObjectHeaders) => descriptionDigestOf(descriptionIn(headers, undefined)) !== digest;
+    if (!differs(await this.headers())) return false;
+    // The stored description is that of a download, to which a server may add other headers than to HEAD.
+    const { headers, content } = await this.open("GET");
+    content.destroy();
+    return differs(headers);
   }
 
   async tags(): Promise<Attributes["tags"]> {
@@ -94,20 +113,51 @@ export class SourceVersion {
     return partCount === 1 || lastBytes > 0 ? [...sizes, lastBytes] : undefined;
   }
 
+  private headers(): Promise<ObjectHeaders> {
+    this.head ??= this.open("HEAD").then(({ headers }) => headers);
+    return this.head;
+  }
+
+  /**
+   * Amazon leaves out the headers of a lock that the access key may not read, just as if there were none. Only the
+   * subresources tell the two apart.
+   */
+  private async lock(report: AttributeReport, stored: Lock): Promise<Lock> {
+    const { settings, unknown } = this.bucket;
+    const mayBeLocked = settings.objectLock !== undefined || (unknown.has("object lock") && settings.versioning);
+    if (!mayBeLocked) return {};
+    const shown = lockIn(await this.headers());
+    const read = async <Name extends keyof Lock>(name: Name, subresource: string): Promise<Lock[Name]> => {
+      if (shown[name] !== undefined) return shown[name];
+      try {
+        return lockInXml(await this.source.connection.subresource(this.request, subresource))[name];
+      } catch (error) {
+        // Some servers answer 400 for a version without a lock.
+        if (hasStatus(error, 400)) return undefined;
+        if (!hasStatus(error, 403)) return explain(error);
+        report.onUnknownLock();
+        return stored[name];
+      }
+    };
+    return { retention: await read("retention", "retention"), legalHold: await read("legalHold", "legal-hold") };
+  }
+
   /** A server may show a grant that it does not apply, so an object stays public only if anybody can really read it. */
-  private async acl(onLoss: (grants: string) => void): Promise<Acl | undefined> {
+  private async acl(report: AttributeReport): Promise<Acl | undefined> {
     const text = await this.subresource("acl");
     const grants = text === undefined ? [] : grantsIn(text);
     const lost = grants.filter((grant) => grant !== PUBLIC_READ);
-    if (lost.length > 0) onLoss(lost.join(", "));
+    if (lost.length > 0) report.onLostGrants(lost.join(", "));
     const isGranted = grants.includes(PUBLIC_READ);
-    const isUnderPolicy = this.bucket.settings.publicPrefixes.some((prefix) => this.listed.name.startsWith(prefix));
-    if (!this.listed.isLatest || !(isGranted || isUnderPolicy)) return undefined;
+    const isCovered = isUnderPolicy(this.bucket, this.listed.name);
+    // If the policy refuses this command for its address, that says nothing about the object.
+    const isTestable = isGranted || (isCovered && !dependsOnSender(this.bucket));
+    if (!this.listed.isLatest || !isTestable) return undefined;
     try {
       await this.source.connection.read({ path: this.request.path, method: "HEAD", isAnonymous: true });
-      return isUnderPolicy ? undefined : "public-read";
+      return isCovered && !(isGranted && dependsOnSender(this.bucket)) ? undefined : "public-read";
     } catch (error) {
-      return hasStatus(error, 401, 403) ? "private" : explain(error);
+      return hasStatus(error, 400, 401, 403) ? "private" : explain(error);
     }
   }
 
@@ -140,6 +190,16 @@ function requestFor(
 ): SourceRequest {
   const hasId = bucket.settings.versioning !== undefined || versionId !== "null";
   return { path: `${bucket.name}/${name}`, query: hasId ? { versionId } : {} };
+}
+
+/** Reads the answer to `?retention` or `?legal-hold`. */
+function lockInXml(text = ""): Lock {
+  const field = (name: string) => new RegExp(`<${name}>([^<]+)<`).exec(text)?.[1];
+  const mode = field("Mode") as Retention["mode"] | undefined;
+  return {
+    retention: mode && { mode, untilMs: Date.parse(field("RetainUntilDate") ?? "") },
+    legalHold: field("Status") === "ON" || undefined,
+  };
 }
 
 function headersIn(headers: IncomingHttpHeaders): ObjectHeaders {

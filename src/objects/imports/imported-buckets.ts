@@ -1,37 +1,25 @@
 import * as v from "valibot";
 import type { BucketRequests } from "../../buckets/bucket-requests.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
-import type { SettingName } from "../../buckets/settings-table.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { text } from "../../core/json.ts";
 import { collection, json } from "../../metadata/collection.ts";
 import { type Vector, vector } from "../../peer/replication-protocol.ts";
 import type { Uses } from "../services.ts";
-import { digestOf, type ImportLedger, knownRecord, refused } from "./ledger.ts";
+import { ClientEvents } from "./client-events.ts";
+import { type ImportLedger, knownRecord, refused } from "./ledger.ts";
+import { haveSame, IMPORTED_SETTINGS, SETTING_TITLES, type SettingTitle, valuesOf } from "./settings.ts";
 
-/** The settings that an import brings, by their titles, in the order in which it sets them. */
-export const IMPORTED_SETTINGS = {
-  "public access block": ["publicAccessBlock"],
-  "ownership controls": ["ownership"],
-  policy: ["policy", "publicPrefixes", "publicLists"],
-  versioning: ["versioning"],
-  "object lock": ["objectLock"],
-  "default encryption": ["isEncrypted", "kmsKeyId"],
-  "lifecycle rules": ["lifecycle"],
-  notifications: ["eventRules"],
-  "CORS rules": ["cors"],
-  tags: ["tags"],
-  quota: ["quotaBytes"],
-} as const satisfies Record<string, readonly SettingName[]>;
-
-export type SettingTitle = keyof typeof IMPORTED_SETTINGS;
-export const SETTING_TITLES = Object.keys(IMPORTED_SETTINGS) as SettingTitle[];
+export const SWITCHED = "clients have changed the bucket in cask, so an import only adds objects with new keys";
 
 /** Says that an import may fill a bucket. It outlives the bucket, unless an import deletes that. */
 export interface Claim {
   /** Distinguishes the ledger's entries from those of earlier buckets with this name. */
   readonly id: string;
+  /** The source of the first run, under which the ledger has the bucket's settings. */
   readonly source: string;
+  /** Set if a later run has recognized the bucket at another address, or with another access key. */
+  readonly lastSource?: string;
   /** When the bucket was created in the source. It identifies the bucket if the source gets another address. */
   readonly createdMs: number | null;
   /** The last deletion of a bucket with this name before the first import. */
@@ -40,6 +28,29 @@ export interface Claim {
   readonly since: Vector;
   /** All versions that the source had at this time, by its own clock, were imported or named as left out. */
   readonly completeMs?: number;
+}
+
+export interface ClaimedBucket {
+  readonly name: string;
+  readonly source: string;
+  readonly createdMs: number | null;
+  /** Whether a client has deleted it in cask. */
+  readonly isDeleted: boolean;
+}
+
+interface Opening {
+  readonly bucket: string;
+  readonly source: string;
+  /** The source in the bucket's claim, if the command has recognized the bucket by its objects. */
+  readonly formerSource?: string | undefined;
+  readonly wanted: BucketSettings;
+  readonly isDryRun: boolean;
+}
+
+interface SettingsHistory {
+  /** Whether a setting differs from what the import has left. */
+  readonly isChanged: boolean;
+  readonly hadLifecycle: boolean;
 }
 
 const CLAIMS = collection("imported-buckets/", {
@@ -55,19 +66,27 @@ interface Options extends Uses<"metastore" | "buckets" | "replicator"> {
 export class ImportedBuckets {
   private readonly options: Options;
   private readonly stored: (bucket: string) => { readonly claim?: Claim };
+  private readonly settingsHistory: (bucket: string) => SettingsHistory;
+  private readonly clientEvents: ClientEvents;
 
   constructor(options: Options) {
     const { records } = options.metastore;
     this.options = options;
     this.stored = records.cached((bucket) => knownRecord(records, CLAIMS, bucket) ?? {});
+    this.settingsHistory = records.cached((bucket) => this.readSettingsHistory(bucket));
+    this.clientEvents = new ClientEvents(options);
   }
 
-  /** Returns the existing buckets that come from this source. */
-  namesFrom(source: string): Promise<string[]> {
-    return this.options.bucketRequests.list((bucket) => {
-      const { claim } = this.stored(bucket);
-      return claim?.source === source && claim.deletionId === this.options.buckets.deleted.lastId(bucket);
-    });
+  /** Returns the buckets that imports have claimed, including those that were deleted in cask since. */
+  claimed(): Promise<ClaimedBucket[]> {
+    const { metastore, replicator } = this.options;
+    return replicator.read(() =>
+      metastore.records.list(CLAIMS).flatMap(([name]) => {
+        const { claim } = this.stored(name);
+        if (!claim) return [];
+        return { name, source: sourceOf(claim), createdMs: claim.createdMs, isDeleted: this.wasDeleted(name, claim) };
+      }),
+    );
   }
 
   /** Returns the existing buckets that no import has claimed. */
@@ -80,22 +99,48 @@ export class ImportedBuckets {
     const { buckets } = this.options;
     const { claim } = this.stored(bucket);
     if (!claim) throw refused("no import has created this bucket");
-    if (buckets.deleted.named(bucket).at(-1)?.id !== claim.deletionId)
+    if (this.wasDeleted(bucket, claim))
       throw refused("the bucket was deleted in cask after an import, which never undoes that");
     buckets.assertIntact(bucket);
     return claim;
   }
 
+  /**
+   * Whether a client has changed the bucket in cask: deleted it, changed a setting, or written or deleted an object. From
+   * then on, the source has no say. Call it after a read barrier.
+   *
+   * A change of tags, an ACL or a lock causes no event, so only a listing of all versions finds it (`listImported`).
+   */
+  async isSwitched(bucket: string): Promise<boolean> {
+    const { claim } = this.stored(bucket);
+    if (!claim) throw refused("no import has created this bucket");
+    const { isChanged, hadLifecycle } = this.settingsHistory(bucket);
+    if (isChanged || this.wasDeleted(bucket, claim)) return true;
+    return this.clientEvents.existIn({ bucket, claimId: claim.id, since: claim.since, hadLifecycle });
+  }
+
+  async assertNotSwitched(bucket: string): Promise<void> {
+    if (await this.isSwitched(bucket)) throw refused(SWITCHED);
+  }
+
+  /** Whether lifecycle rules may have deleted something in the bucket since its first import. */
+  hadLifecycle(bucket: string): boolean {
+    return this.settingsHistory(bucket).hadLifecycle;
+  }
+
   /** Creates the bucket, unless an earlier run has. Resolves with false if a dry run has left that undone. */
-  async open(bucket: string, source: string, wanted: BucketSettings, isDryRun: boolean): Promise<boolean> {
+  async open({ bucket, source, formerSource, wanted, isDryRun }: Opening): Promise<boolean> {
     const { metastore, buckets, bucketRequests, replicator, ledger } = this.options;
     const { createdMs } = wanted;
     checkBucket(bucket);
     const since = await replicator.read(() => metastore.table.versionVector());
     if (this.stored(bucket).claim) {
       const claim = this.claimOf(bucket);
-      const isSameBucket = claim.source === source || (createdMs !== null && claim.createdMs === createdMs);
-      if (!isSameBucket) throw refused("cask has imported a bucket with this name from another server");
+      if (sourceOf(claim) !== source) {
+        const isSameBucket = sourceOf(claim) === formerSource || (createdMs !== null && claim.createdMs === createdMs);
+        if (!isSameBucket) throw refused("cask has imported a bucket with this name from another server or account");
+        if (!isDryRun) await this.store(bucket, { ...claim, lastSource: source });
+      }
     } else {
       const exists = buckets.exists(bucket);
       if (exists) this.assertUnused(bucket, wanted);
@@ -121,6 +166,7 @@ export class ImportedBuckets {
     const subject = {
       ...this.subjectOf(bucket, claim, title),
       isAsWanted: () => haveSame(title, buckets.settings(bucket), wanted),
+      check: () => this.assertNotSwitched(bucket),
       change: () => bucketRequests.set(bucket, valuesOf(title, wanted), { basedOn }),
     };
     return ledger.reconcile(subject, isDryRun);
@@ -134,12 +180,10 @@ export class ImportedBuckets {
   /** Deletes an empty bucket, unless it was used in cask. A dry run checks only that, so that it may be emptied. */
   async remove(bucket: string, isDryRun: boolean): Promise<void> {
     const { metastore, bucketRequests, replicator } = this.options;
-    for (const title of SETTING_TITLES) await this.set(bucket, title, DEFAULTS, true);
-    const isUsed = await replicator.read(() => {
-      const { since } = this.claimOf(bucket);
-      const hasEvents =
-        metastore.table.countEvents(bucket, since, 1) > 0 || metastore.table.hasPurgedEvents(bucket, since);
-      return hasEvents || this.hasOwnSettings(bucket) || (!isDryRun && this.hasVersions(bucket));
+    const isUsed = await replicator.read(async () => {
+      // Everything that an application writes may expire, so purged events count even beside lifecycle rules.
+      const mayHaveBeenUsed = metastore.table.hasPurgedEvents(bucket, this.claimOf(bucket).since);
+      return mayHaveBeenUsed || (await this.isSwitched(bucket)) || (!isDryRun && this.hasVersions(bucket));
     });
     if (isUsed) throw refused("it is in use in cask, and stays");
     if (isDryRun) return;
@@ -157,6 +201,25 @@ export class ImportedBuckets {
       throw refused("cask has an empty bucket with this name, but with other settings: delete it first");
   }
 
+  private wasDeleted(bucket: string, { deletionId }: Claim): boolean {
+    return this.options.buckets.deleted.named(bucket).at(-1)?.id !== deletionId;
+  }
+
+  private readSettingsHistory(bucket: string): SettingsHistory {
+    const { buckets, ledger } = this.options;
+    const { claim } = this.stored(bucket);
+    if (!claim) throw refused("no import has created this bucket");
+    const isChanged = (title: SettingTitle) => {
+      const { name, state } = this.subjectOf(bucket, claim, title);
+      return ledger.isChangedByOthers(name, state());
+    };
+    const hasLifecycle = buckets.history(bucket).lifecycle !== undefined;
+    return {
+      isChanged: this.hasOwnSettings(bucket) || SETTING_TITLES.some(isChanged),
+      hadLifecycle: hasLifecycle || ledger.has(entryNameOf(claim, "lifecycle rules")),
+    };
+  }
+
   private hasOwnSettings(bucket: string): boolean {
     const { acl, ttlSeconds, maxBytes } = this.options.buckets.settings(bucket);
     return acl !== "private" || ttlSeconds !== null || maxBytes !== null;
@@ -166,12 +229,12 @@ export class ImportedBuckets {
     return this.options.metastore.table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
 
-  private subjectOf(bucket: string, { id, source }: Claim, title: SettingTitle) {
+  private subjectOf(bucket: string, claim: Claim, title: SettingTitle) {
     const state = () => {
       const settings = this.options.buckets.settings(bucket);
       return haveSame(title, settings, DEFAULTS) ? null : valuesOf(title, settings);
     };
-    return { name: `settings/${id}/${IMPORTED_SETTINGS[title][0]}`, source, state };
+    return { name: entryNameOf(claim, title), source: claim.source, state };
   }
 
   private async store(bucket: string, claim: Claim): Promise<void> {
@@ -180,10 +243,10 @@ export class ImportedBuckets {
   }
 }
 
-function valuesOf(title: SettingTitle, settings: BucketSettings): Partial<BucketSettings> {
-  return Object.fromEntries(IMPORTED_SETTINGS[title].map((name) => [name, settings[name]]));
+function sourceOf(claim: Claim): string {
+  return claim.lastSource ?? claim.source;
 }
 
-function haveSame(title: SettingTitle, a: BucketSettings, b: BucketSettings): boolean {
-  return digestOf(valuesOf(title, a)) === digestOf(valuesOf(title, b));
+function entryNameOf({ id }: Claim, title: SettingTitle): string {
+  return `settings/${id}/${IMPORTED_SETTINGS[title][0]}`;
 }

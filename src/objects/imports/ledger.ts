@@ -8,6 +8,9 @@ import type { Records } from "../../metadata/store/records.ts";
 import { CHANGED_IN_CASK } from "../../metadata/store/versions/imported.ts";
 import type { Uses } from "../services.ts";
 
+/** The source of an entry whose subject was created in cask. */
+const NO_SOURCE = "";
+
 interface Entry {
   readonly source: string;
   /** The digest of the state in which an import has left the subject. */
@@ -51,12 +54,30 @@ export class ImportLedger {
     );
   }
 
+  /** Whether an import has ever changed the subject. Call it after a read barrier. */
+  has(name: string): boolean {
+    return this.entryOf(name) !== undefined;
+  }
+
+  /** Whether a subject's state is not the one that imports have left. Call it after a read barrier. */
+  isChangedByOthers(name: string, state: unknown): boolean {
+    const entry = this.entryOf(name);
+    if (!entry) return state !== null;
+    return !entry.isChanging && entry.digest !== digestOf(state);
+  }
+
+  /** Remembers a subject that exists in cask without an import, so that no import brings it back after its removal. */
+  noteOwn({ name, state }: Pick<Subject, "name" | "state">): Promise<void> {
+    return this.mutex.run(name, async () => {
+      const isKnown = await this.options.replicator.read(() => this.has(name));
+      if (!isKnown) await this.note({ name, source: NO_SOURCE, state });
+    });
+  }
+
   /** Resolves with whether the subject needed the change. Rejects with PRECONDITION_FAILED if it is not the import's. */
   reconcile(subject: Subject, isDryRun: boolean): Promise<boolean> {
-    const { metastore, replicator } = this.options;
     return this.mutex.run(subject.name, async () => {
-      const record = await replicator.read(() => knownRecord(metastore.records, ENTRIES, subject.name));
-      const entry = record?.entry;
+      const entry = await this.options.replicator.read(() => this.entryOf(subject.name));
       if (await subject.isAsWanted()) {
         if (entry?.isChanging && entry.source === subject.source && !isDryRun) await this.note(subject);
         return false;
@@ -81,6 +102,10 @@ export class ImportLedger {
   /** Records the present state as the import's own. */
   async note({ name, source, state }: Pick<Subject, "name" | "source" | "state">): Promise<void> {
     await this.store(name, { source, digest: digestOf(await state()) });
+  }
+
+  private entryOf(name: string): Entry | undefined {
+    return knownRecord(this.options.metastore.records, ENTRIES, name)?.entry;
   }
 
   private async store(name: string, entry: Entry): Promise<void> {

@@ -13,16 +13,19 @@ export async function describeDestination(context: OperatorContext, source: stri
   // Service accounts must be removed before their parents.
   const accountsFirst = keys.toSorted((a, b) => Number(Boolean(b.account)) - Number(Boolean(a.account)));
   const unclaimed = await objects.importedBuckets.unclaimedNames();
+  const claimedBuckets = await objects.importedBuckets.claimed();
+  const ofSource = claimedBuckets.filter((bucket) => bucket.source === source && !bucket.isDeleted);
   return {
     configuredKeys: keys.filter(({ createdMs }) => createdMs === null),
     masterKeys: keyring.ids.flatMap((id) => [id, keyring.nameOf(id)]),
     webhooks: targets.names,
     bucketCount: (await objects.bucketRequests.list()).length,
     otherBuckets: unclaimed.map((name) => ({ name, createdMs: objects.buckets.createdMs(name) })),
+    claimedBuckets,
     isFromMinio: objects.buckets.minioOrigin.isSet,
     roomBytes: await roomBytesOf(context),
     imported: {
-      buckets: await objects.importedBuckets.namesFrom(source),
+      buckets: ofSource.map(({ name }) => name),
       keys: accountsFirst.map(({ name }) => name).filter((name) => importedKeys.has(name)),
       policies: importedPolicies.filter((name) => storedKeys.policyTexts.has(name)),
     },

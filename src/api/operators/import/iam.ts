@@ -42,6 +42,7 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
     // A new secret changes `revokedMs`. A digest of the secret itself would help to guess it.
     return row ? { ...permissionsOf(row), id: row.id, revokedMs: row.revokedMs } : null;
   };
+  if (former && !isDryRun) await objects.importLedger.noteOwn({ name: KEY_ENTRIES + name, state });
   const reconcile = (change: Change) =>
     objects.importLedger.reconcile({ name: KEY_ENTRIES + name, source, state, ...change }, isDryRun);
   const remove = () => {

@@ -43,9 +43,9 @@ async function answer(
     case "setMinioOrigin":
       return objects.bucketRequests.setMinioOrigin().then(changed);
     case "openBucket": {
-      const { bucket, source, settings, isDryRun } = request;
-      const isClaimed = await importedBuckets.open(bucket, source, settingsIn(settings), isDryRun);
-      return { isClaimed, hasPolicy: objects.buckets.settings(bucket).policy !== null };
+      const isClaimed = await importedBuckets.open({ ...request, wanted: settingsIn(request.settings) });
+      const settings = objects.buckets.settings(request.bucket);
+      return { isClaimed, hasPolicy: settings.policy !== null, settings };
     }
     case "setBucket": {
       const { bucket, title, settings, isDryRun } = request;

@@ -2,10 +2,10 @@
 
 import { etagOf, type Version } from "../../../metadata/object-version.ts";
 import { compareOrders } from "../../../metadata/store/order.ts";
-import { isExpiryMarker } from "../../../metadata/store/versions/imported.ts";
-import { provenBy } from "../../../objects/imports/proof.ts";
+import { hasClientAttributes, isExpiryMarker } from "../../../metadata/store/versions/imported.ts";
+import { provenBy, withChecksumTest } from "../../../objects/imports/proof.ts";
 import { type BodyReader, restoreMarker, restoreVersion } from "../../../objects/restore.ts";
-import type { AnswerTo, RequestOf, StoredVersion } from "../../../protocol/import.ts";
+import { type AnswerTo, descriptionDigestOf, type RequestOf, type StoredVersion } from "../../../protocol/import.ts";
 import { fileIn, versionIn } from "../../../protocol/restore-line.ts";
 import { partObserver } from "../../../s3/copy-object.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
@@ -17,10 +17,10 @@ export async function lookUpImported(
   { bucket, names }: RequestOf<"lookUp">,
 ): Promise<AnswerTo<"lookUp">> {
   const found = await objects.importedVersions.lookUp(bucket, names);
-  const hasLifecycle = objects.buckets.history(bucket).lifecycle !== undefined;
+  const hadLifecycle = objects.importedBuckets.hadLifecycle(bucket);
   const withEnding = (version: Version): StoredVersion => {
     if (version.state === "live") return describe(version);
-    const hasExpired = hasLifecycle && version.ending?.deletedBy === undefined;
+    const hasExpired = hadLifecycle && version.ending?.deletedBy === undefined;
     return { ...describe(version), endedBy: hasExpired ? "lifecycle" : "client" };
   };
   const describeAll = (versions: readonly Version[]): StoredVersion[] => {
@@ -29,7 +29,8 @@ export async function lookUpImported(
       .filter((version) => !isExpiryMarker(version))
       .map((version) => {
         const hasExpiryMarker = markers.some((marker) => compareOrders(marker, version) > 0);
-        return { ...withEnding(version), ...(hasExpiryMarker && { hasExpiryMarker }) };
+        const description = version.kind === "object" && { description: descriptionDigestOf(version.details) };
+        return { ...withEnding(version), ...description, ...(hasExpiryMarker && { hasExpiryMarker }) };
       });
   };
   return { ...found, objects: found.objects.map((versions) => versions && describeAll(versions)) };
@@ -43,6 +44,7 @@ export async function listImported(
   const { files, next } = await objects.history.list(bucket, { from, below, limit: PAGE_COUNT, signal });
   const last = files.at(-1);
   return {
+    isSwitched: files.some(hasClientAttributes) || (await objects.importedBuckets.isSwitched(bucket)),
     versions: files.filter(({ details }) => details.foreignId !== undefined).map(describe),
     next: next === null ? null : { from: next, below: last ? { name: last.name, id: last.id } : below },
   };
@@ -59,21 +61,24 @@ function describe(version: Version): StoredVersion {
 }
 
 export function putMarker({ objects }: OperatorContext, { bucket, name, version }: RequestOf<"putMarker">) {
-  return restoreMarker({ bucket, name }, versionIn(version), objects, objects.importedVersions);
+  return restoreMarker({ bucket, name }, versionIn(version), objects, objects.importedVersions.placer());
 }
 
 export function putObject(
   { objects, multipart }: OperatorContext,
-  { file, version, isMultipart, isEncrypted, proof }: RequestOf<"putObject">,
+  { file, version, isMultipart, isEncrypted, proof, cover, access }: RequestOf<"putObject">,
   body: BodyReader,
   signal: AbortSignal,
 ): Promise<void> {
   const object = { ...fileIn(file), sha1: isMultipart ? "" : undefined };
-  return restoreVersion(object, versionIn(version), provenBy(proof, body), {
+  const tested = withChecksumTest(object.checksums, proof, provenBy(proof, body));
+  return restoreVersion(object, versionIn(version), tested.body, {
     objects,
     multipart,
     signal,
-    placer: objects.importedVersions,
+    placer: objects.importedVersions.placer(access),
+    cover: cover === undefined ? undefined : versionIn(cover),
+    hasValidChecksum: tested.isValid,
     requested: isEncrypted ? "master" : undefined,
     expected: undefined,
     observerOf: partObserver,

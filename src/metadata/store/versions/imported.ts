@@ -80,10 +80,16 @@ export function hasForgottenDeletions(db: SqliteFile, bucket: string, since: Vec
   return hasCollectedRows || hasPurgedEvents(db, bucket, since);
 }
 
-/** Whether a client or a lifecycle rule has deleted the version with this id. */
+/**
+ * Whether a client or a lifecycle rule has deleted the version with this id. A delete marker that a rule has removed
+ * does not count: it must return if the versions that it hides arrive later.
+ */
 export function wasDeletedInCask(db: SqliteFile, id: string, since: Vector): boolean {
   const row = rowOf(db, id);
-  return row?.state === GONE && wasPublished(row) && isAfter(db, versionOf(row).ending?.eventStamp, since);
+  if (row?.state !== GONE || !wasPublished(row)) return false;
+  const { kind, ending } = versionOf(row);
+  if (kind === "deleteMarker" && ending?.deletedBy === undefined) return false;
+  return isAfter(db, ending?.eventStamp, since);
 }
 
 /** Publishes a version at its position. A null version replaces the one that was imported before. */
@@ -146,8 +152,6 @@ export function removeImported(db: SqliteFile, target: ImportedRow): Refusal {
   const row = liveRowOf(db, target.id);
   if (!row) return null;
   if (!isUntouched(db, row, target)) return CHANGED_IN_CASK;
-  // After the switch, the source may be emptied to free its space.
-  if (hasClientWrites(db, target)) return "clients write to its bucket in cask, so delete it there yourself";
   const { retention } = lockOf(versionOf(row));
   const refusal = refusalByLock({ retention }, { kind: "destroy", mayBypass: true }, target.certainMs);
   if (refusal !== null) return refusal;
@@ -155,13 +159,6 @@ export function removeImported(db: SqliteFile, target: ImportedRow): Refusal {
   end(db, row.id, "destroyed", { ending });
   if (isOfHistory(row.details) || versioningOf(db, row.bucket).versioning) arrange(db, row.bucket, row.name);
   return null;
-}
-
-/** The delete markers of lifecycle rules don't count. Their ids have no time. */
-function hasClientWrites(db: SqliteFile, { bucket, since }: ImportedRow): boolean {
-  const sql = `SELECT stamp FROM (SELECT id, ${stampIn("born")} AS stamp FROM versions INDEXED BY born
-    WHERE ${hasEvent("born")} AND bucket = ? LIMIT ${SCANNED_EVENTS_MAX_COUNT}) WHERE id >= ?`;
-  return db.all<{ stamp: string }>(sql, bucket, idAt(1)).some(({ stamp }) => isAfter(db, stamp, since));
 }
 
 function isUntouched(db: SqliteFile, row: VersionRow, { bucket, since }: ImportedRow): boolean {
@@ -179,8 +176,13 @@ function isOfClient(db: SqliteFile, row: VersionRow, since: Vector): boolean {
   if (isExpiryMarker(version)) return false;
   if (eventStamp !== undefined) return isAfter(db, eventStamp, since);
   if (version.state !== "live") return false;
+  return !isForeign || hasClientAttributes(version);
+}
+
+/** Whether a client has changed the tags, the ACL or the lock of a version. */
+export function hasClientAttributes(version: Version): boolean {
   const timesMs = version.kind === "object" ? Object.values(version.attributeTimesMs ?? {}) : [];
-  return !isForeign || timesMs.some((ms) => ms > COUNTED_CHANGES_MAX);
+  return timesMs.some((ms) => ms > COUNTED_CHANGES_MAX);
 }
 
 export function isExpiryMarker({ kind, id, details }: Version): boolean {

@@ -1,0 +1,69 @@
+/** Finds out what the source really serves without an access key. A server may show a policy that it does not apply. */
+
+import { randomUUID } from "node:crypto";
+import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
+import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
+import { isAbsent, SourceError, type SourceRequest } from "./connection.ts";
+import type { Source } from "./server.ts";
+import type { SourceBucket } from "./settings.ts";
+
+/** Whether cask would let some anonymous client download the object, if it had the source's policy. */
+export function isUnderPolicy({ name: bucket, settings }: SourceBucket, name: string): boolean {
+  if (settings.policy === null) return false;
+  const sources = { key: [], anonymous: [], bucket: policyInEffect(settings, bucket) };
+  const question = { action: "s3:GetObject", bucket, scope: name, file: {} } as const;
+  return [true, false].some((isSecure) => evaluate(sources, question, { client: "some", isSecure }).isAllowed);
+}
+
+/** Whether the policy may refuse this command what it grants to other anonymous clients. */
+export function dependsOnSender({ name, settings }: SourceBucket): boolean {
+  const conditions = policyInEffect(settings, name).flatMap((statement) => statement.conditions ?? []);
+  return conditions.some(({ conditionKey }) => conditionKey === "client" || conditionKey === "isSecure");
+}
+
+/**
+ * Whether the source serves one anonymous request for each kind of reading that its policy allows. An import never
+ * writes, so it can't try a policy that only allows uploads. MinIO is known to apply its policies, so it gets the benefit
+ * of the doubt, and only a refused download counts against it: a proxy in front of it may demand a login.
+ *
+ * `publicKey`: an object that the policy makes public, if there is one.
+ */
+export async function isPolicyApplied(source: Source, bucket: SourceBucket, publicKey?: string): Promise<boolean> {
+  const { name, settings } = bucket;
+  if (!isPublicBucket(settings, name)) return true;
+  const download = publicKey === undefined ? undefined : { path: `${name}/${publicKey}` };
+  if (source.isMinio) return !download || dependsOnSender(bucket) || isServed(source, download);
+
+  const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
+  const requests = [download ?? absentObjectUnder(name, allowing), ...listingsUnder(name, allowing)];
+  const probes = requests.filter((request) => request !== undefined);
+  for (const probe of probes) {
+    if (!(await isServed(source, probe))) return false;
+  }
+  return probes.length > 0;
+}
+
+/** In an empty bucket, NoSuchKey shows that the request was allowed. */
+function absentObjectUnder(bucket: string, allowing: readonly Statement[]): SourceRequest | undefined {
+  const resources = allowing.filter(({ actions }) => actions.has("s3:GetObject")).flatMap((each) => each.resources);
+  const prefix = resources.find(({ isPrefix, head }) => isPrefix && head.startsWith(`${bucket}/`));
+  return prefix && { path: prefix.head + randomUUID() };
+}
+
+function listingsUnder(bucket: string, allowing: readonly Statement[]): SourceRequest[] {
+  return allowing
+    .filter(({ actions }) => actions.has("s3:ListBucket"))
+    .map(({ prefix = "" }) => ({ path: bucket, query: { prefix, "max-keys": "1" } }));
+}
+
+/** Rejects if the answer is unknown. */
+async function isServed({ connection }: Source, request: SourceRequest): Promise<boolean> {
+  try {
+    (await connection.open({ ...request, isAnonymous: true })).destroy();
+    return true;
+  } catch (error) {
+    if (isAbsent(error)) return true;
+    if (error instanceof SourceError && !error.isTemporary) return false;
+    throw error;
+  }
+}
