@@ -41,3 +41,16 @@ test("the latest version follows all others, even if a stored one is listed out 
   const [latest] = planObject([listed("b", 5, null), kept, listed("a", 5)], [stored(kept)], -1);
   expect(latest).toMatchObject({ order: { baseMs: 5, step: 1 } });
 });
+
+test("an expired delete marker returns only for a version that it hides", () => {
+  const marker = listed("m", 6, null);
+  const expired = [stored(marker, { endedBy: "lifecycle" })];
+  expect(kindsOf([marker], expired, -1)).toEqual(["expired"]);
+  expect(kindsOf([marker, listed("a", 5)], expired, -1)).toEqual(["copy", "copy"]);
+});
+
+test("no version is copied below one that has expired, because it would become current", () => {
+  const latest = listed("b", 6);
+  const expired = [stored(latest, { endedBy: "lifecycle" })];
+  expect(kindsOf([latest, listed("a", 5)], expired, -1)).toEqual(["expired", "refuse"]);
+});

@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
 import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
-import { isAbsent, SourceError, type SourceRequest } from "./connection.ts";
+import { hasStatus, isAbsent, SourceError, type SourceRequest } from "./connection.ts";
 import type { Source } from "./server.ts";
 import type { SourceBucket } from "./settings.ts";
 
@@ -31,7 +31,7 @@ export function dependsOnSender({ name, settings }: SourceBucket): boolean {
 export async function isPolicyApplied(source: Source, bucket: SourceBucket, publicKey?: string): Promise<boolean> {
   const { name, settings } = bucket;
   if (!isPublicBucket(settings, name)) return true;
-  const download = publicKey === undefined ? undefined : { path: `${name}/${publicKey}` };
+  const download = publicKey === undefined ? undefined : ({ method: "HEAD", path: `${name}/${publicKey}` } as const);
   if (source.isMinio) return !download || dependsOnSender(bucket) || isServed(source, download);
 
   const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
@@ -57,12 +57,14 @@ function listingsUnder(bucket: string, allowing: readonly Statement[]): SourceRe
 }
 
 /** Rejects if the answer is unknown. */
-async function isServed({ connection }: Source, request: SourceRequest): Promise<boolean> {
+async function isServed(source: Source, request: SourceRequest): Promise<boolean> {
   try {
-    (await connection.open({ ...request, isAnonymous: true })).destroy();
+    (await source.connection.open({ ...request, isAnonymous: true })).destroy();
     return true;
   } catch (error) {
     if (isAbsent(error)) return true;
+    // Only a response with a body shows whether the object was just deleted, or a proxy hides it.
+    if (request.method === "HEAD" && hasStatus(error, 404)) return isServed(source, { ...request, method: "GET" });
     if (error instanceof SourceError && !error.isTemporary) return false;
     throw error;
   }

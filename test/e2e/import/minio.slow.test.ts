@@ -197,6 +197,81 @@ check("undoes nothing that clients did in cask, even after their deletions are p
   expect(await record(cask)).toEqual(switched);
 });
 
+check("after the first switch, existing users stay, while other buckets and new users go on", async () => {
+  await start();
+  await fill("docs", "a");
+  await fill("site", "a");
+  await inMinio.admin("add-canned-policy?name=web", policy(allow("GetObject", "docs/*")));
+  for (const name of ["shop", "member", "former"]) await addUser(inMinio, name, "web");
+  await addUser(inMinio, "scripted", "readonly");
+  await addUser(inCask, "scripted", "readonly");
+  await importFully(minio, cask);
+  await inCask.put("docs/own", "own");
+  await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=scripted");
+
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=former");
+  await inMinio.admin("set-user-status?accessKey=member&status=disabled");
+  await inMinio.admin("add-canned-policy?name=web", policy(allow("GetObject", "site/*")));
+  await addUser(inMinio, "operator", "readonly");
+  await inMinio.put("docs/late", "not for the former user");
+  await inMinio.send("DELETE /site/a");
+  const { output } = await importPartly(minio, cask, "--delete");
+  for (const subject of [
+    "the policy web",
+    "the user member",
+    "the access key former",
+    "the user scripted",
+    "docs/late",
+  ])
+    expect(output).toContain(`${subject}: `);
+  for (const name of ["shop", "member", "former", "operator"]) expect(await statusOf("/docs/a", name)).toBe(200);
+  expect(await statusOf("/docs/a", "scripted")).toBe(403);
+  expect(await keysIn("docs")).toEqual(["a", "own"]);
+  expect(await keysIn("site")).toEqual([]);
+});
+
+check("imports no users that could reach another server's bucket of the same name", async () => {
+  await start();
+  await fill("docs", "a");
+  await importFully(minio, cask);
+  const staging = await Server.start(MINIO, await newFolder());
+  await staging.s3.createBucket({ Bucket: "docs" });
+  await addUser(new Writer(staging), "shop", "readonly");
+  expect((await importPartly(staging, cask)).output).toContain("they could reach the bucket docs");
+  expect(await statusOf("/docs/a", "shop")).toBe(403);
+});
+
+check(
+  "keeps a deleted object deleted, although a rule removes its delete marker before its version arrives",
+  async () => {
+    await start();
+    await fill("history");
+    const rule =
+      "<Status>Enabled</Status><Filter/><Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>";
+    await inMinio.send(
+      "PUT /history?lifecycle",
+      `<LifecycleConfiguration><Rule><ID>a</ID>${rule}</Rule></LifecycleConfiguration>`,
+    );
+    await importFully(minio, cask);
+    await inMinio.put("history/withdrawn", "withdrawn");
+    await inMinio.send("DELETE /history/withdrawn");
+    const markersExpire = async () => {
+      await eventually(async () => {
+        await cask.wake("lifecycle");
+        expect(await keysIn("history")).toEqual([]);
+      }, 120_000);
+    };
+    relay.on(/^GET \/history\/\w/, () => ({ status: 403 }));
+    await importPartly(relay, cask);
+    await markersExpire();
+
+    // The repeated run brings the marker again, and the rule removes it again during the download.
+    relay.on(/^GET \/history\/\w/, () => markersExpire().then(() => ({})));
+    await importFully(relay, cask);
+    await expectSame();
+  },
+);
+
 check("keeps what a client writes while the same object is on its way", async () => {
   await start();
   await fill("docs", "a");
@@ -361,11 +436,7 @@ check("goes on after objects have expired in cask, and names those that the sour
   expireAfter(3);
   await importFully(relay, cask);
   await inMinio.put("history/renewed", "new");
-  // Resuming a worker wakes it.
-  for (const action of ["pause", "resume"]) {
-    const headers = { authorization: `Bearer ${ROOT.secret}` };
-    await fetch(`${cask.consoleUrl}/workers/lifecycle/${action}/`, { method: "POST", headers });
-  }
+  await cask.wake("lifecycle");
   await eventually(async () => {
     expect(await keysIn("docs")).toEqual(["kept"]);
     expect((await cask.s3.listObjectVersions({ Bucket: "history" })).DeleteMarkers).toHaveLength(2);

@@ -5,13 +5,20 @@ import type { S3 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { importFully } from "../../support/import/command.ts";
-import { type OtherServer, startGarage, startSeaweedFs } from "../../support/import/other-servers.ts";
+import {
+  keyWithDigit,
+  type OtherServer,
+  startGarage,
+  startSeaweedFs,
+  startVersitygw,
+} from "../../support/import/other-servers.ts";
+import { SwitchingMove } from "../../support/import/switching.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { noise, versionsOf } from "../../support/takeover/sample.ts";
 import { CASK, Server } from "../../support/takeover/server.ts";
 
-const isPossible = ["garage", "weed"].every((program) => !spawnSync(program, ["help"]).error);
-if (!isPossible) console.log("imports from other servers are skipped: garage or weed is not installed");
+const isPossible = ["garage", "weed", "versitygw"].every((program) => !spawnSync(program, ["help"]).error);
+if (!isPossible) console.log("imports from other servers are skipped: garage, weed or versitygw is not installed");
 const check = isPossible ? test : test.skip;
 jest.setTimeout(400_000);
 
@@ -88,4 +95,19 @@ check("imports from SeaweedFS, with its version ids", async () => {
 
   await s3.deleteObject({ Bucket, Key, VersionId: ids[1] });
   expect((await importFully(source, cask, Bucket, "--delete")).totals).toMatchObject({ copied: 0, deleted: 1 });
+});
+
+check.each([
+  { title: "Garage", start: startGarage, hasVersioning: false, hasPolicies: false },
+  { title: "SeaweedFS", start: startSeaweedFs, hasVersioning: true, hasPolicies: true },
+  { title: "versitygw", start: startVersitygw, hasVersioning: true, hasPolicies: true },
+])("no run undoes, publishes or revives anything around the switch from $title", async ({ start, ...features }) => {
+  source = await start(await folders.make());
+  const stranger = await start(await folders.make(), keyWithDigit(2));
+  try {
+    const folder = join(await folders.make(), "data");
+    await new SwitchingMove({ seed: 1, roundCount: 8, source: { ...source, ...features }, stranger, folder }).run();
+  } finally {
+    await stranger.stop();
+  }
 });

@@ -4,6 +4,7 @@ import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { Application } from "../../support/import/application.ts";
 import { importFully, startImport, type To } from "../../support/import/command.ts";
 import { Relay } from "../../support/import/relay.ts";
+import { SwitchingMove } from "../../support/import/switching.ts";
 import { firstOrAll, IS_LONG_RUN } from "../../support/long-run.ts";
 import { withUrls } from "../../support/machines/commands.ts";
 import { Fleet } from "../../support/machines/fleet.ts";
@@ -66,6 +67,24 @@ check.each(firstOrAll(1, SEEDS))("after the last run, clients see the same on bo
   const minio = await move(seed, cask, ROUNDS_COUNT);
   expect(await record(cask)).toEqual(await record(minio));
 });
+
+check.each(firstOrAll(1, SEEDS))(
+  "no run undoes, publishes or revives anything around the switch: seed %i",
+  async (seed) => {
+    const newFolder = async () => join(await folders.make(), "data");
+    const [minio, stranger] = await Promise.all([
+      newFolder().then((folder) => Server.start(MINIO, folder)),
+      newFolder().then((folder) => Server.start(MINIO, folder)),
+    ]);
+    await new SwitchingMove({
+      seed,
+      roundCount: ROUNDS_COUNT + 1,
+      source: { url: minio.url, s3: minio.s3, key: ROOT, minio, hasVersioning: true, hasPolicies: true },
+      stranger: { url: stranger.url, s3: stranger.s3, key: ROOT },
+      folder: await newFolder(),
+    }).run();
+  },
+);
 
 if (IS_LONG_RUN)
   check("an import into three machines shows the same through each of them", async () => {

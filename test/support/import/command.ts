@@ -31,7 +31,7 @@ export function startImport({ url, key = ROOT }: From, { consoleUrl }: To, ...ar
   const ended = Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]).then(([json, output]) => ({
     exitCode: child.exitCode,
     output,
-    totals: JSON.parse(json || "{}") as Totals,
+    totals: JSON.parse(json || "{}") as Totals & { readonly problems: number },
   }));
   return { child, ended };
 }

@@ -14,6 +14,8 @@ export interface Relayed {
 /** Stands in front of a source, records the requests, and lets a test change the responses. */
 export class Relay {
   url = "";
+  /** The source's address. */
+  target = "";
   /** Such as "GET /docs/a". */
   requests: string[] = [];
   change: (line: string, response: Relayed) => Relayed | Promise<Relayed> = (_line, response) => response;
@@ -21,9 +23,10 @@ export class Relay {
 
   static async start(target: string): Promise<Relay> {
     const relay = new Relay();
+    relay.target = target;
     relay.server.on("request", async (req, res) => {
       try {
-        const { status, headers, body, isCut } = await relay.forward(target, req);
+        const { status, headers, body, isCut } = await relay.forward(relay.target, req);
         const { "transfer-encoding": _chunked, ...kept } = headers;
         res.writeHead(status, req.method === "HEAD" ? kept : { ...kept, "content-length": body.length });
         if (isCut) res.write(body.subarray(0, body.length / 2), () => res.destroy());

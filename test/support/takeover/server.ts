@@ -78,6 +78,13 @@ export class Server {
     return who ? sendSigned(this.url, request, who) : sendRaw(this.url, request);
   }
 
+  /** Lets one of cask's workers run now. Resuming it does that. */
+  async wake(worker: string): Promise<void> {
+    const headers = { authorization: `Bearer ${ROOT.secret}` };
+    for (const action of ["pause", "resume"])
+      await fetch(`${this.consoleUrl}/workers/${worker}/${action}/`, { method: "POST", headers });
+  }
+
   cask(...words: string[]) {
     const env = {
       ...INHERITED,

@@ -1,0 +1,315 @@
+import { hash } from "node:crypto";
+import { join } from "node:path";
+import { DEFAULTS } from "../../../src/buckets/settings.ts";
+import { allow, deny, forEverybody } from "../../support/access/policies.ts";
+import { tagging, versioning } from "../../support/import/application.ts";
+import { importFully, importPartly } from "../../support/import/command.ts";
+import { failure, Provider } from "../../support/import/provider.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
+import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
+
+jest.setTimeout(120_000);
+
+const LIFECYCLE =
+  "<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Filter><Prefix>tmp/</Prefix></Filter><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
+
+const folders = new TemporaryFolders();
+let cask: Server;
+let inCask: Writer;
+let provider: Provider;
+/** The tests share one cask, so each has its own bucket. */
+let name: string;
+let testCount = 0;
+
+beforeAll(async () => {
+  cask = await Server.start(CASK, join(await folders.make(), "data"));
+  inCask = new Writer(cask);
+});
+beforeEach(async () => {
+  provider = await Provider.start();
+  name = `bucket-${++testCount}`;
+});
+afterEach(() => provider.close());
+afterAll(async () => {
+  await Server.stopAll();
+  await folders.removeAll();
+});
+
+const keysIn = async (bucket = name) => (await versionsOf(cask, bucket)).map(({ Key }) => Key);
+const bodyOf = async (key: string) => (await cask.send(`GET /${name}/${encodeURIComponent(key)}`)).body;
+const anonymousStatusOf = async (path: string) => (await cask.send(`GET /${name}${path}`, "", {}, null)).status;
+const hasSetting = async (subresource: string) => (await cask.send(`GET /${name}?${subresource}`)).status === 200;
+const publicPolicy = () => forEverybody(allow("GetObject", `${name}/*`));
+const withKeyOf = (account: string) => ({ url: provider.url, key: keyOf(account) });
+
+describe("after a client has changed a bucket", () => {
+  test.each([
+    ["an upload", () => inCask.put(`${name}/own`, "own")],
+    ["a deletion", () => inCask.send(`DELETE /${name}/touched`)],
+    ["tags of an object", () => inCask.send(`PUT /${name}/touched?tagging`, tagging("client"))],
+    ["a setting", () => inCask.send(`PUT /${name}?tagging`, tagging("client"))],
+  ])("by %s, an import only adds new keys", async (_title, change) => {
+    const bucket = provider.add(name, { touched: "1", changed: "1", deleted: "1" });
+    await importFully(provider, cask);
+    await change();
+    bucket.objects.set("changed", { body: "2" }).set("added", { body: "2" }).delete("deleted");
+    bucket.settings["lifecycle"] = LIFECYCLE;
+
+    const { output } = await importPartly(provider, cask, "--delete");
+    for (const subject of [`${name}/changed`, "the deletion of 1 version", "the lifecycle rules"])
+      expect(output).toContain(`Left out: ${subject}`);
+    expect(await bodyOf("changed")).toBe("1");
+    expect(await bodyOf("deleted")).toBe("1");
+    expect(await bodyOf("added")).toBe("2");
+    expect(await hasSetting("lifecycle")).toBe(false);
+  });
+
+  test("an import adds nothing that is public only in cask, and deletes no bucket", async () => {
+    const bucket = provider.add(name, { page: "1" });
+    bucket.settings["policy"] = publicPolicy();
+    provider.servesAnonymously = true;
+    await importFully(provider, cask);
+    await inCask.put(`${name}/own`, "own");
+
+    delete bucket.settings["policy"];
+    bucket.objects.set("secret", { body: "2" });
+    expect((await importPartly(provider, cask)).output).toContain(`${name}/secret: `);
+    provider.accounts.clear();
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("the source has deleted it");
+    expect(await keysIn()).toEqual(["own", "page"]);
+  });
+
+  test("during a run, that run overwrites and deletes nothing more", async () => {
+    const bucket = provider.add(name, { changed: "1", deleted: "1" });
+    await importFully(provider, cask);
+    bucket.objects.set("changed", { body: "2" }).delete("deleted");
+    provider.intercept = async ({ key, query }) => {
+      if (key === "changed" && query.size === 0) await inCask.put(`${name}/own`, "own");
+      return undefined;
+    };
+    await importPartly(provider, cask, "--delete");
+    expect(await bodyOf("changed")).toBe("1");
+    expect(await bodyOf("deleted")).toBe("1");
+  });
+});
+
+describe("at one address", () => {
+  test("a second account neither changes nor deletes the buckets of the first", async () => {
+    provider.add(name, { logo: "shop", photo: "shop" }, "shop");
+    provider.add(`${name}-other`, { invoice: "shop" }, "shop");
+    await importFully(withKeyOf("shop"), cask);
+    provider.add(`${name}-posts`, { post: "blog" }, "blog");
+    const { output } = await importFully(withKeyOf("blog"), cask, "--delete");
+    expect(output).toContain(`does not see the bucket ${name}-other`);
+
+    provider.add(name, { logo: "blog" }, "blog");
+    expect((await importPartly(withKeyOf("blog"), cask, "--delete")).output).toContain("another server or account");
+    expect(await keysIn()).toEqual(["logo", "photo"]);
+    expect(await bodyOf("logo")).toBe("shop");
+    expect(await keysIn(`${name}-other`)).toEqual(["invoice"]);
+  });
+
+  test.each(["its creation date", "its objects"])("a rotated key recognizes a bucket by %s", async (sign) => {
+    const bucket = provider.add(name, { kept: "1", deleted: "1" }, "former");
+    await importFully(withKeyOf("former"), cask);
+    provider.accounts.set("rotated", new Map([[name, bucket]]));
+    bucket.objects.delete("deleted");
+    if (sign === "its objects") bucket.created = provider.newDate();
+    else bucket.objects.set("kept", { body: "2" });
+    await importFully(withKeyOf("rotated"), cask, "--delete");
+    expect(await keysIn()).toEqual(["kept"]);
+
+    provider.accounts.clear();
+    await importFully(withKeyOf("rotated"), cask, "--delete");
+    expect((await cask.send(`GET /${name}`)).status).toBe(404);
+  });
+
+  test("a bucket continues whose claim has only the address, as in 0.8", async () => {
+    const bucket = provider.add(name, { a: "1" });
+    const createdMs = Date.parse(bucket.created);
+    const request = { action: "openBucket", bucket: name, source: provider.url, isDryRun: false };
+    await post({ ...request, settings: { ...DEFAULTS, createdMs } });
+    await importFully(provider, cask, "--delete");
+    expect(await keysIn()).toEqual(["a"]);
+  });
+});
+
+describe("what deletes or publishes", () => {
+  test("waits until the bucket has all versions and deletions", async () => {
+    const bucket = provider.add(name, { page: "1", salaries: "1" });
+    await importFully(provider, cask);
+    bucket.objects.set("broken", { body: "1", etag: "0".repeat(32) }).delete("salaries");
+    Object.assign(bucket.settings, { policy: publicPolicy(), lifecycle: LIFECYCLE });
+    provider.servesAnonymously = true;
+    const expectHeldBack = async (...flags: string[]) => {
+      const { output } = await importPartly(provider, cask, ...flags);
+      expect(output).toContain(`the policy of the bucket ${name}: the bucket is not complete`);
+      expect(await anonymousStatusOf("/page")).toBe(403);
+      expect(await hasSetting("lifecycle")).toBe(false);
+    };
+    await expectHeldBack();
+    await expectHeldBack("--delete");
+
+    bucket.objects.delete("broken");
+    await importFully(provider, cask, "--delete");
+    expect(await anonymousStatusOf("/page")).toBe(200);
+    expect(await hasSetting("lifecycle")).toBe(true);
+  });
+
+  test("lifts no Deny while the bucket has what the source has deleted", async () => {
+    const bucket = provider.add(name, { salaries: "1" });
+    bucket.settings["policy"] = forEverybody(deny("GetObject", `${name}/salaries`));
+    await importFully(provider, cask);
+    bucket.objects.clear();
+    delete bucket.settings["policy"];
+    await importPartly(provider, cask);
+    expect((await cask.s3.getBucketPolicy({ Bucket: name })).Policy).toContain("Deny");
+    await importFully(provider, cask, "--delete");
+    expect(await hasSetting("policy")).toBe(false);
+  });
+
+  test.each([
+    ["downloads", () => allow("GetObject", `${name}/*.html`)],
+    ["listings", () => allow("ListBucket", name)],
+    ["uploads", () => allow("PutObject", `${name}/*`)],
+  ])("leaves out a policy for %s that the source is not seen to apply", async (_title, statement) => {
+    provider.add(name, { "a.html": "1" }).settings["policy"] = forEverybody(statement());
+    expect((await importPartly(provider, cask)).output).toContain("was not seen to serve anonymous clients");
+    expect(await hasSetting("policy")).toBe(false);
+  });
+
+  test("publishes an empty bucket that the source serves", async () => {
+    provider.add(name).settings["policy"] = publicPolicy();
+    provider.servesAnonymously = true;
+    await importFully(provider, cask);
+    expect(await hasSetting("policy")).toBe(true);
+  });
+
+  test("is announced by a dry run, which also names archived objects", async () => {
+    const bucket = provider.add(name, { "tmp/a": "1", b: "1" });
+    bucket.settings["lifecycle"] = LIFECYCLE;
+    bucket.objects.set("cold", { body: "1", headers: { "x-amz-storage-class": "GLACIER" } });
+    provider.intercept = ({ method, key, query }) =>
+      method === "GET" && key === "cold" && query.size === 0 ? failure(403, "InvalidObjectState") : undefined;
+    const { output } = await importPartly(provider, cask, "--dry-run");
+    expect(output).toContain("let 1 version expire at once");
+    expect(output).toContain(`${name}/cold: the source answered 403 InvalidObjectState`);
+  });
+});
+
+describe("every listed object arrives or is named", () => {
+  const KEYS = ["100%", "a b", "a+b", "a+c", "a%20b", "ü"];
+
+  test.each<[string, Partial<Provider>]>([
+    ["leaves + as it is", { encodeKey: (key) => encodeURIComponent(key).replaceAll("%2B", "+") }],
+    ["encodes without saying so", { declaresEncoding: false }],
+    ["does not encode", { declaresEncoding: false, encodeKey: (key) => key }],
+    ["does not encode its marker", { encodeMarker: (key) => key }],
+  ])("from a server that %s", async (_title, dialect) => {
+    Object.assign(provider, dialect, { pageCount: 1 });
+    provider.add(name, Object.fromEntries(KEYS.map((key) => [key, key]))).settings["versioning"] =
+      versioning("Enabled");
+    expect((await importFully(provider, cask)).totals.listed).toBe(KEYS.length);
+    for (const key of KEYS) expect(await bodyOf(key)).toBe(key);
+  });
+
+  test("one with a wrong key is named, but not one that is deleted during the run", async () => {
+    const bucket = provider.add(name, { deleted: "1", "M\xfcller": "1" });
+    provider.encodeKey = (key) => encodeURIComponent(key.replace("\xfc", "\ufffd"));
+    provider.intercept = ({ key }) => void (key === "deleted" && bucket.objects.delete(key));
+    const { output, totals } = await importPartly(provider, cask);
+    expect(output).toContain("ller: the source lists it, but does not serve it");
+    expect(totals).toMatchObject({ listed: 1, problems: 1 });
+  });
+
+  test("intact objects arrive after many unreadable ones", async () => {
+    const lost = Array.from({ length: 100 }, (_, i) => [`lost/${i}`, "1"]);
+    provider.add(name, { ...Object.fromEntries(lost), "sound/a": "1" });
+    provider.intercept = ({ key }) => (key.startsWith("lost/") ? failure(500, "InternalError") : undefined);
+    expect((await importPartly(provider, cask)).totals).toMatchObject({ problems: 100, copied: 1 });
+  });
+
+  test("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
+    provider.add(name, { a: "1" });
+    let refusalsLeft = 5;
+    provider.intercept = ({ key, headers }) => {
+      if (headers.authorization?.includes("accept-encoding")) return failure(403, "SignatureDoesNotMatch");
+      return key === "a" && refusalsLeft-- > 0 ? failure(503, "SlowDown") : undefined;
+    };
+    await importFully(provider, cask);
+  });
+
+  test("a redirect shows its endpoint", async () => {
+    provider.add(name);
+    const redirect = failure(301, "PermanentRedirect", "<Endpoint>s3.eu.example.com</Endpoint>");
+    provider.intercept = ({ bucket }) => (bucket === name ? redirect : undefined);
+    expect((await importPartly(provider, cask)).output).toContain("redirects to s3.eu.example.com");
+  });
+
+  test("only verified checksums are kept, and either digest is enough", async () => {
+    const checksumOf = (body: string) => ({ "x-amz-checksum-sha256": hash("sha256", body, "base64") });
+    provider
+      .add(name)
+      .objects.set("right", { body: "1", headers: checksumOf("1") })
+      .set("wrong-checksum", { body: "1", headers: checksumOf("2") })
+      .set("wrong-etag", { body: "1", etag: "0".repeat(32), headers: checksumOf("1") })
+      .set("unverified", { body: "1", etag: "0".repeat(32) });
+    const { output, totals } = await importPartly(provider, cask);
+    expect(output).toMatch(/unverified: .*rclone/);
+    expect(totals.copied).toBe(3);
+    const storedChecksumOf = async (Key: string) =>
+      (await cask.s3.headObject({ Bucket: name, Key, ChecksumMode: "ENABLED" })).ChecksumSHA256;
+    expect(await storedChecksumOf("right")).toBe(hash("sha256", "1", "base64"));
+    expect(await storedChecksumOf("wrong-checksum")).toBeUndefined();
+  });
+
+  test("an object without an ETag gets one that changes with it", async () => {
+    const { objects } = provider.add(name);
+    const etags = new Set<string | undefined>();
+    for (const body of ["1", "22"]) {
+      objects.set("a", { body, etag: "" });
+      await importFully(provider, cask);
+      etags.add((await cask.s3.headObject({ Bucket: name, Key: "a" })).ETag);
+    }
+    expect(etags.size).toBe(2);
+    expect((await importFully(provider, cask)).totals.copied).toBe(0);
+  });
+
+  test("metadata that has changed in place arrives, or is named for a version with an id", async () => {
+    const plain = provider.add(name, { a: "1" });
+    const versioned = provider.add(`${name}-versioned`, { a: "1" });
+    versioned.settings["versioning"] = versioning("Enabled");
+    await importFully(provider, cask);
+    for (const { objects } of [plain, versioned])
+      objects.set("a", { body: "1", headers: { "x-amz-meta-scan": "bad" } });
+    expect((await importPartly(provider, cask)).output).toContain(
+      "-versioned/a (version v1): the source has rewritten",
+    );
+    expect((await cask.s3.headObject({ Bucket: name, Key: "a" })).Metadata).toEqual({ scan: "bad" });
+  });
+
+  test("a lock that the access key may not read stays, and is named", async () => {
+    const bucket = provider.add(name);
+    bucket.settings["versioning"] = versioning("Enabled");
+    bucket.settings["object-lock"] =
+      "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
+    bucket.objects.set("a", {
+      body: "1",
+      subresources: { "legal-hold": "<LegalHold><Status>ON</Status></LegalHold>" },
+    });
+    await importFully(provider, cask);
+    provider.intercept = ({ query }) => (query.has("legal-hold") ? failure(403, "AccessDenied") : undefined);
+    expect((await importPartly(provider, cask, "--delete")).output).toContain(`the lock of ${name}/a`);
+    expect((await cask.s3.headObject({ Bucket: name, Key: "a" })).ObjectLockLegalHoldStatus).toBe("ON");
+  });
+});
+
+async function post(request: object) {
+  const response = await fetch(`${cask.consoleUrl}/import/`, {
+    method: "POST",
+    headers: { authorization: `Bearer ${ROOT.secret}` },
+    body: `${JSON.stringify(request)}\n`,
+  });
+  expect(response.status).toBe(200);
+}

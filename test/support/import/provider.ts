@@ -1,0 +1,146 @@
+import { hash } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type IncomingHttpHeaders } from "node:http";
+import type { AddressInfo } from "node:net";
+import { escaped } from "../../../src/s3/xml.ts";
+import { ROOT } from "../takeover/server.ts";
+
+export interface HostedObject {
+  readonly body: string;
+  readonly etag?: string;
+  readonly headers?: Record<string, string>;
+  /** Documents by the name of their subresource. */
+  readonly subresources?: Record<string, string>;
+}
+
+export interface HostedBucket {
+  created: string;
+  readonly objects: Map<string, HostedObject>;
+  /** Documents by the name of their subresource. */
+  readonly settings: Record<string, string>;
+}
+
+export interface Asked {
+  readonly method: string;
+  readonly bucket: string;
+  readonly key: string;
+  readonly query: URLSearchParams;
+  readonly headers: IncomingHttpHeaders;
+}
+
+export interface Answer {
+  readonly status: number;
+  readonly headers?: Record<string, string>;
+  readonly body?: string;
+}
+
+export const failure = (status: number, code: string, more = ""): Answer => ({
+  status,
+  body: `<Error><Code>${code}</Code><Message>${code}</Message>${more}</Error>`,
+});
+
+const etagOf = ({ body, etag = hash("md5", body) }: HostedObject) => (etag === "" ? "" : `"${etag}"`);
+
+/**
+ * An S3 server for the oddities that no real one shows on demand. Each access key has its own bucket names, each object
+ * has one version, and no signature is checked.
+ */
+export class Provider {
+  url = "";
+  servesAnonymously = false;
+  pageCount = 1_000;
+  encodeKey = (key: string) => encodeURIComponent(key).replaceAll("%20", "+");
+  encodeMarker = (key: string) => this.encodeKey(key);
+  declaresEncoding = true;
+  /** May answer in the server's place. */
+  intercept: (asked: Asked) => Answer | undefined | Promise<Answer | undefined> = () => undefined;
+  readonly accounts = new Map<string, Map<string, HostedBucket>>();
+  private createdCount = 0;
+  private readonly server = createServer();
+
+  static async start(): Promise<Provider> {
+    const provider = new Provider();
+    provider.server.on("request", async ({ method = "", url = "", headers }, res) => {
+      const [path = "", search] = url.split("?");
+      const [, bucket = "", key = ""] = /^\/([^/]*)\/?(.*)$/s.exec(decodeURIComponent(path)) ?? [];
+      const asked = { method, bucket, key, query: new URLSearchParams(search), headers };
+      const { status, headers: sent, body = "" } = (await provider.intercept(asked)) ?? provider.answer(asked);
+      res.writeHead(status, { ...sent, "content-length": Buffer.byteLength(body) }).end(body);
+    });
+    await once(provider.server.listen(0, "127.0.0.1"), "listening");
+    provider.url = `http://127.0.0.1:${(provider.server.address() as AddressInfo).port}`;
+    return provider;
+  }
+
+  /** Creates a bucket with objects whose bodies are given. */
+  add(name: string, bodies: Record<string, string> = {}, account = ROOT.name): HostedBucket {
+    const objects = new Map(Object.entries(bodies).map(([key, body]) => [key, { body }]));
+    const bucket = { created: this.newDate(), objects, settings: {} };
+    this.accounts.set(account, (this.accounts.get(account) ?? new Map()).set(name, bucket));
+    return bucket;
+  }
+
+  newDate(): string {
+    return new Date(Date.UTC(2024, 0, ++this.createdCount)).toISOString();
+  }
+
+  close(): void {
+    this.server.close().closeAllConnections();
+  }
+
+  private answer({ bucket: name, key, query, headers }: Asked): Answer {
+    const signer = /Credential=([^/]+)/.exec(headers.authorization ?? "")?.[1];
+    if (!signer && !this.servesAnonymously) return failure(403, "AccessDenied");
+    const buckets = this.accounts.get(signer ?? ROOT.name) ?? new Map<string, HostedBucket>();
+    if (name === "") {
+      const rows = [...buckets].map(
+        ([each, { created }]) => `<Bucket><Name>${each}</Name><CreationDate>${created}</CreationDate></Bucket>`,
+      );
+      return {
+        status: 200,
+        body: `<ListAllMyBucketsResult><Buckets>${rows.join("")}</Buckets></ListAllMyBucketsResult>`,
+      };
+    }
+    const bucket = buckets.get(name);
+    if (!bucket) return failure(404, "NoSuchBucket");
+    if (key === "" && ["list-type", "versions", "max-keys"].some((each) => query.has(each)))
+      return this.list(bucket, query);
+
+    const object = bucket.objects.get(key);
+    if (key !== "" && !object) return failure(404, "NoSuchKey");
+    const subresource = [...query.keys()].find((each) => each !== "versionId");
+    if (object && subresource === undefined) {
+      const sent = { etag: etagOf(object), "content-type": "text/plain", ...object.headers };
+      return { status: 200, headers: sent, body: object.body };
+    }
+    const document = (object ? object.subresources : bucket.settings)?.[subresource ?? ""];
+    return document === undefined ? failure(404, "NoSuchConfiguration") : { status: 200, body: document };
+  }
+
+  private list({ objects }: HostedBucket, query: URLSearchParams): Answer {
+    const hasVersions = query.has("versions");
+    const keys = [...objects.keys()]
+      .filter((key) => key.startsWith(query.get("prefix") ?? "") && key > (query.get("key-marker") ?? ""))
+      .sort();
+    const page = keys.slice(0, this.pageCount);
+    const element = hasVersions ? "Version" : "Contents";
+    const rows = page.map((key) => {
+      const object = objects.get(key) as HostedObject;
+      const fields = [
+        `<Key>${escaped(this.encodeKey(key))}</Key>`,
+        hasVersions ? "<VersionId>v1</VersionId>" : "",
+        "<LastModified>2024-05-06T07:08:09.000Z</LastModified>",
+        `<ETag>${etagOf(object)}</ETag><Size>${Buffer.byteLength(object.body)}</Size>`,
+      ];
+      return `<${element}>${fields.join("")}</${element}>`;
+    });
+    const isTruncated = page.length < keys.length;
+    const fields = [
+      this.declaresEncoding ? "<EncodingType>url</EncodingType>" : "",
+      `<IsTruncated>${isTruncated}</IsTruncated>`,
+      isTruncated ? `<NextKeyMarker>${escaped(this.encodeMarker(page.at(-1) ?? ""))}</NextKeyMarker>` : "",
+    ];
+    const root = hasVersions ? "ListVersionsResult" : "ListBucketResult";
+    return { status: 200, body: `<${root}>${[...fields, ...rows].join("")}</${root}>` };
+  }
+}
