@@ -197,7 +197,8 @@ export class S3Target implements Target {
     const status = statusOf(error);
     const reason = messageOf(error) === "UnknownError" ? `HTTP status ${status}` : messageOf(error);
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
-    return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}`, error);
+    const advice = name === "CredentialsProviderError" ? ". Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" : "";
+    return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}${advice}`, error);
   }
 }
 

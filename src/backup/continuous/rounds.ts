@@ -357,11 +357,14 @@ export class Rounds {
     );
   }
 
-  /** Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. */
+  /**
+   * Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. Credentials alone
+   * may not do: without the server's AWS_ENDPOINT_URL, the command would go to Amazon.
+   */
   private neededVariables(): string {
     const names: string[] = [];
     if (this.target?.isEncrypted) names.push("CASK_BACKUP_PASSWORD");
-    if (this.options.setting.target.startsWith("s3://")) names.push("AWS credentials");
+    if (this.options.setting.target.startsWith("s3://")) names.push("AWS_ variables");
     return names.length > 0 ? `. Each command needs the server's ${names.join(" and ")}` : "";
   }
 
