@@ -2,7 +2,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { hasCode } from "../core/errors.ts";
 import type { Vector } from "../peer/replication-protocol.ts";
-import type { ClusterState } from "../protocol/backup.ts";
+import type { ClusterState, EncryptedBackup } from "../protocol/backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 
 export interface ClusterInfo {
@@ -10,8 +10,7 @@ export interface ClusterInfo {
   readonly clock: Clock;
   /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
   readonly volumes: readonly string[];
-  /** See `ClusterState`. */
-  readonly encryptedTarget: string | undefined;
+  readonly encryptedBackup: EncryptedBackup | undefined;
 }
 
 export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
@@ -19,6 +18,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     time_ms: timeMs = own.wallMs(),
     volumes = [],
     encrypted_target: encryptedTarget,
+    has_seen_key: hasSeenKey = false,
   } = await cask.requests
     .json<Partial<ClusterState>>(pathTo("backup-state"))
     .catch((error: unknown): Partial<ClusterState> => {
@@ -32,7 +32,8 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     sleep: (ms, signal) => own.sleep(ms, signal),
     timer: (ms, then) => own.timer(ms, then),
   };
-  return { clock, volumes, encryptedTarget };
+  const encryptedBackup = encryptedTarget === undefined ? undefined : { target: encryptedTarget, hasSeenKey };
+  return { clock, volumes, encryptedBackup };
 }
 
 /**

@@ -43,6 +43,8 @@ export interface BackupCommandOptions extends Options {
   readonly keep?: string;
   readonly every?: string;
   readonly acceptLoss?: boolean;
+  /** The S3 server that the SDK takes from the environment if there is no `endpoint`. */
+  readonly defaultEndpoint?: string | undefined;
 }
 
 export function runBackup(cask: Cask, terminal: Terminal, to: string, options: BackupCommandOptions): Promise<void> {
@@ -86,10 +88,10 @@ async function saveAndRemove(
   await assertIntended(target, to);
   const label = targetLabel(to, options.endpoint);
   const chosen = { cask, target, label, bytesPerSecond: rateIn(options), everySeconds: intervalIn(options) };
-  const { clock, encryptedTarget } = await fetchClusterInfo(cask, new SystemClock());
-  if (encryptedTarget !== undefined && !target.isEncrypted) {
-    await assertMayBePlaintext(target, { given: label, encrypted: encryptedTarget });
-    terminal.note(`WARNING: unlike the backup to ${encryptedTarget}, this one is not encrypted`);
+  const { clock, encryptedBackup } = await fetchClusterInfo(cask, new SystemClock());
+  if (encryptedBackup && !target.isEncrypted) {
+    await assertMayBePlaintext(target, targetLabel(to, options.endpoint ?? options.defaultEndpoint), encryptedBackup);
+    terminal.note(`WARNING: unlike the backup to ${encryptedBackup.target}, this one is not encrypted`);
   }
   const result = await terminal.progress("backup", null, (onProgress) =>
     backUp({

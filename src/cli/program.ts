@@ -269,7 +269,11 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
     .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep goes on")
     .action(async (target, options) =>
-      (await backupCommands()).runBackup(admin(), terminal(), target, { ...options, ...targetAccessIn(env) }),
+      (await backupCommands()).runBackup(admin(), terminal(), target, {
+        ...options,
+        ...targetAccessIn(env),
+        defaultEndpoint: env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"],
+      }),
     );
   // Commander gives `backup` every option that it declares, even one that follows a subcommand. So the subcommands
   // read --endpoint and --rate from their parent, and must refuse its other options themselves.

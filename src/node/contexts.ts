@@ -145,7 +145,7 @@ export function mainPortContexts(
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       ...pick(parts, "blobListing", "blobVerifier"),
-      encryptedBackupTarget: () => parts.continuousBackup.encryptedTarget(),
+      encryptedBackup: () => parts.continuousBackup.encryptedBackup(),
       settings: config.shown,
       verifier: new Verifier({
         objects: base.objects,

@@ -58,6 +58,14 @@ export type RestoreLine =
   | { readonly lost: string; readonly saved?: RestoredObject }
   | { readonly marker: RestoredMarker; readonly version: RestoredVersion };
 
+/** The target of CASK_BACKUP, if the cluster has a password for it. */
+export interface EncryptedBackup {
+  /** As the status names it. */
+  readonly target: string;
+  /** Whether the last round has succeeded with the target's key file. */
+  readonly hasSeenKey: boolean;
+}
+
 /** The response of `GET /backup-state/`. */
 export interface ClusterState {
   readonly time_ms: number;
@@ -65,6 +73,8 @@ export interface ClusterState {
   readonly volumes: readonly string[];
   /** The target of CASK_BACKUP, as the status names it, if the cluster has a password for it. */
   readonly encrypted_target?: string | undefined;
+  /** Only with `encrypted_target`. See `EncryptedBackup`. */
+  readonly has_seen_key?: boolean | undefined;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
 }

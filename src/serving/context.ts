@@ -45,6 +45,7 @@ import type { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { Recovery } from "../objects/verify/recovery.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
+import type { EncryptedBackup } from "../protocol/backup.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
@@ -202,8 +203,7 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly secrets: SecretCheck;
   readonly sessions: AdminSessions;
   readonly backupSeals: BackupSeals;
-  /** Returns the target of CASK_BACKUP if the cluster has a password for it. */
-  readonly encryptedBackupTarget: () => string | undefined;
+  readonly encryptedBackup: () => EncryptedBackup | undefined;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly heartbeat: Pick<Heartbeat, "receive">;

@@ -32,7 +32,7 @@ async function setUp(count: number) {
       view: () => run.cluster.view(),
     });
     new Worker({ ...parts, name: "backup", intervalMs: 250, step: () => scheduler.step().then(() => "idle") }).start();
-    return { ...runner, status: () => scheduler.status() };
+    return { ...runner, status: () => scheduler.status(), hasSeenKey: () => scheduler.hasSeenKey() };
   };
   type Scheduled = ReturnType<typeof schedule>;
   const [first, second, third] = site.cluster.running().map(schedule) as [Scheduled, Scheduled, Scheduled];
@@ -66,6 +66,24 @@ test("the next node takes over from a runner that fails, and knows that the targ
   expect(third.status()).toMatchObject({ runner: "n1", error: null, overdue: false });
   expect(second.round).toHaveBeenNthCalledWith(1, false);
   expect(first.stop).toHaveBeenCalledTimes(1);
+});
+
+test("the key file counts as seen only while the present runner's last round has succeeded", async () => {
+  const { site, first, second, third, pass } = await setUp(3);
+  expect(third.hasSeenKey()).toBe(false);
+  await pass(2_000);
+  expect(third.hasSeenKey()).toBe(true);
+  first.round.mockRejectedValueOnce(new Error("the key file is missing"));
+  await pass(1_000);
+  expect(third.hasSeenKey()).toBe(false);
+  await pass(3_000);
+  expect(third.hasSeenKey()).toBe(true);
+
+  second.round.mockReturnValue(new Promise(() => undefined));
+  site.cluster.kill(site.first, "a crash", Number.POSITIVE_INFINITY);
+  await pass(14_000);
+  expect(third.status().runner).toBe("n1");
+  expect(third.hasSeenKey()).toBe(false);
 });
 
 test("the next node takes over from a dead runner", async () => {

@@ -64,13 +64,15 @@ export async function sendListing(context: OperatorContext, req: Request, res: R
 }
 
 export async function clusterState(
-  { cluster, backend, objects, encryptedBackupTarget }: OperatorContext,
+  { cluster, backend, objects, encryptedBackup }: OperatorContext,
   { position }: Record<string, unknown>,
 ): Promise<ClusterState> {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
+  const encrypted = encryptedBackup();
   return {
     ...(position !== undefined && { has_position: await objects.hasPosition(positionIn(position)) }),
-    encrypted_target: encryptedBackupTarget(),
+    encrypted_target: encrypted?.target,
+    has_seen_key: encrypted?.hasSeenKey,
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
   };

@@ -1,34 +1,40 @@
 import { realpath } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { CaskError } from "../../core/errors.ts";
+import type { EncryptedBackup } from "../../protocol/backup.ts";
 import { listSnapshots } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
-/** Both are results of `targetLabel`. */
-interface Labels {
-  readonly given: string;
-  /** The target for which the cluster has a password. */
-  readonly encrypted: string;
-}
-
 /**
  * Rejects with BAD_CONFIG rather than let a command without a password write to the target that the cluster encrypts.
+ * `target` is a `PlaintextTarget`, and `label` its `targetLabel`.
  *
  * An empty target takes the form of its first backup, and an operator's shell rarely has the server's password. The command
  * would send everything in plaintext, and the server could not continue that backup.
  *
- * A target has many spellings, so a name that may mean the same one is refused too. A plaintext backup that exists
- * already may be continued.
+ * An S3 server has many addresses, so only the key file shows whether the same bucket and prefix at another address are
+ * another target: the cluster sees that file, and this target lacks it. The cluster's own name for its target is always
+ * refused, because the target may have been emptied since the last round. A plaintext backup that exists may be continued.
  */
-export async function assertMayBePlaintext(target: Target, { given, encrypted }: Labels): Promise<void> {
-  const mayBeSame = (await locationOf(given)) === (await locationOf(encrypted));
-  if (!mayBeSame || (await listSnapshots(target)).length > 0) return;
-  const isOtherAddress = given !== encrypted && given.startsWith("s3://");
-  const otherwise = isOtherAddress ? ". If you mean another server, choose another prefix" : "";
-  throw new CaskError(
-    "BAD_CONFIG",
-    `nothing was saved, because the cluster encrypts its backup to ${encrypted}. Give this command the server's password in CASK_BACKUP_PASSWORD or CASK_BACKUP_PASSWORD_FILE${otherwise}`,
-  );
+export async function assertMayBePlaintext(target: Target, label: string, encrypted: EncryptedBackup): Promise<void> {
+  const isNamesake = (await locationOf(label)) === (await locationOf(encrypted.target));
+  // The listing rejects if the target has a key file.
+  if (!isNamesake || (await listSnapshots(target)).length > 0) return;
+  const hasOtherAddress = label.startsWith("s3://") && label !== encrypted.target;
+  if (hasOtherAddress && encrypted.hasSeenKey) return;
+
+  const sentences = [
+    `nothing was saved, because the cluster encrypts its backup to ${encrypted.target}`,
+    "Give this command the server's password in CASK_BACKUP_PASSWORD or CASK_BACKUP_PASSWORD_FILE",
+  ];
+  if (hasOtherAddress) {
+    sentences.push(
+      "If you mean another server, choose another prefix, or try again when the cluster's backup works: until then, cask can't tell the two apart",
+    );
+  } else if (label.startsWith("s3://")) {
+    sentences.push("If you mean another server, name it with --endpoint");
+  }
+  throw new CaskError("BAD_CONFIG", sentences.join(". "));
 }
 
 /** Leaves out what can differ between two names of one target: the address of an S3 server, and symbolic links. */

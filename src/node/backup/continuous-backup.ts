@@ -1,10 +1,11 @@
 import type { ClusterView } from "../../cluster/cluster-view.ts";
 import { Worker } from "../../core/async/worker.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
+import type { EncryptedBackup } from "../../protocol/backup.ts";
 import type { ContinuousBackupStatus } from "../../protocol/continuous-backup.ts";
 import type { MainPortContexts } from "../../serving/context.ts";
 import type { NodeParts } from "../parts.ts";
-import { overdueAfterMs, PROGRESS, type Progress, statusOf } from "./progress.ts";
+import { hasSeenKey, overdueAfterMs, PROGRESS, type Progress, statusOf } from "./progress.ts";
 import { RunnerProcess } from "./runner-process.ts";
 import { isOnSameDevice } from "./same-device.ts";
 import { BackupScheduler } from "./scheduler.ts";
@@ -14,8 +15,7 @@ const STEP_MAX_MS = 1_000;
 
 export interface ContinuousBackup {
   status(): ContinuousBackupStatus | null;
-  /** Returns the label of the target for which the cluster has a password, if there is one. */
-  encryptedTarget(): string | undefined;
+  encryptedBackup(): EncryptedBackup | undefined;
   /** Without CASK_BACKUP, there are none. */
   readonly workers: readonly Worker[];
   stop(): Promise<void>;
@@ -26,12 +26,15 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   const { config, metastore, objectLayer, members, clock, random, log } = parts;
   const setting = config.CASK_BACKUP;
   if (!setting) {
-    const status = () => statusOfPeers(metastore, members.cluster.view());
-    const encryptedTarget = () => {
-      const ofPeers = status();
-      return ofPeers?.encrypted ? ofPeers.target : undefined;
+    const status = () => {
+      const progress = progressOfPeers(metastore, members.cluster.view());
+      return progress && statusOf(progress, metastore.clock.wallMs());
     };
-    return { status, encryptedTarget, workers: [], stop: async () => undefined };
+    const encryptedBackup = () => {
+      const progress = progressOfPeers(metastore, members.cluster.view());
+      return progress?.isEncrypted ? { target: progress.target, hasSeenKey: hasSeenKey(progress) } : undefined;
+    };
+    return { status, encryptedBackup, workers: [], stop: async () => undefined };
   }
 
   void warnOfSameDevice(parts, setting.target);
@@ -69,10 +72,10 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   });
   return {
     status: () => scheduler.status(),
-    encryptedTarget() {
+    encryptedBackup() {
       const { target, runner, encrypted } = scheduler.status();
       const isEncryptedByPeer = encrypted && runner !== config.CASK_BASE_URL;
-      return hasPassword || isEncryptedByPeer ? target : undefined;
+      return hasPassword || isEncryptedByPeer ? { target, hasSeenKey: scheduler.hasSeenKey() } : undefined;
     },
     workers: [worker],
     async stop() {
@@ -93,7 +96,7 @@ async function warnOfSameDevice({ config, log }: NodeParts, target: string): Pro
 }
 
 /** A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was switched off. */
-function statusOfPeers({ records, clock }: MetadataStore, view: ClusterView): ContinuousBackupStatus | null {
+function progressOfPeers({ records, clock }: MetadataStore, view: ClusterView): Progress | null {
   const nowMs = clock.wallMs();
   const isActive = (progress: Progress) => {
     const runner = progress.runner && view.node(progress.runner.uuid);
@@ -102,5 +105,5 @@ function statusOfPeers({ records, clock }: MetadataStore, view: ClusterView): Co
   };
   const all = records.list(PROGRESS).flatMap(([, record]) => (record.state === "present" ? record.value.progress : []));
   const [latest] = all.sort((a, b) => b.renewedMs - a.renewedMs);
-  return latest && isActive(latest) ? statusOf(latest, nowMs) : null;
+  return latest && isActive(latest) ? latest : null;
 }

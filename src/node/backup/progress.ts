@@ -29,6 +29,8 @@ export interface Progress {
   readonly isNewTarget: boolean;
   /** Whether the last successful round had a password, which must fit the target. Runners up to 0.8 don't record it. */
   readonly isEncrypted?: boolean | undefined;
+  /** Whether this runner's last round has succeeded with a password. Read it with `hasSeenKey`. */
+  readonly hasSeenKey?: boolean | undefined;
   readonly savedUntilMs: number | null;
   readonly blobsSavedUntilMs: number | null;
   /** This is no time, because a runner before 0.7 passes on unknown fields unchanged, and a time would grow old. */
@@ -41,6 +43,11 @@ export interface Progress {
 
 export function keyOf(target: string): string {
   return hash("sha1", target);
+}
+
+/** Each round reads the key file. A runner up to 0.8 passes the field on unchanged, even if its rounds fail. */
+export function hasSeenKey(progress: Progress): boolean {
+  return progress.hasSeenKey === true && !progress.isFailing;
 }
 
 export function overdueAfterMs({ everyMs }: Progress): number {

@@ -3,7 +3,7 @@ import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts"
 import { messageOf } from "../../core/errors.ts";
 import type { MetadataServices } from "../../metadata/replication/replicator.ts";
 import type { ContinuousBackupStatus, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
-import { isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
+import { hasSeenKey, isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 
 /** The runner renews its record at least once in each interval, within these limits. */
 const RENEW_MIN_MS = 3_000;
@@ -68,6 +68,11 @@ export class BackupScheduler {
     return statusOf({ ...progress, isEncrypted }, metastore.clock.wallMs());
   }
 
+  /** Whether the last round, on whichever node, has succeeded with the target's key file. */
+  hasSeenKey(): boolean {
+    return hasSeenKey(this.own ?? this.stored());
+  }
+
   /** Must be called several times in each interval. It never waits for the target. */
   async step(): Promise<void> {
     const { clock } = this.options;
@@ -125,7 +130,8 @@ export class BackupScheduler {
     log.info({}, `this node runs the backup to ${this.target}`);
     this.own = this.stored();
     this.nextRoundMs = 0;
-    await this.record({ runner: { uuid: view().self, url }, everyMs: setting.everyMs, isFailing: false });
+    const runner = { uuid: view().self, url };
+    await this.record({ runner, everyMs: setting.everyMs, isFailing: false, hasSeenKey: false });
     return true;
   }
 
@@ -146,6 +152,7 @@ export class BackupScheduler {
         isFailing: false,
         isNewTarget: false,
         isEncrypted: hasPassword,
+        hasSeenKey: hasPassword,
         hasLoss,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
         blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,
@@ -155,7 +162,7 @@ export class BackupScheduler {
       // Even a round that took long to fail is followed by a pause, so that retries never keep the node busy.
       this.nextRoundMs = clock.nowMs() + Math.min(this.pauseIntervalsCount * setting.everyMs, RENEW_MAX_MS);
       this.pauseIntervalsCount = Math.min(2 * this.pauseIntervalsCount, PAUSE_MAX_INTERVALS_COUNT);
-      await this.recordRound(messageOf(error), { isFailing: true });
+      await this.recordRound(messageOf(error), { isFailing: true, hasSeenKey: false });
     }
   }
 

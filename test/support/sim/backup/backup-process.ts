@@ -117,7 +117,7 @@ export class BackupProcess {
     return this.site.ask(this.host, async (node) => {
       const more = {
         backend: { store: node.store },
-        encryptedBackupTarget: () => undefined,
+        encryptedBackup: () => undefined,
         journal: node.blobs.journal,
         lostBlobs: { noteWitnessed: async () => undefined },
       };
