@@ -7,9 +7,18 @@ interface CommandEnd {
   readonly output: string;
 }
 
+/** Without credentials or a region, the SDK would ask the metadata service of the machine that runs the tests. */
+export const NO_METADATA_SERVICE = { AWS_EC2_METADATA_DISABLED: "true" };
+
 /** Runs a `cask` command line in a shell that has only CASK_URL and CASK_TOKEN, as docs/single-server.md sets it up. */
 export function inShell(server: Server, line: string, moreVariables = {}): Promise<CommandEnd> {
-  const env = { ...INHERITED, CASK_URL: server.consoleUrl, CASK_TOKEN: ROOT.secret, ...moreVariables };
+  const env = {
+    ...INHERITED,
+    ...NO_METADATA_SERVICE,
+    CASK_URL: server.consoleUrl,
+    CASK_TOKEN: ROOT.secret,
+    ...moreVariables,
+  };
   const script = `cask() { "${CASK.join('" "')}" "$@"; }; ${line} 2>&1`;
   return new Promise((resolve) => {
     execFile("sh", ["-c", script], { env }, (error, output) =>
