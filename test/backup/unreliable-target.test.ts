@@ -109,3 +109,27 @@ test("--delete-damaged keeps a content that only one read has damaged", async ()
   expect(result.problems).toBe(0);
   expect([...memory.files.keys()]).toEqual(filesBefore);
 });
+
+describe("after a snapshot for which the listing of blob lists was empty, a list that is gone", () => {
+  const header = { cluster: "a", volumes: [], files: 0, bytes: 0, blobs: 0 };
+  const goneList = { folder: LIST.folder, name: changeName(3 * DAY_MS, "1") };
+
+  /** `blobLists` are those that the snapshot before that one includes. */
+  async function problemsWith(blobLists: Record<string, string>): Promise<string[]> {
+    const nextList = { folder: LIST.folder, name: changeName(5 * DAY_MS, "1") };
+    await writeSnapshot(memory, snapshotName(4 * DAY_MS), streamOf(), { ...header, number: 3, blobLists });
+    await writeBlobList(memory, nextList, { previous: goneList.name }, streamOf());
+    await writeSnapshot(memory, snapshotName(6 * DAY_MS), streamOf(), { ...header, number: 4, blobLists: {} });
+    const problems: string[] = [];
+    await checkBackup({ target: memory, bytesPerSecond: 1e12, onProblem: (problem) => problems.push(problem) });
+    return problems;
+  }
+
+  test("is no damage if an earlier snapshot includes it", async () => {
+    expect(await problemsWith({ 1: goneList.name })).toEqual([]);
+  });
+
+  test("is reported if no snapshot includes it", async () => {
+    expect(await problemsWith({})).toEqual([`${blobListPath(goneList)} is missing in the backup`]);
+  });
+});

@@ -124,13 +124,17 @@ export async function readBlobLists(target: Target, lists: readonly BlobList[]):
   return { blobs, damage, predecessors };
 }
 
-/** Describes the lists that should follow a cluster's newest snapshot, but are gone. Those of older ones may be pruned. */
+/**
+ * Describes the lists that should follow a cluster's newest snapshot, but are gone. Those that any of its snapshots includes
+ * may be pruned. The newest one alone can't tell, because it records no list that the target failed to show at its time.
+ */
 export function describeMissingLists(
   { predecessors }: ListedBlobs,
   snapshot: CatalogEntry,
   catalog: readonly CatalogEntry[],
 ): string[] {
-  const newest = catalog.findLast(({ cluster }) => cluster === snapshot.cluster);
-  if (newest?.name !== snapshot.name || !snapshot.blobLists) return [];
-  return listsAfter(snapshot, predecessors).map((list) => `${blobListPath(list)} is missing in the backup`);
+  const own = catalog.filter(({ cluster }) => cluster === snapshot.cluster);
+  if (own.at(-1)?.name !== snapshot.name || !snapshot.blobLists) return [];
+  const missing = listsAfter(snapshot, predecessors).filter((list) => !own.some((entry) => isIncludedIn(entry, list)));
+  return missing.map((list) => `${blobListPath(list)} is missing in the backup`);
 }
