@@ -461,6 +461,19 @@ describe("blobs stored by hash", () => {
     expect(await blobs()).toContain(sha1("a"));
   });
 
+  test("catch up in one round if the result of a slow search is outdated when it arrives", async () => {
+    const { site, newProcess } = await setUp();
+    const restarted = newProcess();
+    interrupt(restarted, "after list blobs", () => restarted.delayChore());
+    expect((await restarted.rounds.run(false)).blobsSavedUntilMs).toBeNull();
+    await restarted.finishChore();
+    await site.skip(HOUR_MS);
+    await newProcess().backUp({ acceptsLoss: true }); // calls for another search
+    const { savedUntilMs, blobsSavedUntilMs } = await restarted.rounds.run(false);
+    expect(savedUntilMs).not.toBeNull();
+    expect(blobsSavedUntilMs).toBe(savedUntilMs);
+  });
+
   test("of another cluster stay if pruning fails to read its snapshot once", async () => {
     const { target, clients, round, paths } = await setUp();
     await clients.postBlob("kept").then(round);

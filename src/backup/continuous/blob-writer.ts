@@ -90,10 +90,12 @@ export class BlobWriter {
     const hasAllMembers = this.pending.count < PENDING_MAX_COUNT && (await this.readJournals(context));
     await this.followTarget(context, snapshot);
     const hasAllHashes = () => hasAllMembers && this.closedGapsCount === this.gapsCount;
-    if (!hasAllHashes() && !this.finished && this.searches.isDue(context.clock)) {
+    // A search that has ended since the last round may be outdated already, and must not delay the next one.
+    const earlierUntilMs = this.takeSearchResult();
+    if (!hasAllHashes() && this.searches.isDue(context.clock)) {
       await this.searches.start(context.clock, () => this.search(context, snapshot, atMs, hasAllMembers));
     }
-    const searchedUntilMs = this.takeSearchResult();
+    const searchedUntilMs = this.takeSearchResult() ?? earlierUntilMs;
     if (hasAllHashes()) {
       this.handled = undefined;
       this.searches.problem = null;
