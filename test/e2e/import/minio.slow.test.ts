@@ -241,32 +241,35 @@ check("imports no users that could reach another server's bucket of the same nam
   expect(await statusOf("/docs/a", "shop")).toBe(403);
 });
 
-check(
-  "keeps a deleted object deleted, although a rule removes its delete marker before its version arrives",
-  async () => {
+check.each(["between two runs", "during the download"])(
+  "keeps a deleted object deleted, although a rule removes its delete marker %s",
+  async (moment) => {
     await start();
+    // The rules make one pass in six hours.
+    await cask.setWorker("lifecycle", "pause");
     await fill("history");
-    const rule =
-      "<Status>Enabled</Status><Filter/><Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>";
-    await inMinio.send(
-      "PUT /history?lifecycle",
-      `<LifecycleConfiguration><Rule><ID>a</ID>${rule}</Rule></LifecycleConfiguration>`,
-    );
+    const Rules = [
+      { ID: "a", Status: "Enabled", Filter: {}, Expiration: { ExpiredObjectDeleteMarker: true } } as const,
+    ];
+    await minio.s3.putBucketLifecycleConfiguration({ Bucket: "history", LifecycleConfiguration: { Rules } });
     await importFully(minio, cask);
     await inMinio.put("history/withdrawn", "withdrawn");
     await inMinio.send("DELETE /history/withdrawn");
-    const markersExpire = async () => {
-      await eventually(async () => {
-        await cask.wake("lifecycle");
-        expect(await keysIn("history")).toEqual([]);
-      }, 120_000);
+    const expireMarker = async () => {
+      expect(await keysIn("history")).toEqual(["withdrawn"]);
+      await cask.setWorker("lifecycle", "resume");
+      await eventually(async () => expect(await keysIn("history")).toEqual([]), 120_000);
     };
-    relay.on(/^GET \/history\/\w/, () => ({ status: 403 }));
-    await importPartly(relay, cask);
-    await markersExpire();
 
-    // The repeated run brings the marker again, and the rule removes it again during the download.
-    relay.on(/^GET \/history\/\w/, () => markersExpire().then(() => ({})));
+    const download = /^GET \/history\/withdrawn/;
+    if (moment === "between two runs") {
+      relay.on(download, () => ({ status: 403 }));
+      await importPartly(relay, cask);
+      relay.passAll();
+      await expireMarker();
+    } else {
+      relay.on(download, () => expireMarker().then(() => ({})));
+    }
     await importFully(relay, cask);
     await expectSame();
   },
@@ -470,7 +473,7 @@ checkNightly(
     await inCask.send(`DELETE /history/deleted?versionId=${VersionId}`);
     await eventually(async () => {
       await cask.cask("purge");
-      expect((await importPartly(minio, cask)).output).toContain("it was deleted in cask, or has expired");
+      expect((await importPartly(minio, cask)).output).toContain("could undo their deletions");
     }, 120_000);
     expect(await keysIn("history")).toEqual([]);
   },

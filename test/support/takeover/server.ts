@@ -78,11 +78,15 @@ export class Server {
     return who ? sendSigned(this.url, request, who) : sendRaw(this.url, request);
   }
 
-  /** Lets one of cask's workers run now. Resuming it does that. */
-  async wake(worker: string): Promise<void> {
+  async setWorker(worker: string, action: "pause" | "resume"): Promise<void> {
     const headers = { authorization: `Bearer ${ROOT.secret}` };
-    for (const action of ["pause", "resume"])
-      await fetch(`${this.consoleUrl}/workers/${worker}/${action}/`, { method: "POST", headers });
+    await fetch(`${this.consoleUrl}/workers/${worker}/${action}/`, { method: "POST", headers });
+  }
+
+  /** Lets one of cask's workers run now. */
+  async wake(worker: string): Promise<void> {
+    await this.setWorker(worker, "pause");
+    await this.setWorker(worker, "resume");
   }
 
   cask(...words: string[]) {
