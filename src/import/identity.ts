@@ -3,18 +3,19 @@
  *
  * An address is not enough: at one provider, each account may have its own bucket of that name. A bucket is the same if
  * it has the same source (`Source.id`), or the same creation date. Neither need hold after an access key was rotated,
- * because some servers tell no date, and a gateway tells the time when the bucket's folder last changed. At the same
+ * because some servers tell no date, and versitygw tells the time when the bucket's folder last changed. At the same
  * address, the bucket is then recognized by a version that both sides have.
  */
 
 import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import type { StoredVersion } from "../protocol/import.ts";
 import { contentOf } from "./plan.ts";
 import type { Run } from "./run.ts";
 import { listAgain } from "./source/listing.ts";
 import { addressOf, type Source } from "./source/server.ts";
 import type { SourceBucket } from "./source/settings.ts";
 
-const SAMPLES_MAX_COUNT = 20;
+const SAMPLES_PER_PAGE = 20;
 
 /** Whether the source or the creation date shows that an imported bucket is this source's. */
 export function isOfSource({ name, source: id, createdMs }: ClaimedBucket, source: Source): boolean {
@@ -26,19 +27,40 @@ export function isOfOtherKey({ source: id }: ClaimedBucket, source: Source): boo
   return id !== source.id && addressOf(id) === source.connection.url.origin;
 }
 
-/** Returns the source in the bucket's claim, if only the bucket's versions show that it is the same. */
+/** Whether the other key may be an earlier one of this account: it is not recorded, or has seen one of its buckets. */
+export function mayBeOfAccount(claimed: ClaimedBucket, { source, destination }: Run): boolean {
+  const isSibling = (other: ClaimedBucket) => other.firstSource === claimed.firstSource && isOfSource(other, source);
+  return lacksAccount(claimed) || destination.claimedBuckets.some(isSibling);
+}
+
+/** Returns the source in the bucket's claim, if the bucket is the same although its source and date don't show it. */
 export async function formerSourceOf(run: Run, bucket: SourceBucket): Promise<string | undefined> {
   const { source, destination, cask } = run;
   const claimed = destination.claimedBuckets.find(({ name }) => name === bucket.name);
   if (!claimed || claimed.isDeleted || isOfSource(claimed, source) || !isOfOtherKey(claimed, source)) return undefined;
+  // All accounts of a gateway see the same folder under one name, and no recorded account says that it is another gateway.
+  if (source.isGateway && lacksAccount(claimed)) return claimed.source;
 
-  const { versions } = await cask.ask({ action: "list", bucket: bucket.name, from: "" });
-  // A claim without an account has nothing to contradict this one, and an empty bucket has nothing to lose.
-  if (versions.length === 0 && claimed.source === addressOf(claimed.source)) return claimed.source;
-  const stride = Math.ceil(versions.length / SAMPLES_MAX_COUNT);
-  for (const stored of versions.filter((_, i) => i % stride === 0)) {
-    const listed = await listAgain(source, bucket, stored.name);
-    if (listed.versions.some((version) => contentOf(version) === contentOf(stored))) return claimed.source;
+  let isEmpty = true;
+  for await (const { versions } of cask.pagesOf(bucket.name)) {
+    if (await hasAnyOf(source, bucket, versions)) return claimed.source;
+    isEmpty &&= versions.length === 0;
   }
-  return undefined;
+  // An empty bucket has no version to compare, and nothing to lose. But two real creation dates prove two buckets.
+  const hasOtherDate = !source.isGateway && claimed.createdMs !== null && bucket.settings.createdMs !== null;
+  return isEmpty && !hasOtherDate ? claimed.source : undefined;
+}
+
+function lacksAccount({ source }: ClaimedBucket): boolean {
+  return source === addressOf(source);
+}
+
+async function hasAnyOf(source: Source, bucket: SourceBucket, page: readonly StoredVersion[]): Promise<boolean> {
+  // It begins at the end, because where keys contain a date, the latest objects are the last to be deleted.
+  const stride = Math.ceil(page.length / SAMPLES_PER_PAGE);
+  for (const stored of page.toReversed().filter((_, i) => i % stride === 0)) {
+    const listed = await listAgain(source, bucket, stored.name);
+    if (listed.versions.some((version) => contentOf(version) === contentOf(stored))) return true;
+  }
+  return false;
 }

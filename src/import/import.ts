@@ -5,7 +5,7 @@ import { formatBytes } from "../core/format.ts";
 import { VERSION_OVERHEAD_BYTES } from "../takeover/survey.ts";
 import { bringBucketDeletion, importBucket } from "./buckets.ts";
 import { isRefusal } from "./destination.ts";
-import { isOfOtherKey, isOfSource } from "./identity.ts";
+import { isOfOtherKey, isOfSource, mayBeOfAccount } from "./identity.ts";
 import type { Run } from "./run.ts";
 import { hasStatus, type SourceConnection } from "./source/connection.ts";
 import { inspectSource, isBucketAbsent } from "./source/server.ts";
@@ -14,6 +14,9 @@ import { importUsers } from "./users.ts";
 
 const DELETIONS_UNKNOWN =
   "cask has got buckets of this server by a restore or a takeover, so an import could bring back what was deleted since";
+
+const UNSEEN =
+  "the source does not list it, but it may belong to another account. If it was deleted there, delete it in cask. Otherwise name the buckets to import";
 
 export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "hasOutdatedKeys"> {
   readonly connection: SourceConnection;
@@ -55,7 +58,7 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
   }
 
   await importBuckets(run, buckets);
-  if (buckets.length === 0) noteUnseenBuckets(run);
+  if (buckets.length === 0) nameUnseenBuckets(run);
   if (run.isDryRun) checkSpace(run);
 }
 
@@ -76,11 +79,13 @@ async function importBuckets(run: Run, named: readonly string[]): Promise<void> 
 }
 
 /** A bucket that another access key has seen may belong to another account, so this one can't tell whether it is deleted. */
-function noteUnseenBuckets({ source, destination, print }: Run): void {
+function nameUnseenBuckets(run: Run): void {
+  const { source, destination, problems, print } = run;
   for (const claimed of destination.claimedBuckets) {
-    if (claimed.isDeleted || !isOfOtherKey(claimed, source) || source.buckets.has(claimed.name)) continue;
-    const advice = "It stays in cask: delete it yourself if the source has deleted it";
-    print(`Note: this access key does not see the bucket ${claimed.name}, which came from the same address. ${advice}`);
+    const { name } = claimed;
+    if (claimed.isDeleted || !isOfOtherKey(claimed, source) || source.buckets.has(name)) continue;
+    if (mayBeOfAccount(claimed, run)) problems.add(`the bucket ${name}`, UNSEEN);
+    else print(`Note: the bucket ${name} came from the same address with another access key, and stays as it is`);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { AccessKey } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
-import type { RequestOf } from "../protocol/import.ts";
+import { LOOKUP_MAX_COUNT, type RequestOf } from "../protocol/import.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import { translateIam } from "../takeover/iam.ts";
 import { ignoreRefusal } from "./destination.ts";
@@ -10,8 +10,6 @@ import { bringDeletion, type Run, unlessRefused } from "./run.ts";
 import { hasStatus } from "./source/connection.ts";
 import { type IamExport, readIamExport } from "./source/iam.ts";
 
-const INCOMPLETE_ACCOUNT =
-  'this MinIO exports neither its policy nor its expiry. Create it in cask with "mc admin user svcacct add"';
 const SWITCHED =
   "clients have changed a bucket of this source in cask, so existing users and policies stay as they are";
 
@@ -27,7 +25,10 @@ export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
     return new Set();
   }
   const { files } = exported;
-  for (const name of exported.incompleteAccounts) problems.add(`the service account ${name}`, INCOMPLETE_ACCOUNT);
+  for (const [name, error] of exported.unreadableAccounts) problems.add(`the service account ${name}`, error);
+  const unnoted = keyNamesIn(exported);
+  while (unnoted.length > 0 && !run.isDryRun)
+    await run.cask.ask({ action: "noteKeys", names: unnoted.splice(0, LOOKUP_MAX_COUNT) });
   const iam = await translateIam(files, destination.configuredKeys, problems);
   for (const note of [...iam.notes, ...addressRuleNotes([], iam)]) run.print(`Note: ${note}`);
   if (iam.keys.length > 0 && destination.bucketCount > destination.imported.buckets.length)
@@ -65,25 +66,30 @@ export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
 }
 
 /** Of what earlier runs have imported, removes what the source has deleted, and disables keys that could not be updated. */
-async function retireOutdated(
-  run: Run,
-  { files, policyNames, incompleteAccounts }: IamExport,
-  currentKeys: ReadonlySet<string>,
-): Promise<void> {
+async function retireOutdated(run: Run, exported: IamExport, currentKeys: ReadonlySet<string>): Promise<void> {
   const { destination } = run;
-  for (const name of destination.imported.keys) {
-    if (!files.users.has(name) && !files.accounts.has(name) && !incompleteAccounts.includes(name))
-      await bringRemoval(run, `the access key ${name}`, () => setKey(run, name, "removed"));
-    else if (!currentKeys.has(name)) await disable(run, name);
+  const keyNames = new Set(keyNamesIn(exported));
+  for (const name of destination.imported.keys.filter((each) => !currentKeys.has(each))) {
+    const isRemoved = !keyNames.has(name);
+    if (isRemoved && (await bringRemoval(run, `the access key ${name}`, () => setKey(run, name, "removed")))) continue;
+    // A removal is refused while the key has service accounts that were created in cask.
+    if (!isRemoved || run.deletes) await disable(run, name);
   }
   for (const name of destination.imported.policies) {
-    if (!policyNames.has(name)) await bringRemoval(run, `the policy ${name}`, () => setPolicy(run, name, null));
+    if (!exported.policyNames.has(name))
+      await bringRemoval(run, `the policy ${name}`, () => setPolicy(run, name, null));
   }
 }
 
-async function bringRemoval(run: Run, subject: string, remove: () => Promise<unknown>): Promise<void> {
-  if (await run.switches.includesAny()) run.problems.add(`the deletion of ${subject}`, SWITCHED);
-  else await bringDeletion(run, subject, remove);
+function keyNamesIn({ files, unreadableAccounts }: IamExport): string[] {
+  return [...files.users.keys(), ...files.accounts.keys(), ...unreadableAccounts.keys()];
+}
+
+/** Resolves with whether the subject is removed, or would be. */
+async function bringRemoval(run: Run, subject: string, remove: () => Promise<unknown>): Promise<boolean> {
+  if (!(await run.switches.includesAny())) return bringDeletion(run, subject, remove);
+  run.problems.add(`the deletion of ${subject}`, SWITCHED);
+  return false;
 }
 
 /**

@@ -61,6 +61,7 @@ const REQUEST = v.variant("action", [
   request("amendVersion", { bucket, id: text, attributes: v.strictObject(ATTRIBUTES) }),
   request("removeVersion", { bucket, id: text }),
   request("setPolicy", { source, name: text, document: v.nullable(text), isDryRun }),
+  request("noteKeys", { names: listOf(text, LOOKUP_MAX_COUNT) }),
   request("setKey", { source, name: text, key: v.union([KEY, v.picklist(["disabled", "removed"])]), isDryRun }),
 ]);
 

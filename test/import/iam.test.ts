@@ -1,6 +1,6 @@
 import { buffer } from "node:stream/consumers";
 import { makeZip } from "client-zip";
-import type { SourceConnection } from "../../src/import/source/connection.ts";
+import { type SourceConnection, SourceError, type SourceRequest } from "../../src/import/source/connection.ts";
 import { readIamExport } from "../../src/import/source/iam.ts";
 import { stub } from "../support/fakes/stub.ts";
 
@@ -9,16 +9,20 @@ const FILES = ["policies", "users", "groups", "svcaccts", "user_mappings", "grou
 async function exportOf(contents: Record<string, object>) {
   const files = FILES.map((name) => ({ name: `iam-assets/${name}.json`, input: JSON.stringify(contents[name] ?? {}) }));
   const body = await buffer(makeZip(files));
-  return readIamExport(stub<SourceConnection>({ read: async () => ({ headers: {}, body }) }));
+  const read = async ({ path }: SourceRequest) => {
+    if (!path.endsWith("export-iam")) throw new SourceError("the source answered 403", 403);
+    return { headers: {}, body };
+  };
+  return readIamExport(stub<SourceConnection>({ read }));
 }
 
-test("a service account without claims is set apart, and keeps no user out", async () => {
+test("a service account whose limits are unknown is set apart, and keeps no user out", async () => {
   const user = { secretKey: "a-long-secret", status: "enabled" };
-  const { files, incompleteAccounts } = await exportOf({
+  const { files, unreadableAccounts } = await exportOf({
     users: { shop: user },
     svcaccts: { older: { ...user, parent: "shop", claims: null } },
   });
   expect([...files.users.keys()]).toEqual(["shop"]);
   expect([...files.accounts.keys()]).toEqual([]);
-  expect(incompleteAccounts).toEqual(["older"]);
+  expect([...unreadableAccounts.keys()]).toEqual(["older"]);
 });

@@ -90,8 +90,8 @@ export class SourceConnection {
     this.signer = this.sdk.signer();
   }
 
-  async accessKeyId(): Promise<string> {
-    return (await this.sdk.credentials()).accessKeyId;
+  credentials(): Promise<{ readonly accessKeyId: string; readonly secretAccessKey: string }> {
+    return this.sdk.credentials();
   }
 
   /** Resolves with a successful response, whose body the caller must read or destroy. Rejects with a SourceError. */

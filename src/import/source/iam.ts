@@ -1,9 +1,11 @@
 /** Reads MinIO's IAM export into the form that the takeover translates. */
 
 import * as v from "valibot";
+import { messageOf } from "../../core/errors.ts";
 import { text } from "../../core/json.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import { BUILT_IN } from "../../iam/stored-policies.ts";
+import { openEnvelope } from "../../protocol/envelope.ts";
 import { type Credentials, GROUP, type IamFiles, MAPPING } from "../../takeover/iam.ts";
 import { jsonParser, parser } from "../../takeover/problems.ts";
 import type { SourceConnection } from "./connection.ts";
@@ -20,6 +22,7 @@ const ACCOUNT = v.object({
   parent: text,
   claims: v.nullish(DOCUMENT),
 });
+const accountInfoIn = jsonParser(v.object({ impliedPolicy: v.boolean(), policy: maybeText, expiration: maybeText }));
 const entriesIn = jsonParser(v.custom<object>((given) => typeof given === "object" && given !== null));
 
 const NO_ACCOUNT = { sessionToken: "", expiration: "", parentUser: "", name: "", description: "" };
@@ -28,8 +31,8 @@ export interface IamExport {
   readonly files: IamFiles;
   /** Includes the built-in policies, which `files` lacks unless they were changed. */
   readonly policyNames: ReadonlySet<string>;
-  /** The service accounts whose limits the export lacks. They are not in `files`. */
-  readonly incompleteAccounts: readonly string[];
+  /** The service accounts whose limits are unknown, with the reason. They are not in `files`. */
+  readonly unreadableAccounts: ReadonlyMap<string, Error>;
 }
 
 /** Rejects unless the export is complete. MinIO ends the archive early after an error, so every file must be there. */
@@ -51,15 +54,14 @@ export async function readIamExport(connection: SourceConnection): Promise<IamEx
   const users = new Map<string, { credentials: Credentials }>();
   for (const [name, user] of read("users", USER)) users.set(name, { credentials: { ...NO_ACCOUNT, ...user } });
   const accounts = new Map<string, { credentials: Credentials }>();
-  const incompleteAccounts: string[] = [];
+  const unreadableAccounts = new Map<string, Error>();
   for (const [name, { parent, claims, ...account }] of read("svcaccts", ACCOUNT)) {
-    // MinIO of 2023 and early 2024 exports no claims and no expiry. Such an account must not become permanent.
-    if (!claims) {
-      incompleteAccounts.push(name);
-      continue;
+    try {
+      const limits = claims ? { claims: Buffer.from(JSON.stringify(claims)) } : await limitsOf(connection, name);
+      accounts.set(name, { credentials: { ...NO_ACCOUNT, ...account, parentUser: parent, ...limits } });
+    } catch (error) {
+      unreadableAccounts.set(name, new Error(`its policy and expiry can't be read: ${messageOf(error)}`));
     }
-    const credentials = { ...NO_ACCOUNT, ...account, parentUser: parent, claims: Buffer.from(JSON.stringify(claims)) };
-    accounts.set(name, { credentials });
   }
   const groups = read("groups", GROUP);
   const ofUsers = read("user_mappings", MAPPING);
@@ -67,8 +69,19 @@ export async function readIamExport(connection: SourceConnection): Promise<IamEx
   return {
     files: { policies, users, accounts, groups, ofUsers, ofGroups, hasGaps: false },
     policyNames: new Set(documents.keys()),
-    incompleteAccounts,
+    unreadableAccounts,
   };
+}
+
+/** MinIO of 2023 and early 2024 exports service accounts without their claims and their expiry, so each is asked for. */
+async function limitsOf(connection: SourceConnection, accessKey: string): Promise<Partial<Credentials>> {
+  const { body } = await connection.read({ path: `${ADMIN_API}/info-service-account`, query: { accessKey } });
+  const { secretAccessKey } = await connection.credentials();
+  const { impliedPolicy, policy, expiration } = accountInfoIn(Buffer.from(await openEnvelope(body, secretAccessKey)));
+  const claims = impliedPolicy
+    ? { "sa-policy": "inherited-policy" }
+    : { "sa-policy": "embedded-policy", sessionPolicy: Buffer.from(withSortedLists(policy)).toString("base64") };
+  return { expiration, claims: Buffer.from(JSON.stringify(claims)) };
 }
 
 /** Whether the policy has a name that MinIO defines, and says about S3 what it does by default. */

@@ -16,6 +16,8 @@ export interface Source {
   /** MinIO's deployment id, or else the address and a digest of the account. `../identity.ts` says what follows from it. */
   readonly id: string;
   readonly isMinio: boolean;
+  /** versitygw, which serves the folders of a file system as buckets. */
+  readonly isGateway: boolean;
   readonly keyDecoder: KeyDecoder;
   /** The creation time of each listed bucket. */
   readonly buckets: ReadonlyMap<string, number | null>;
@@ -30,7 +32,8 @@ export async function inspectSource(connection: SourceConnection, needsList: boo
   });
   if (!response) {
     const id = await accountAt(connection, "");
-    return { connection, id, isMinio: false, keyDecoder: new KeyDecoder(false), buckets: new Map(), beganMs: null };
+    const kind = { isMinio: false, isGateway: false };
+    return { connection, id, ...kind, keyDecoder: new KeyDecoder(false), buckets: new Map(), beganMs: null };
   }
 
   const text = response.body.toString();
@@ -47,12 +50,14 @@ export async function inspectSource(connection: SourceConnection, needsList: boo
   const isMinio = /^MinIO/.test(String(response.headers["server"])) || ownerId.startsWith("02d6176db174dc93");
   const id = (isMinio && (await deploymentIdOf(connection))) || (await accountAt(connection, ownerId));
   const beganMs = Date.parse(response.headers.date ?? "") + 1_000 || null;
-  return { connection, id, isMinio, keyDecoder: new KeyDecoder(isMinio), buckets, beganMs };
+  const isGateway = response.headers["server"] === "VERSITYGW";
+  return { connection, id, isMinio, isGateway, keyDecoder: new KeyDecoder(isMinio), buckets, beganMs };
 }
 
 /** Some servers name the same owner for all accounts, so the access key counts too. */
 async function accountAt(connection: SourceConnection, ownerId: string): Promise<string> {
-  const account = hash("sha256", JSON.stringify([ownerId, await connection.accessKeyId()]));
+  const { accessKeyId } = await connection.credentials();
+  const account = hash("sha256", JSON.stringify([ownerId, accessKeyId]));
   return `${connection.url.origin} ${account.slice(0, 32)}`;
 }
 

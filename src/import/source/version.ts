@@ -45,7 +45,9 @@ export class SourceVersion {
     this.source = source;
     this.bucket = bucket;
     this.listed = listed;
-    this.request = requestFor(bucket, listed);
+    // versitygw lists a folder with the version id "null", but does not find it by that id.
+    const isPlainFolder = listed.name.endsWith("/") && listed.versionId === "null" && listed.isLatest;
+    this.request = { ...requestFor(bucket, listed), ...(isPlainFolder && { query: {} }) };
   }
 
   async open(method: "GET" | "HEAD"): Promise<OpenedVersion> {

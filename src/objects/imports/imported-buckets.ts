@@ -8,9 +8,12 @@ import { type Vector, vector } from "../../peer/replication-protocol.ts";
 import type { Uses } from "../services.ts";
 import { ClientEvents } from "./client-events.ts";
 import { type ImportLedger, knownRecord, refused } from "./ledger.ts";
-import { haveSame, IMPORTED_SETTINGS, SETTING_TITLES, type SettingTitle, valuesOf } from "./settings.ts";
+import { haveSame, IMPORTED_SETTINGS, meaningOf, SETTING_TITLES, type SettingTitle, valuesOf } from "./settings.ts";
 
 export const SWITCHED = "clients have changed the bucket in cask, so an import only adds objects with new keys";
+
+const OTHER_BUCKET =
+  "cask has imported a bucket with this name from another server or account, as far as it can tell. Use the access key of that import, or copy the bucket with rclone";
 
 /** Says that an import may fill a bucket. It outlives the bucket, unless an import deletes that. */
 export interface Claim {
@@ -33,6 +36,8 @@ export interface Claim {
 export interface ClaimedBucket {
   readonly name: string;
   readonly source: string;
+  /** The source of the bucket's first run. */
+  readonly firstSource: string;
   readonly createdMs: number | null;
   /** Whether a client has deleted it in cask. */
   readonly isDeleted: boolean;
@@ -84,7 +89,8 @@ export class ImportedBuckets {
       metastore.records.list(CLAIMS).flatMap(([name]) => {
         const { claim } = this.stored(name);
         if (!claim) return [];
-        return { name, source: sourceOf(claim), createdMs: claim.createdMs, isDeleted: this.wasDeleted(name, claim) };
+        const { source: firstSource, createdMs } = claim;
+        return { name, source: sourceOf(claim), firstSource, createdMs, isDeleted: this.wasDeleted(name, claim) };
       }),
     );
   }
@@ -138,8 +144,9 @@ export class ImportedBuckets {
       const claim = this.claimOf(bucket);
       if (sourceOf(claim) !== source) {
         const isSameBucket = sourceOf(claim) === formerSource || (createdMs !== null && claim.createdMs === createdMs);
-        if (!isSameBucket) throw refused("cask has imported a bucket with this name from another server or account");
-        if (!isDryRun) await this.store(bucket, { ...claim, lastSource: source });
+        if (!isSameBucket) throw refused(OTHER_BUCKET);
+        if (!isDryRun)
+          await this.store(bucket, { ...claim, lastSource: source, createdMs: createdMs ?? claim.createdMs });
       }
     } else {
       const exists = buckets.exists(bucket);
@@ -210,8 +217,7 @@ export class ImportedBuckets {
     const { claim } = this.stored(bucket);
     if (!claim) throw refused("no import has created this bucket");
     const isChanged = (title: SettingTitle) => {
-      const { name, state } = this.subjectOf(bucket, claim, title);
-      return ledger.isChangedByOthers(name, state());
+      return ledger.isChangedByOthers(this.subjectOf(bucket, claim, title));
     };
     const hasLifecycle = buckets.history(bucket).lifecycle !== undefined;
     return {
@@ -230,11 +236,12 @@ export class ImportedBuckets {
   }
 
   private subjectOf(bucket: string, claim: Claim, title: SettingTitle) {
-    const state = () => {
+    const stateBy = (describe: (title: SettingTitle, settings: BucketSettings) => unknown) => () => {
       const settings = this.options.buckets.settings(bucket);
-      return haveSame(title, settings, DEFAULTS) ? null : valuesOf(title, settings);
+      return haveSame(title, settings, DEFAULTS) ? null : describe(title, settings);
     };
-    return { name: entryNameOf(claim, title), source: claim.source, state };
+    const name = entryNameOf(claim, title);
+    return { name, source: claim.source, state: stateBy(meaningOf), formerState: stateBy(valuesOf) };
   }
 
   private async store(bucket: string, claim: Claim): Promise<void> {

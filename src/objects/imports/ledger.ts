@@ -28,6 +28,8 @@ export interface Subject {
   readonly source: string;
   /** Returns its present state without secrets, or null if it does not exist. */
   readonly state: () => unknown;
+  /** The same state as release 0.8 described it, if that differs. */
+  readonly formerState?: () => unknown;
   readonly isAsWanted: () => boolean | Promise<boolean>;
   /** Throws if the change is not possible. */
   readonly check?: () => void | Promise<void>;
@@ -60,10 +62,11 @@ export class ImportLedger {
   }
 
   /** Whether a subject's state is not the one that imports have left. Call it after a read barrier. */
-  isChangedByOthers(name: string, state: unknown): boolean {
-    const entry = this.entryOf(name);
+  isChangedByOthers(subject: Pick<Subject, "name" | "state" | "formerState">): boolean {
+    const entry = this.entryOf(subject.name);
+    const state = subject.state();
     if (!entry) return state !== null;
-    return !entry.isChanging && entry.digest !== digestOf(state);
+    return !entry.isChanging && !describes(entry, state, subject);
   }
 
   /** Remembers a subject that exists in cask without an import, so that no import brings it back after its removal. */
@@ -83,7 +86,7 @@ export class ImportLedger {
         return false;
       }
       const state = await subject.state();
-      if (entry && entry.digest !== digestOf(state)) throw refused(CHANGED_IN_CASK);
+      if (entry && !describes(entry, state, subject)) throw refused(CHANGED_IN_CASK);
       if (state !== null && entry?.source !== subject.source) throw refused("cask has another one, which stays");
       await subject.check?.();
       if (isDryRun) return true;
@@ -112,6 +115,10 @@ export class ImportLedger {
     const { metastore, replicator } = this.options;
     await replicator.write({ needs: "nothing", store: () => metastore.records.put(ENTRIES, name, { entry }) });
   }
+}
+
+function describes({ digest }: Entry, state: unknown, { formerState }: Pick<Subject, "formerState">): boolean {
+  return digest === digestOf(state) || (formerState !== undefined && digest === digestOf(formerState()));
 }
 
 /** Returns undefined if the record is absent, and throws DONT_KNOW if that is unknown. */

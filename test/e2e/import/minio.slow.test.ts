@@ -2,9 +2,11 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
+import { buffer, text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { makeZip } from "client-zip";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
+import { fileInZip } from "../../../src/import/source/zip.ts";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
@@ -203,8 +205,10 @@ check("after the first switch, existing users stay, while other buckets and new 
   await fill("site", "a");
   await inMinio.admin("add-canned-policy?name=web", policy(allow("GetObject", "docs/*")));
   for (const name of ["shop", "member", "former"]) await addUser(inMinio, name, "web");
-  await addUser(inMinio, "scripted", "readonly");
-  await addUser(inCask, "scripted", "readonly");
+  for (const writer of [inMinio, inCask]) {
+    await writer.admin("add-canned-policy?name=script", policy(allow("PutObject GetObject", "site/* docs/*")));
+    await addUser(writer, "scripted", "script");
+  }
   await importFully(minio, cask);
   await inCask.put("docs/own", "own");
   await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=scripted");
@@ -228,6 +232,27 @@ check("after the first switch, existing users stay, while other buckets and new 
   expect(await statusOf("/docs/a", "scripted")).toBe(403);
   expect(await keysIn("docs")).toEqual(["a", "own"]);
   expect(await keysIn("site")).toEqual([]);
+});
+
+check("keeps the limits of service accounts that an older MinIO exports without them", async () => {
+  await start();
+  await fill("docs", "SHA1");
+  await fill("site", "private/a");
+  await inMinio.people();
+  relay.on(/export-iam/, async ({ body }) => {
+    const files = ["policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings"].map((file) => {
+      const name = `iam-assets/${file}.json`;
+      const entries = JSON.parse(String(fileInZip(body, name)));
+      for (const account of file === "svcaccts" ? Object.values(entries) : [])
+        Object.assign(account as object, { claims: null, expiration: undefined });
+      return { name, input: JSON.stringify(entries) };
+    });
+    return { body: await buffer(makeZip(files)) };
+  });
+  await importFully(relay, cask);
+  await expectSame();
+  // Today's export has all limits, and finds nothing to change.
+  expect((await importFully(minio, cask)).totals.settings).toBe(0);
 });
 
 check("imports no users that could reach another server's bucket of the same name", async () => {

@@ -111,3 +111,12 @@ check.each([
     await stranger.stop();
   }
 });
+
+check("imports a folder in a versioned bucket of versitygw", async () => {
+  source = await startVersitygw(await folders.make());
+  await source.s3.createBucket({ Bucket });
+  await source.s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
+  await source.s3.putObject({ Bucket, Key: "folder/", Body: Buffer.alloc(0) });
+  expect((await importFully(source, cask)).totals.copied).toBe(1);
+  expect((await importFully(source, cask)).totals.copied).toBe(0);
+});

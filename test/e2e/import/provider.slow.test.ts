@@ -4,7 +4,7 @@ import { DEFAULTS } from "../../../src/buckets/settings.ts";
 import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
-import { failure, Provider } from "../../support/import/provider.ts";
+import { failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
 import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
@@ -80,6 +80,20 @@ describe("after a client has changed a bucket", () => {
     expect(await keysIn()).toEqual(["own", "page"]);
   });
 
+  test("only by sending its policy again in another spelling, the import goes on", async () => {
+    const bucket = provider.add(name, { page: "1" });
+    bucket.settings["policy"] = publicPolicy();
+    provider.servesAnonymously = true;
+    await importFully(provider, cask);
+    await inCask.send(
+      `PUT /${name}?policy`,
+      forEverybody({ Sid: "", ...allow("GetObject", `${name}/*`), Action: "s3:GetObject" }),
+    );
+    bucket.objects.set("page", { body: "2" });
+    await importFully(provider, cask);
+    expect(await bodyOf("page")).toBe("2");
+  });
+
   test("during a run, that run overwrites and deletes nothing more", async () => {
     const bucket = provider.add(name, { changed: "1", deleted: "1" });
     await importFully(provider, cask);
@@ -101,7 +115,7 @@ describe("at one address", () => {
     await importFully(withKeyOf("shop"), cask);
     provider.add(`${name}-posts`, { post: "blog" }, "blog");
     const { output } = await importFully(withKeyOf("blog"), cask, "--delete");
-    expect(output).toContain(`does not see the bucket ${name}-other`);
+    expect(output).toContain(`${name}-other came from the same address with another access key`);
 
     provider.add(name, { logo: "blog" }, "blog");
     expect((await importPartly(withKeyOf("blog"), cask, "--delete")).output).toContain("another server or account");
@@ -125,13 +139,40 @@ describe("at one address", () => {
     expect((await cask.send(`GET /${name}`)).status).toBe(404);
   });
 
-  test("a bucket continues whose claim has only the address, as in 0.8", async () => {
-    const bucket = provider.add(name, { a: "1" });
-    const createdMs = Date.parse(bucket.created);
-    const request = { action: "openBucket", bucket: name, source: provider.url, isDryRun: false };
-    await post({ ...request, settings: { ...DEFAULTS, createdMs } });
-    await importFully(provider, cask, "--delete");
-    expect(await keysIn()).toEqual(["a"]);
+  test("a rotated key names a bucket that it does not see, in every run", async () => {
+    const kept = provider.add(name, {}, "former");
+    provider.add(`${name}-gone`, { a: "1" }, "former");
+    await importFully(withKeyOf("former"), cask);
+    provider.accounts.set("rotated", new Map([[name, kept]]));
+    for (let run = 0; run < 2; run++) {
+      const { output } = await importPartly(withKeyOf("rotated"), cask, "--delete");
+      expect(output).toContain(`${name}-gone: the source does not list it`);
+    }
+    expect(await keysIn(`${name}-gone`)).toEqual(["a"]);
+  });
+
+  describe("a claim of 0.8, which has no account,", () => {
+    const claimAsIn08 = async ({ created }: HostedBucket) => {
+      const settings = { ...DEFAULTS, createdMs: Date.parse(created) };
+      await post({ action: "openBucket", bucket: name, source: provider.url, settings, isDryRun: false });
+    };
+
+    test("continues with the same creation date, and with no other", async () => {
+      await claimAsIn08(provider.add(name, { a: "1" }));
+      provider.add(name, { b: "2" }, "other");
+      await importPartly(withKeyOf("other"), cask, "--delete");
+      await importFully(provider, cask, "--delete");
+      expect(await keysIn()).toEqual(["a"]);
+    });
+
+    test("continues at a gateway, whose dates change", async () => {
+      const bucket = provider.add(name, { a: "1" });
+      await claimAsIn08(bucket);
+      bucket.created = provider.newDate();
+      provider.serverName = "VERSITYGW";
+      await importFully(provider, cask, "--delete");
+      expect(await keysIn()).toEqual(["a"]);
+    });
   });
 });
 

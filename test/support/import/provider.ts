@@ -48,6 +48,7 @@ const etagOf = ({ body, etag = hash("md5", body) }: HostedObject) => (etag === "
 export class Provider {
   url = "";
   servesAnonymously = false;
+  serverName = "Provider";
   pageCount = 1_000;
   encodeKey = (key: string) => encodeURIComponent(key).replaceAll("%20", "+");
   encodeMarker = (key: string) => this.encodeKey(key);
@@ -65,7 +66,9 @@ export class Provider {
       const [, bucket = "", key = ""] = /^\/([^/]*)\/?(.*)$/s.exec(decodeURIComponent(path)) ?? [];
       const asked = { method, bucket, key, query: new URLSearchParams(search), headers };
       const { status, headers: sent, body = "" } = (await provider.intercept(asked)) ?? provider.answer(asked);
-      res.writeHead(status, { ...sent, "content-length": Buffer.byteLength(body) }).end(body);
+      res
+        .writeHead(status, { ...sent, server: provider.serverName, "content-length": Buffer.byteLength(body) })
+        .end(body);
     });
     await once(provider.server.listen(0, "127.0.0.1"), "listening");
     provider.url = `http://127.0.0.1:${(provider.server.address() as AddressInfo).port}`;

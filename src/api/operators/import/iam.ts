@@ -5,6 +5,7 @@ import type { NewKey } from "../../../iam/key-validation.ts";
 import { unmarked } from "../../../iam/policy/minio.ts";
 import { BUILT_IN } from "../../../iam/stored-policies.ts";
 import { digestOf, refused, type Subject } from "../../../objects/imports/ledger.ts";
+import { meaningOfPolicy } from "../../../objects/imports/settings.ts";
 import type { ImportedKey, RequestOf } from "../../../protocol/import.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
 
@@ -27,7 +28,9 @@ export async function setPolicy(context: Context, request: RequestOf<"setPolicy"
     if (digestOf(unmarked(document)) === digestOf(unmarked(documents.get(name) as string))) return false;
     throw refused("access keys in cask use the built-in policy with this name");
   }
-  const isAsWanted = () => state() === document;
+  const isAsWanted = () => digestOf(meaningOfPolicy(state())) === digestOf(meaningOfPolicy(document));
+  if (document !== null && isAsWanted() && !isDryRun)
+    await objects.importLedger.noteOwn({ name: POLICY_ENTRIES + name, state });
   const change = () => (document === null ? policies.remove(name) : policies.put(name, document));
   return objects.importLedger.reconcile({ name: POLICY_ENTRIES + name, source, state, isAsWanted, change }, isDryRun);
 }
@@ -37,12 +40,7 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
   const rows = await storedKeys.current();
   storedKeys.assertIntact(name);
   const former = rows.find((row) => row.name === name);
-  const state = async () => {
-    const row = (await storedKeys.current()).find((each) => each.name === name);
-    // A new secret changes `revokedMs`. A digest of the secret itself would help to guess it.
-    return row ? { ...permissionsOf(row), id: row.id, revokedMs: row.revokedMs } : null;
-  };
-  if (former && !isDryRun) await objects.importLedger.noteOwn({ name: KEY_ENTRIES + name, state });
+  const state = async () => stateOf((await storedKeys.current()).find((each) => each.name === name));
   const reconcile = (change: Change) =>
     objects.importLedger.reconcile({ name: KEY_ENTRIES + name, source, state, ...change }, isDryRun);
   const remove = () => {
@@ -71,6 +69,19 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
       await storedKeys.add(wanted, key.secret);
     },
   });
+}
+
+/** Remembers which of the source's access keys cask has by itself, so that no import brings them back after their removal. */
+export async function noteKeys({ objects, storedKeys }: Context, { names }: RequestOf<"noteKeys">): Promise<void> {
+  for (const row of await storedKeys.current()) {
+    if (!names.includes(row.name)) continue;
+    await objects.importLedger.noteOwn({ name: KEY_ENTRIES + row.name, state: () => stateOf(row) });
+  }
+}
+
+/** A new secret changes `revokedMs`. A digest of the secret itself would help to guess it. */
+function stateOf(row: StoredKey | undefined): object | null {
+  return row ? { ...permissionsOf(row), id: row.id, revokedMs: row.revokedMs } : null;
 }
 
 function newKeyOf(name: string, key: ImportedKey, rows: readonly StoredKey[]): NewKey {

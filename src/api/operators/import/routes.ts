@@ -10,7 +10,7 @@ import { expressPath } from "../../../protocol/routes.ts";
 import { authorize } from "../../../serving/authorize.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
 import { describeDestination } from "./destination.ts";
-import { setKey, setPolicy } from "./iam.ts";
+import { noteKeys, setKey, setPolicy } from "./iam.ts";
 import { listImported, lookUpImported, putMarker, putObject } from "./versions.ts";
 
 /** `POST /import/`: the steps of `cask import`. Each may be repeated. */
@@ -69,6 +69,8 @@ async function answer(
       return importedVersions.remove(request.bucket, request.id).then(changed);
     case "setPolicy":
       return { isChanged: await setPolicy(context, request) };
+    case "noteKeys":
+      return noteKeys(context, request).then(changed);
     case "setKey":
       return { isChanged: await setKey(context, request) };
   }
