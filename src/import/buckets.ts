@@ -37,6 +37,9 @@ export async function importBucket(run: Run, name: string): Promise<void> {
     if (!isClaimed) await new ObjectImport(run, bucket, inventory, { kind: "forecast" }).importAll();
     else if (await run.switches.includes(name)) await addNewObjects(run, bucket, present, inventory);
     else await mirror(run, bucket, present, inventory);
+  } catch (error) {
+    if (error instanceof SwitchedMeanwhile) await run.switches.note(name);
+    throw error;
   } finally {
     inventory.close();
   }

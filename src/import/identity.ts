@@ -7,7 +7,7 @@
  * address, the bucket is then recognized by a version that both sides have.
  */
 
-import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import { type ClaimedBucket, OTHER_BUCKET } from "../objects/imports/imported-buckets.ts";
 import type { StoredVersion } from "../protocol/import.ts";
 import { contentOf } from "./plan.ts";
 import type { Run } from "./run.ts";
@@ -17,9 +17,19 @@ import type { SourceBucket } from "./source/settings.ts";
 
 const SAMPLES_PER_PAGE = 20;
 
-/** Whether the source or the creation date shows that an imported bucket is this source's. */
-export function isOfSource({ name, source: id, createdMs }: ClaimedBucket, source: Source): boolean {
-  return id === source.id || (createdMs !== null && source.buckets.get(name) === createdMs);
+/**
+ * Whether the source or the creation date shows that an imported bucket is this source's. A script that sets up two servers
+ * may create both buckets in the same second, so a date without milliseconds counts only at the same address.
+ */
+export function isOfSource(claimed: ClaimedBucket, source: Source): boolean {
+  const isExactDate = claimed.createdMs !== null && claimed.createdMs % 1_000 !== 0;
+  return (
+    claimed.source === source.id || (hasSameDate(claimed, source) && (isExactDate || isOfOtherKey(claimed, source)))
+  );
+}
+
+function hasSameDate({ name, createdMs }: ClaimedBucket, source: Source): boolean {
+  return createdMs !== null && source.buckets.get(name) === createdMs;
 }
 
 /** Whether a bucket was imported from this address with another access key, or by a release that recorded none. */
@@ -33,22 +43,31 @@ export function mayBeOfAccount(claimed: ClaimedBucket, { source, destination }: 
   return lacksAccount(claimed) || destination.claimedBuckets.some(isSibling);
 }
 
-/** Returns the source in the bucket's claim, if the bucket is the same although its source and date don't show it. */
+/**
+ * Returns the source in the bucket's claim, if this source is to take its place. Rejects if cask has imported another
+ * bucket under this name.
+ */
 export async function formerSourceOf(run: Run, bucket: SourceBucket): Promise<string | undefined> {
-  const { source, destination, cask } = run;
-  const claimed = destination.claimedBuckets.find(({ name }) => name === bucket.name);
-  if (!claimed || claimed.isDeleted || isOfSource(claimed, source) || !isOfOtherKey(claimed, source)) return undefined;
+  const claimed = run.destination.claimedBuckets.find(({ name }) => name === bucket.name);
+  if (!claimed || claimed.isDeleted || isOfSource(claimed, run.source)) return undefined;
+  if (await isRecognized(run, bucket, claimed)) return claimed.source;
+  throw new Error(OTHER_BUCKET);
+}
+
+async function isRecognized({ source, cask }: Run, bucket: SourceBucket, claimed: ClaimedBucket): Promise<boolean> {
+  const isAtSameAddress = isOfOtherKey(claimed, source);
+  if (!isAtSameAddress && !hasSameDate(claimed, source)) return false;
   // All accounts of a gateway see the same folder under one name, and no recorded account says that it is another gateway.
-  if (source.isGateway && lacksAccount(claimed)) return claimed.source;
+  if (isAtSameAddress && source.isGateway && lacksAccount(claimed)) return true;
 
   let isEmpty = true;
   for await (const { versions } of cask.pagesOf(bucket.name)) {
-    if (await hasAnyOf(source, bucket, versions)) return claimed.source;
+    if (await hasAnyOf(source, bucket, versions)) return true;
     isEmpty &&= versions.length === 0;
   }
   // An empty bucket has no version to compare, and nothing to lose. But two real creation dates prove two buckets.
-  const hasOtherDate = !source.isGateway && claimed.createdMs !== null && bucket.settings.createdMs !== null;
-  return isEmpty && !hasOtherDate ? claimed.source : undefined;
+  const hasRealDates = !source.isGateway && claimed.createdMs !== null && bucket.settings.createdMs !== null;
+  return isEmpty && (!hasRealDates || hasSameDate(claimed, source));
 }
 
 function lacksAccount({ source }: ClaimedBucket): boolean {

@@ -38,6 +38,7 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
   const switches = new Switches(
     options.cask,
     ownBuckets.map(({ name }) => name),
+    options.isDryRun,
   );
   let run: Run = { ...options, source, destination, switches, hasOutdatedKeys: false };
 
@@ -94,9 +95,10 @@ function refusalOfUsers(run: Run): string | undefined {
   if (isCopyOfSource(run)) return DELETIONS_UNKNOWN;
   // Policies name buckets, so those of a staging server would reach production's bucket of the same name.
   const namesake = destination.claimedBuckets.find(
-    (claimed) => source.buckets.has(claimed.name) && !isOfSource(claimed, source),
+    (claimed) => !claimed.isDeleted && source.buckets.has(claimed.name) && !isOfSource(claimed, source),
   );
-  return namesake && `they could reach the bucket ${namesake.name}, which cask has imported from another server`;
+  const advice = "Create those that you need in cask";
+  return namesake && `they could reach the bucket ${namesake.name}, which cask has from another server. ${advice}`;
 }
 
 /** A restore and a takeover keep the creation times of buckets, but leave no record of what came from the source. */

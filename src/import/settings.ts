@@ -6,14 +6,16 @@ import { SWITCHED } from "../objects/imports/imported-buckets.ts";
 import { haveSame, SETTING_TITLES, type SettingTitle } from "../objects/imports/settings.ts";
 import { isRefusal } from "./destination.ts";
 import { type Run, unlessRefused } from "./run.ts";
-import { isPolicyApplied } from "./source/anonymous.ts";
+import { tryPolicy } from "./source/anonymous.ts";
 import type { SourceBucket } from "./source/settings.ts";
 
 const ACCESS_TITLES: readonly SettingTitle[] = ["public access block", "ownership controls", "policy"];
 
 const OTHER_POLICY = "its policy in cask may allow more than that in the source";
 const INCOMPLETE = "the bucket is not complete. Repeat the import, or set this in cask yourself after the last run";
-const NOT_APPLIED =
+const REFUSED =
+  "the source refuses anonymous clients despite it. Objects that it refuses may have got the ACL private in cask. To publish them, make the source serve them, and repeat the import";
+const UNTESTED =
   "the source was not seen to serve anonymous clients. If the bucket is meant to be public, set it in cask after the last run";
 
 /**
@@ -72,14 +74,15 @@ export class SettingsImport {
     else if (await this.confirmPolicy(publicKey)) await this.bring("policy");
   }
 
-  /** Resolves with false, and notes the problem, unless the source is seen to apply its policy. */
+  /** Resolves with whether cask may have the source's policy. One that it has already stays, unless the source refuses. */
   private async confirmPolicy(publicKey: string | undefined): Promise<boolean> {
     const { source, problems } = this.run;
     const subject = this.subjectOf("policy");
-    const isApplied = await problems.attempt(subject, () => isPolicyApplied(source, this.bucket, publicKey));
-    if (isApplied !== false) return isApplied === true;
+    const verdict = await problems.attempt(subject, () => tryPolicy(source, this.bucket, publicKey));
+    if (verdict === undefined) return false;
+    if (verdict === "applied" || (verdict === "unknown" && !this.changesAccess())) return true;
     await this.closePolicy();
-    problems.add(subject, NOT_APPLIED);
+    problems.add(subject, verdict === "refused" ? REFUSED : UNTESTED);
     return false;
   }
 

@@ -4,20 +4,29 @@ import type { DestinationClient } from "./destination.ts";
 export class Switches {
   private readonly cask: DestinationClient;
   private readonly buckets: readonly string[];
+  private readonly isDryRun: boolean;
   private ofAnyBucket: Promise<boolean> | undefined;
 
   /** `buckets`: all that earlier runs have brought from this source, including those that were deleted in cask. */
-  constructor(cask: DestinationClient, buckets: readonly string[]) {
+  constructor(cask: DestinationClient, buckets: readonly string[], isDryRun: boolean) {
     this.cask = cask;
     this.buckets = buckets;
+    this.isDryRun = isDryRun;
   }
 
   /** Lists the bucket, because that alone shows whether a client has changed the tags, ACL or lock of a version. */
   async includes(bucket: string): Promise<boolean> {
     for await (const { isSwitched } of this.cask.pagesOf(bucket)) {
-      if (isSwitched) return true;
+      if (!isSwitched) continue;
+      await this.note(bucket);
+      return true;
     }
     return false;
+  }
+
+  /** Lets cask remember a switch that this run has seen. */
+  async note(bucket: string): Promise<void> {
+    if (!this.isDryRun) await this.cask.ask({ action: "noteSwitch", bucket });
   }
 
   /** Users and policies serve all buckets, so the first switch of any bucket is theirs too. */

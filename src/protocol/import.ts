@@ -43,6 +43,7 @@ const REQUEST = v.variant("action", [
   request("openBucket", { bucket, source, formerSource: v.optional(source), settings: asInRestore, isDryRun }),
   request("setBucket", { bucket, title: v.picklist(SETTING_TITLES), settings: asInRestore, isDryRun }),
   request("noteComplete", { bucket, completeMs: count() }),
+  request("noteSwitch", { bucket }),
   request("removeBucket", { bucket, isDryRun }),
   request("lookUp", { bucket, names: listOf(text, LOOKUP_MAX_COUNT) }),
   request("list", { bucket, from: text, below: v.optional(v.strictObject({ name: text, id: text })) }),

@@ -21,26 +21,36 @@ export function dependsOnSender({ name, settings }: SourceBucket): boolean {
   return conditions.some(({ conditionKey }) => conditionKey === "client" || conditionKey === "isSecure");
 }
 
+/** `unknown`: the policy allows nothing that this command can try. */
+export type PolicyVerdict = "applied" | "refused" | "unknown";
+
 /**
- * Whether the source serves one anonymous request for each kind of reading that its policy allows. An import never
- * writes, so it can't try a policy that only allows uploads. MinIO is known to apply its policies, so it gets the benefit
- * of the doubt, and only a refused download counts against it: a proxy in front of it may demand a login.
+ * Sends one anonymous request for each kind of reading that the source's policy allows. An import never writes, so it can't
+ * try a policy that only allows uploads. MinIO is known to apply its policies, so only a refused download counts against
+ * it: a proxy in front of it may demand a login.
  *
  * `publicKey`: an object that the policy makes public, if there is one.
  */
-export async function isPolicyApplied(source: Source, bucket: SourceBucket, publicKey?: string): Promise<boolean> {
+export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?: string): Promise<PolicyVerdict> {
   const { name, settings } = bucket;
-  if (!isPublicBucket(settings, name)) return true;
-  const download = publicKey === undefined ? undefined : ({ method: "HEAD", path: `${name}/${publicKey}` } as const);
-  if (source.isMinio) return !download || dependsOnSender(bucket) || isServed(source, download);
+  if (!isPublicBucket(settings, name)) return "applied";
+  const download: SourceRequest | undefined = publicKey ? { method: "HEAD", path: `${name}/${publicKey}` } : undefined;
+  if (source.isMinio) {
+    const isRefused = download && !dependsOnSender(bucket) && !(await isServed(source, download));
+    return isRefused ? "refused" : "applied";
+  }
 
   const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
-  const requests = [download ?? absentObjectUnder(name, allowing), ...listingsUnder(name, allowing)];
+  const ofAbsentObject = absentObjectUnder(name, allowing);
+  const requests = [download ?? ofAbsentObject, ...listingsUnder(name, allowing)];
   const probes = requests.filter((request) => request !== undefined);
   for (const probe of probes) {
-    if (!(await isServed(source, probe))) return false;
+    if (await isServed(source, probe)) continue;
+    // Without the permission to list, Amazon also refuses an absent object.
+    const mayBeExpected = dependsOnSender(bucket) || probe === ofAbsentObject;
+    return mayBeExpected ? "unknown" : "refused";
   }
-  return probes.length > 0;
+  return probes.length > 0 ? "applied" : "unknown";
 }
 
 /** In an empty bucket, NoSuchKey shows that the request was allowed. */

@@ -12,7 +12,7 @@ import { haveSame, IMPORTED_SETTINGS, meaningOf, SETTING_TITLES, type SettingTit
 
 export const SWITCHED = "clients have changed the bucket in cask, so an import only adds objects with new keys";
 
-const OTHER_BUCKET =
+export const OTHER_BUCKET =
   "cask has imported a bucket with this name from another server or account, as far as it can tell. Use the access key of that import, or copy the bucket with rclone";
 
 /** Says that an import may fill a bucket. It outlives the bucket, unless an import deletes that. */
@@ -31,6 +31,8 @@ export interface Claim {
   readonly since: Vector;
   /** All versions that the source had at this time, by its own clock, were imported or named as left out. */
   readonly completeMs?: number;
+  /** Set once a run has seen that a client has written or deleted an object. */
+  readonly isSwitched?: true;
 }
 
 export interface ClaimedBucket {
@@ -120,9 +122,17 @@ export class ImportedBuckets {
   async isSwitched(bucket: string): Promise<boolean> {
     const { claim } = this.stored(bucket);
     if (!claim) throw refused("no import has created this bucket");
-    const { isChanged, hadLifecycle } = this.settingsHistory(bucket);
-    if (isChanged || this.wasDeleted(bucket, claim)) return true;
-    return this.clientEvents.existIn({ bucket, claimId: claim.id, since: claim.since, hadLifecycle });
+    if (claim.isSwitched || this.wasDeleted(bucket, claim) || this.settingsHistory(bucket).isChanged) return true;
+    return this.hasClientEvents(bucket, claim);
+  }
+
+  /** Stores the switch if events show it. Once they are purged, they can't be told from those of lifecycle rules. */
+  async noteSwitch(bucket: string): Promise<void> {
+    const unnoted = await this.options.replicator.read(async () => {
+      const { claim } = this.stored(bucket);
+      return claim && !claim.isSwitched && (await this.hasClientEvents(bucket, claim)) ? claim : undefined;
+    });
+    if (unnoted) await this.store(bucket, { ...unnoted, isSwitched: true });
   }
 
   async assertNotSwitched(bucket: string): Promise<void> {
@@ -206,6 +216,10 @@ export class ImportedBuckets {
     const isAlike = SETTING_TITLES.every((title) => haveSame(title, buckets.settings(bucket), wanted));
     if (!isAlike || this.hasOwnSettings(bucket))
       throw refused("cask has an empty bucket with this name, but with other settings: delete it first");
+  }
+
+  private hasClientEvents(bucket: string, { id, since }: Claim): Promise<boolean> {
+    return this.clientEvents.existIn({ bucket, claimId: id, since, hadLifecycle: this.hadLifecycle(bucket) });
   }
 
   private wasDeleted(bucket: string, { deletionId }: Claim): boolean {

@@ -6,6 +6,7 @@ import { buffer, text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { makeZip } from "client-zip";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
+import { DAY_MS } from "../../../src/core/limits.ts";
 import { fileInZip } from "../../../src/import/source/zip.ts";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
@@ -239,6 +240,8 @@ check("keeps the limits of service accounts that an older MinIO exports without 
   await fill("docs", "SHA1");
   await fill("site", "private/a");
   await inMinio.people();
+  const ending = { targetUser: "shop", accessKey: "ENDING", secretKey: keyOf("ENDING").secret };
+  await inMinio.admin("add-service-account", { ...ending, expiration: new Date(Date.now() + DAY_MS).toISOString() });
   relay.on(/export-iam/, async ({ body }) => {
     const files = ["policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings"].map((file) => {
       const name = `iam-assets/${file}.json`;

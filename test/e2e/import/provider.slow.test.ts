@@ -176,6 +176,23 @@ describe("at one address", () => {
   });
 });
 
+test("at another address, a creation date without milliseconds needs a common version too", async () => {
+  const bucket = provider.add(name, { a: "production" });
+  await importFully(provider, cask);
+  const other = await Provider.start();
+  try {
+    const namesake = other.add(name, { a: "staging" });
+    expect(namesake.created).toBe(bucket.created);
+    await importPartly(other, cask, "--delete");
+    expect(await bodyOf("a")).toBe("production");
+    namesake.objects.set("a", { body: "production" }).set("b", { body: "moved" });
+    await importFully(other, cask, "--delete");
+    expect(await keysIn()).toEqual(["a", "b"]);
+  } finally {
+    other.close();
+  }
+});
+
 describe("what deletes or publishes", () => {
   test("waits until the bucket has all versions and deletions", async () => {
     const bucket = provider.add(name, { page: "1", salaries: "1" });
@@ -216,8 +233,18 @@ describe("what deletes or publishes", () => {
     ["uploads", () => allow("PutObject", `${name}/*`)],
   ])("leaves out a policy for %s that the source is not seen to apply", async (_title, statement) => {
     provider.add(name, { "a.html": "1" }).settings["policy"] = forEverybody(statement());
-    expect((await importPartly(provider, cask)).output).toContain("was not seen to serve anonymous clients");
+    expect((await importPartly(provider, cask)).output).toContain(`Left out: the policy of the bucket ${name}`);
     expect(await hasSetting("policy")).toBe(false);
+  });
+
+  test("keeps a policy that it has brought, if it can't try it again", async () => {
+    const condition = { StringLike: { "aws:Referer": "https://example.com/*" } };
+    provider.add(name, { a: "1" }).settings["policy"] = forEverybody(allow("GetObject", `${name}/*`, condition));
+    provider.servesAnonymously = true;
+    await importFully(provider, cask);
+    provider.servesAnonymously = false;
+    await importFully(provider, cask);
+    expect(await hasSetting("policy")).toBe(true);
   });
 
   test("publishes an empty bucket that the source serves", async () => {

@@ -53,6 +53,8 @@ async function answer(
     }
     case "noteComplete":
       return importedBuckets.noteComplete(request.bucket, request.completeMs).then(changed);
+    case "noteSwitch":
+      return importedBuckets.noteSwitch(request.bucket).then(changed);
     case "removeBucket":
       return importedBuckets.remove(request.bucket, request.isDryRun).then(changed);
     case "lookUp":
