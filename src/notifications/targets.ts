@@ -7,6 +7,7 @@ import { systemCode } from "../core/errors.ts";
 import { late } from "../core/late.ts";
 import type { Webhook } from "../core/webhook.ts";
 import type { EventRule, ObjectEvent } from "../metadata/store/events/event.ts";
+import { trustingConnector } from "../peer/trusting-connector.ts";
 import type { Refusal } from "./batch.ts";
 import { recordOf } from "./record.ts";
 
@@ -103,8 +104,9 @@ export class Targets {
   private connect(webhook: Webhook): Connected {
     const { cert, key, token } = webhook;
     const { origin, pathname, search, username, password } = new URL(webhook.url);
-    const own = cert && key ? { cert: readFileSync(cert), key: readFileSync(key) } : {};
-    const connect = { ...own, ca: this.options.authorities, timeout: ATTEMPT_MAX_MS };
+    const clientCertificate = cert && key ? { cert: readFileSync(cert), key: readFileSync(key) } : undefined;
+    const { authorities } = this.options;
+    const connect = trustingConnector({ authorities, clientCertificate, timeoutMs: ATTEMPT_MAX_MS });
     const pool = new (undici().Pool)(origin, {
       connections: CONNECTIONS_MAX_COUNT,
       maxResponseSize: ANSWER_MAX_BYTES,

@@ -1,14 +1,12 @@
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
 import type { Clock } from "../core/async/clock.ts";
-import { late } from "../core/late.ts";
 import { PEER_ASK_TIMEOUT_MS } from "../core/limits.ts";
-
-const undici = late<typeof import("undici")>("undici");
+import { trustingConnector } from "./trusting-connector.ts";
 
 /** Opens connections for undici, with a timeout that runs on the given clock. It allows for one lost SYN. */
-export function connectorOn(clock: Clock, options: buildConnector.BuildOptions): buildConnector.connector {
-  const connect = undici().buildConnector({ ...options, timeout: 0 });
+export function connectorOn(clock: Clock, authorities: readonly string[] | undefined): buildConnector.connector {
+  const connect = trustingConnector({ authorities, timeoutMs: 0 });
   return (address, callback) => {
     // undici returns the socket, but its types do not say so.
     const socket = connect(address, (...result) => {

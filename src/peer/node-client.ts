@@ -13,12 +13,16 @@ import {
   parseNodeInfo,
   unlessMalformed,
 } from "./protocol.ts";
+import { trustingConnector } from "./trusting-connector.ts";
 import { wholeAnswer } from "./whole-response.ts";
 
 const undici = late<typeof import("undici")>("undici");
 
 /** The response to a heartbeat, which lists all members. */
 export const HEARTBEAT_ANSWER_MAX_BYTES = 512 * KIB;
+
+/** Options for undici, whose timeouts `IdleTimeout` replaces. */
+export const WITHOUT_TIMEOUTS = { headersTimeout: 0, bodyTimeout: 0 } as const;
 
 /** Another process uses this node's UUID. `nodeInfo`: that process, if known. */
 export class UuidConflict extends Error {
@@ -89,7 +93,11 @@ export class NodeClient {
     const request = { origin, path: pathname + search, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
       if (this.isClosed) throw new Error("the client is destroyed");
-      this.agent ??= new (undici().Agent)({ connections: 4, ...agentOptions(this.authorities) });
+      this.agent ??= new (undici().Agent)({
+        ...WITHOUT_TIMEOUTS,
+        connections: 4,
+        connect: trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS }),
+      });
       const answer = await wholeAnswer(this.agent, request, {
         signal: deadline.signal,
         onProgress: () => undefined,
@@ -105,12 +113,6 @@ export class NodeClient {
       deadline.stop();
     }
   }
-}
-
-/** `IdleTimeout` replaces undici's timeouts. `authorities`: trusted besides the system's. */
-export function agentOptions(authorities: readonly string[] | undefined) {
-  const ca = authorities ? { ca: authorities as string[] } : {};
-  return { connect: { timeout: PEER_CONNECT_TIMEOUT_MS, ...ca }, headersTimeout: 0, bodyTimeout: 0 };
 }
 
 /** Returns null if the 409 is not from a cask node: it must not end this process. */

@@ -13,7 +13,7 @@ import {
 } from "../core/limits.ts";
 import { connectorOn } from "./connector.ts";
 import { lenient } from "./lenient-clock.ts";
-import { agentOptions, tlsAdvice } from "./node-client.ts";
+import { tlsAdvice, WITHOUT_TIMEOUTS } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
 import { HEADER } from "./protocol.ts";
 import { type WholeAnswer, wholeAnswer } from "./whole-response.ts";
@@ -113,11 +113,10 @@ export abstract class PeerConnection {
     this.smallTransfers = gate("requests with blobs");
     this.uploads = gate("large uploads");
     this.downloads = new Semaphore(`downloads from ${options.baseUrl}`, PEER_DOWNLOADS_MAX_COUNT, 0);
-    const agent = agentOptions(options.authorities);
     this.pool = new (undici().Pool)(url.origin, {
-      ...agent,
+      ...WITHOUT_TIMEOUTS,
       connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
-      connect: connectorOn(this.timeouts, agent.connect),
+      connect: connectorOn(this.timeouts, options.authorities),
       keepAliveTimeout: 30_000,
     });
   }
