@@ -44,14 +44,19 @@ export function isDistributed({ volumes }: ServerCommand): boolean {
   return volumes.some((driveUrl) => /^https?:/i.test(driveUrl));
 }
 
-/** Returns this machine's folders, and the variables that stand for the rest of the line. Rejects with BAD_CONFIG. */
-export async function ownPartOf(
-  line: ServerCommand,
-  network: Network,
-): Promise<{ folders: string[]; env: Environment }> {
+export interface OwnPart {
+  readonly folders: string[];
+  /** The operator's variables, and those that stand for the rest of the line. */
+  readonly env: Environment;
+  /** The console URLs of the other hosts in the line. */
+  readonly otherUrls: string[];
+}
+
+/** Finds this machine in the line. Rejects with BAD_CONFIG. */
+export async function ownPartOf(given: ServerCommand, network: Network): Promise<OwnPart> {
+  const hosts = hostsIn(given);
+  const { host: own, line } = await findSelf(given, hosts, network);
   const { env, pages } = line;
-  const hosts = hostsIn(line);
-  const own = await findSelf(line, hosts, network);
   if ((own.scheme === "https") !== Boolean(settingOf(line, "CASK_SSL_KEY"))) {
     const advice = "write https:// if the machines have certificates (--certs-dir), and http:// otherwise";
     throw own.scheme === "https" ? cannotStartYet(advice) : cannotStart(advice); // their folder may not be mounted yet
@@ -82,8 +87,9 @@ export async function ownPartOf(
     CASK_BASE_URL: urlOf(own),
     ...(hosts.length > 1 && sharing.length === hosts.length && { CASK_ZONE: `port-${own.port}` }),
   });
-  const neighbors = [...hosts.filter((host) => host !== own).map(urlOf), ...(env["CASK_NEIGHBORS"]?.split(",") ?? [])];
-  return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() } };
+  const otherUrls = hosts.filter((host) => host !== own).map(urlOf);
+  const neighbors = [...otherUrls, ...(env["CASK_NEIGHBORS"]?.split(",") ?? [])];
+  return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() }, otherUrls };
 }
 
 function hostsIn(line: ServerCommand): Host[] {
@@ -110,15 +116,30 @@ function hostsIn(line: ServerCommand): Host[] {
   return [...hosts.values()];
 }
 
-/** After a power cut, addresses and names may come at any time, so this waits for as long as they could help. */
-async function findSelf(line: ServerCommand, hosts: readonly Host[], network: Network): Promise<Host> {
+/**
+ * Returns this machine's entry, and the command without a CASK_BASE_URL that is not this machine's. After a power cut,
+ * addresses and names may come at any time, so this waits for as long as they could help.
+ */
+async function findSelf(
+  given: ServerCommand,
+  hosts: readonly Host[],
+  network: Network,
+): Promise<{ readonly host: Host; readonly line: ServerCommand }> {
   const { clock, log, signal } = network;
   const all = hosts.map((host) => `${host.name}:${host.port}`).join(", ");
-  const advice = `exactly one of ${all} must be this machine. Correct the line, or name it with --address HOST:PORT`;
+  const advice = `exactly one of ${all} must be this machine. Correct the line${isSet(given.env, "CASK_BASE_URL") ? " or CASK_BASE_URL" : ""}, or name it with --address HOST:PORT`;
   let nextWarningMs = clock.nowMs();
   for (;;) {
+    const isForeign = await hasForeignBaseUrl(given, hosts, network);
+    const line = isForeign ? { ...given, env: { ...given.env, CASK_BASE_URL: undefined } } : given;
     const found = await lookForSelf(line, hosts, network);
-    if (found && "host" in found) return found.host;
+    if (found && "host" in found) {
+      if (isForeign) {
+        const problem = `CASK_BASE_URL is ignored, because it does not lead to this machine, ${found.host.name}`;
+        log.warn({}, `${problem}. The command line names all machines, so remove that setting on each`);
+      }
+      return { host: found.host, line };
+    }
     if (!found || network.isPreview) throw cannotStart(advice);
     if (clock.nowMs() >= nextWarningMs) {
       log.warn({}, `waiting for ${found.awaited}. If the network is up already: ${advice}`);
@@ -126,6 +147,28 @@ async function findSelf(line: ServerCommand, hosts: readonly Host[], network: Ne
     }
     await clock.sleep(RESOLVE_EVERY_MS, signal);
   }
+}
+
+/**
+ * Whether the network interfaces show this machine to be one host of the line, while CASK_BASE_URL leads elsewhere.
+ *
+ * A machine behind NAT or a proxy has none of the line's addresses, so CASK_BASE_URL says which host it is. But a single
+ * server may need that setting too, and when it grows, its settings file is copied to the new machines. Each of them would
+ * take itself for the first, and rebuild its drives as that machine's nodes. Interfaces can't be copied, so they count for
+ * more. Loopback addresses prove nothing, because every machine has them, and neither does a name that does not resolve yet.
+ */
+async function hasForeignBaseUrl(
+  { env }: ServerCommand,
+  hosts: readonly Host[],
+  { resolve = addressesOf, ownAddresses = interfaceAddresses() }: Network,
+): Promise<boolean> {
+  const named = URL.parse(env["CASK_BASE_URL"] ?? "")?.hostname;
+  const namedAddresses = named ? await resolve(named) : [];
+  if (namedAddresses.length === 0 || namedAddresses.some(isLoopback)) return false;
+  const addressesOfHosts = await Promise.all(hosts.map(({ name }) => resolve(name)));
+  const isOnInterface = (address: string) => !isLoopback(address) && ownAddresses.includes(address);
+  const addressesOfOwnHosts = addressesOfHosts.filter((addresses) => addresses.some(isOnInterface)).flat();
+  return addressesOfOwnHosts.length > 0 && !addressesOfOwnHosts.some((address) => namedAddresses.includes(address));
 }
 
 /** Returns this machine's entry, or what must happen before it has one. Null: the line is wrong, whatever the network does. */

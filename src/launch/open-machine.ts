@@ -17,7 +17,7 @@ import { baseUrlOf } from "../peer/protocol.ts";
 import { chooseSecrets } from "./cluster-secret.ts";
 import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
-import { lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
+import { checkNewAddress, lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
 import type { Founder } from "./founding/survey.ts";
 import { type DriveVerdict, foreignDriveMessage } from "./layout/arrange.ts";
 import type { Drive, DriveLocation } from "./layout/drive.ts";
@@ -62,6 +62,8 @@ interface InspectedMachine extends LaunchServices {
   readonly nodes: readonly Environment[];
   /** See `chooseSecrets`. */
   readonly isDistributedLine: boolean;
+  /** The console URLs of the other hosts in a distributed command line. */
+  readonly otherHostUrls: readonly string[];
 }
 
 /**
@@ -128,7 +130,15 @@ async function inspect(args: readonly string[], env: Environment, services: Laun
   const start = ownPart ? readStart([...flagArgs(line.flags), ...ownPart.folders], ownPart.env) : readStart(args, env);
   const nodes = await planAddresses(start);
   const found = await inspectMachine(start, nodes, services);
-  return { ...services, ...found, start, env, nodes, isDistributedLine: ownPart !== null };
+  return {
+    ...services,
+    ...found,
+    start,
+    env,
+    nodes,
+    isDistributedLine: ownPart !== null,
+    otherHostUrls: ownPart?.otherUrls ?? [],
+  };
 }
 
 function assertAnyUsable(verdicts: readonly DriveVerdict[]): void {
@@ -275,6 +285,8 @@ async function findCluster(machineState: InspectedMachine, founder: Founder): Pr
   const hasPeers = founder.neighbors.length > 0;
   if (hasPeers && machineState.isPreview) return null;
   if (layout.own.length > 0) {
+    const hasMoved = layout.own.some(({ record }) => record && record.layout.address !== address);
+    if (hasPeers && hasMoved) await checkNewAddress({ ...machineState, founder });
     const hasChanged = layout.drives.some(({ record }) => record?.layout.address !== address);
     // Only other machines can tell a single drive that its name is taken.
     const found =

@@ -5,7 +5,13 @@ import { ownPartOf } from "../../src/launch/distributed-line.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { launchServices } from "../support/machines/opened.ts";
 
-const NAMED: Record<string, string> = { localhost: "127.0.0.1", debian: "127.0.1.1" };
+const NAMED: Record<string, string> = {
+  localhost: "127.0.0.1",
+  debian: "127.0.1.1",
+  first: "192.0.2.1",
+  own: "192.0.2.2",
+  balancer: "192.0.2.99",
+};
 
 /** On the machine host2. No name is looked up, and nothing is sent. */
 function ownPart(line: string, env: Environment = {}) {
@@ -30,6 +36,19 @@ test.each<[string, Environment, string[], string, string]>([
   ["http://host{3...4}/d", { CASK_BASE_URL: "http://host4:9001" }, ["/d"], "http://host4:9001", "http://host3:9001"],
 ])("finds this machine in %s %j", async (line, env, folders, CASK_BASE_URL, CASK_NEIGHBORS) => {
   expect(await ownPart(line, env)).toMatchObject({ folders, env: { CASK_BASE_URL, CASK_NEIGHBORS } });
+});
+
+test.each([
+  ["names another host of the line", "http://host1:9001", "http://host2:9001"],
+  ["is another name of another host", "http://first:9001", "http://host2:9001"],
+  ["leads to a load balancer", "http://balancer:9001", "http://host2:9001"],
+  ["is another name of this machine", "http://own:9001", "http://own:9001"],
+  ["is a proxy on this machine", "https://host2:8443", "https://host2:8443"],
+])("a machine stays itself if CASK_BASE_URL %s", async (_what, given, CASK_BASE_URL) => {
+  expect(await ownPart("http://host1/a http://host2/b http://host3/c", { CASK_BASE_URL: given })).toMatchObject({
+    folders: ["/b"],
+    env: { CASK_BASE_URL, CASK_NEIGHBORS: "http://host1:9001,http://host3:9001" },
+  });
 });
 
 test("servers on one host get ports and zones of their own", async () => {

@@ -90,3 +90,36 @@ test("a running node ends the wait for others only once it has data, and passes 
   expect((await started).nodes).toMatchObject([{ CASK_NAMES_QUORUM: "write-quorum" }]);
   expect(a.members()).toEqual([running.url]);
 });
+
+describe("a machine whose CASK_BASE_URL is that of another", () => {
+  test("is refused, and writes nothing, while that one runs", async () => {
+    const [copy, running, silent] = await three();
+    const node = await startNode(running.own);
+    cleanUps.push(() => node.stop());
+    await until("a blob is stored", async () => (await fetch(node.url, { method: "POST", body: "data" })).ok);
+    const started = copy.start([running.url, silent.url], [], { CASK_BASE_URL: running.url });
+    await expect(started).rejects.toThrow(/another one answers there.*CASK_BASE_URL/);
+    expect(readdirSync(copy.folder)).toEqual([]);
+  });
+
+  test("is refused although it has run before", async () => {
+    const [copy, running, silent] = await three();
+    await copy.start([silent.url], ["--new-cluster"]);
+    const node = await startNode(running.own);
+    cleanUps.push(() => node.stop());
+    await expect(copy.start([silent.url], [], { CASK_BASE_URL: running.url })).rejects.toThrow("another one answers");
+  });
+
+  test("is refused while that one is down, if it meets itself at another host of the line", async () => {
+    const folder = await folders.make();
+    const [ownS3 = 0, port = 0, gossip] = await freePorts(3);
+    const resolve = async (name: string) => [name === "localhost" ? "127.0.0.2" : name];
+    const line = [`http://localhost:${ownS3}${folder}`, `http://127.0.0.1:${ownS3}${folder}`];
+    const flags = [`--address=127.0.0.1:${ownS3}`, `--console-address=127.0.0.1:${port}`];
+    const [silentPort] = await freePorts(1);
+    const env = { ...SECRET, CASK_BASE_URL: `http://localhost:${silentPort}`, CASK_GOSSIP_PORT: `${gossip}` };
+    const started = opened([...line, ...flags], env, { ...launchServices(), resolve });
+    await expect(started).rejects.toThrow(`but it answers at http://127.0.0.1:${port}`);
+    expect(readdirSync(folder)).toEqual([]);
+  });
+});

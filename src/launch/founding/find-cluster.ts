@@ -5,7 +5,8 @@ import { readAuthorities } from "../../node/certificates.ts";
 import { NodeClient } from "../../peer/node-client.ts";
 import { deriveNodeSecret } from "../../peer/protocol.ts";
 import { type FoundCluster, newCluster, runningCluster } from "./decision.ts";
-import { type Founder, type SurveyAnswer, survey } from "./survey.ts";
+import { assertOwnAddress } from "./own-address.ts";
+import { askAt, type Founder, type Surveyor, survey } from "./survey.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 const ASK_EVERY_MS = 400;
@@ -24,12 +25,21 @@ export interface ClusterWait extends ClusterSearch {
   readonly unreadable: readonly string[];
   /** `--new-cluster`: whatever does not answer has no data. */
   readonly isForced: boolean;
+  /** The console URLs of the other hosts, if the command line names them. */
+  readonly otherHostUrls: readonly string[];
   readonly signal: AbortSignal;
 }
 
 /** Asks the other machines once. Returns null if none of them shows a cluster. */
 export function lookForCluster(search: ClusterSearch): Promise<FoundCluster | null> {
-  return withSurvey(search, async (ask) => runningCluster(await ask(), search.founder.cluster));
+  const { neighbors, cluster } = search.founder;
+  return withSurveyor(search, async (surveyor) => runningCluster(await survey(surveyor, neighbors), cluster));
+}
+
+/** For a machine with data whose address has changed. Rejects with BAD_CONFIG if another machine answers there. */
+export function checkNewAddress(search: ClusterSearch): Promise<void> {
+  const claim = { url: search.config.CASK_BASE_URL, machine: search.founder.machine };
+  return withSurveyor(search, async (surveyor) => assertOwnAddress(claim, await askAt(surveyor, claim.url), []));
 }
 
 /**
@@ -37,15 +47,20 @@ export function lookForCluster(search: ClusterSearch): Promise<FoundCluster | nu
  * that is silent may hold the only copy of the data. Rejects with the reason of the signal, or with BAD_CONFIG.
  */
 export async function waitForCluster(wait: ClusterWait): Promise<FoundCluster> {
-  const { config, founder, unreadable, isForced, clock, log, signal } = wait;
+  const { config, founder, unreadable, isForced, otherHostUrls, clock, log, signal } = wait;
   const room = new WaitingRoom(config, unreadable.length === 0 ? founder : null, clock);
   let loggedMs = 0;
   let gossipCount = 0;
-  return withSurvey(wait, async (ask) => {
+  return withSurveyor(wait, async (surveyor) => {
     await room.open();
     for (let round = 0; ; round++) {
       if (round > 0) await clock.sleep(ASK_EVERY_MS, signal);
-      const answers = await ask();
+      const [answers, atOwnUrl, atOtherHosts] = await Promise.all([
+        survey(surveyor, founder.neighbors),
+        askAt(surveyor, config.CASK_BASE_URL),
+        Promise.all(otherHostUrls.map((url) => askAt(surveyor, url))),
+      ]);
+      assertOwnAddress({ url: config.CASK_BASE_URL, machine: founder.machine }, atOwnUrl, atOtherHosts);
       const running = runningCluster(answers, founder.cluster);
       if (running) return running;
       gossipCount = answers.some(({ kind }) => kind === "gossiping") ? gossipCount + 1 : 0;
@@ -73,15 +88,15 @@ function waitingMessage(awaited: readonly string[]): string {
   return `this machine is empty, and is waiting for ${awaited.join(", ")} before it founds a cluster. ${advice}`;
 }
 
-async function withSurvey<T>(
+async function withSurveyor<T>(
   { config, founder }: ClusterSearch,
-  work: (ask: () => Promise<SurveyAnswer[]>) => Promise<T>,
+  work: (surveyor: Surveyor) => Promise<T>,
 ): Promise<T> {
   const secret = deriveNodeSecret(config.CASK_CLUSTER_SECRET as string);
   establishTrust(config.CASK_SSL_CA, [config.CASK_BASE_URL]);
   const client = new NodeClient({ nodeSecret: () => secret, authorities: await readAuthorities(config.CASK_SSL_CA) });
   try {
-    return await work(() => survey({ client, config, machine: founder.machine }, founder.neighbors));
+    return await work({ client, config, machine: founder.machine });
   } finally {
     await client.close();
   }

@@ -56,6 +56,11 @@ export async function survey(surveyor: Surveyor, neighbors: readonly string[]): 
   return (await Promise.all(neighbors.map(visit))).flat();
 }
 
+/** Asks whoever is at a URL, even if that is this machine. */
+export function askAt(surveyor: Surveyor, url: string): Promise<SurveyAnswer> {
+  return askUrl(surveyor, url).catch((error: unknown) => silentAnswer(url, error));
+}
+
 async function askNeighbor(surveyor: Surveyor, name: string): Promise<SurveyAnswer[]> {
   const address = readNeighbor(name);
   const isOther = (answer: SurveyAnswer) => answer.kind !== "waiting" || answer.founder.machine !== surveyor.machine;
