@@ -29,7 +29,7 @@ export interface AccessOptions {
   readonly keys: readonly AccessKey[];
   readonly stored: Pick<
     StoredKeys,
-    "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertIntact" | "signingKeysOf"
+    "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertReadable" | "signingKeysOf"
   > &
     HistoryAccessOptions["stored"];
   readonly deleted: HistoryAccessOptions["deleted"];
@@ -168,8 +168,8 @@ export class Access {
     if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
     const { isAllowed, statement } = this.decide(caller, asked);
     if (statement?.isUnknown) throw damagedPolicy();
-    // Unknown credentials count as anonymous, but these may belong to a corrupt access key with a Deny.
-    if (!caller.key && req.headers.authorization) this.options.stored.assertIntact();
+    // Unknown credentials count as anonymous, but these may belong to an unreadable access key with a Deny.
+    if (!caller.key && req.headers.authorization) this.options.stored.assertReadable();
     if (asked.unlessDenied && !statement?.denies) return;
     noteVerdict(
       req,

@@ -79,6 +79,11 @@ export class Seals {
     this.random = random;
   }
 
+  /** The ids of all seals that `decrypt` tries. */
+  get ids(): string[] {
+    return [...this.all, ...this.former].map(({ id }) => id);
+  }
+
   encrypt(text: string, context: string): Sealed {
     return Object.fromEntries(this.all.map((seal) => [seal.id, seal.encrypt(text, context, this.random)]));
   }

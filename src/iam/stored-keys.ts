@@ -15,6 +15,7 @@ import {
   type NewKey,
   withoutSecret,
 } from "./key-validation.ts";
+import { PeerSeals } from "./peer-seals.ts";
 import { Seals } from "./seal.ts";
 
 const SECRET_BYTES = 20;
@@ -78,6 +79,8 @@ interface Snapshot {
   /** The access keys are indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly valid: ReadonlyMap<string, StoredKey>;
+  /** The valid access keys whose secret this node can't decrypt. */
+  readonly unopened: readonly StoredKey[];
   readonly policyIds: ReadonlyMap<string, string | null>;
   readonly policies: ReadonlyMap<string, string | null>;
 }
@@ -88,6 +91,7 @@ export class StoredKeys {
   seals: Seals;
   private readonly options: StoredKeysOptions;
   private readonly rows: IamRecords;
+  private readonly peerSeals: PeerSeals;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
@@ -98,6 +102,7 @@ export class StoredKeys {
     byName: new Map(),
     bySecret: new Map(),
     valid: new Map(),
+    unopened: [],
     policyIds: new Map(),
     policies: new Map(),
   };
@@ -105,6 +110,7 @@ export class StoredKeys {
   constructor(options: StoredKeysOptions) {
     this.options = options;
     this.rows = new IamRecords(options, options.random);
+    this.peerSeals = new PeerSeals(options);
     this.seals = new Seals([], options.random);
     this.renew(options);
   }
@@ -160,12 +166,26 @@ export class StoredKeys {
     if (this.needsLease && !this.isCertain) await this.renewLease();
   }
 
-  /** Throws DONT_KNOW if the access key is corrupt. */
+  /** For peers. Undefined without stored access keys, because an id takes long to derive. */
+  get sealIds(): string[] | undefined {
+    return this.hasAny ? this.seals.ids : undefined;
+  }
+
+  /** Throws as `assertReadable` does. */
   named(name: string): AccessKey | null {
     const key = this.isCertain ? this.known.byName.get(name) : undefined;
     if (key) return key;
-    this.assertIntact(name);
+    this.assertReadable(name);
     return null;
+  }
+
+  /** Like `assertIntact`, but also throws for an access key that only another node may be able to open (see `PeerSeals`). */
+  assertReadable(name?: string): void {
+    this.assertIntact(name);
+    const parent = name === undefined ? undefined : this.known.valid.get(name)?.account?.parent;
+    const concerned = this.known.unopened.filter((row) => name === undefined || [name, parent].includes(row.name));
+    if (concerned.some(({ sealed }) => this.peerSeals.mayOpen(sealed)))
+      throw new CaskError("DONT_KNOW", NOT_OPENED_YET);
   }
 
   /** Throws DONT_KNOW if the access key with this name is corrupt. Without a name, throws if any is. */
@@ -224,6 +244,7 @@ export class StoredKeys {
       const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
       this.options.log.warn({ err: error }, text);
     });
+    if (this.known.unopened.length > 0) await this.peerSeals.ask();
     return "idle";
   }
 
@@ -507,11 +528,9 @@ export class StoredKeys {
     try {
       const rows = this.rows.all();
       const valid = rows.filter((row) => !this.isConfigured(row.name) && !this.isOver(endOf(row)) && !row.isDisabled);
-      const keys = withParents(
-        valid.flatMap((row) => this.open(row) ?? []),
-        valid,
-        this.configured,
-      );
+      const opened = valid.flatMap((row) => this.open(row) ?? []);
+      const openedNames = new Set(opened.map(({ name }) => name));
+      const keys = withParents(opened, valid, this.configured);
       const untilMs = Math.min(...keys.map(endOf));
       const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
       const policies = this.rows.policies();
@@ -526,6 +545,7 @@ export class StoredKeys {
         policyIds,
         byName,
         valid: new Map(valid.map((row) => [row.name, row])),
+        unopened: valid.filter(({ name, isCorrupt }) => !isCorrupt && !openedNames.has(name)),
       };
     } catch (error) {
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
@@ -573,6 +593,8 @@ function intact(key: StoredKey): StoredKey {
 }
 
 const CORRUPT_KEY = "an access key is damaged on disk: a cluster repairs it; on a single node, remove and add it again";
+const NOT_OPENED_YET =
+  "an access key is still encrypted with a former cluster secret, which another node may have: try again, and start any node that is down";
 const OTHER_SECRET = "the key is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD";
 
 export function uncertainKeys(): CaskError {

@@ -25,6 +25,8 @@ export interface Parts extends NodeParts, ReturnType<typeof buildEvents>, Return
   readonly declaredBuckets: DeclaredBuckets;
   /** Known after the start, because CASK_PORT may be 0. */
   readonly bound: { port: number };
+  /** Why the last reload of each kind of file was refused, until one succeeds. */
+  readonly refusedReloads: Map<"settings" | "certificates", string>;
   readonly guards: ReturnType<typeof buildAccess>;
   readonly lostFiles: StatusContext["lostFiles"];
   readonly lostBlobs: StatusContext["lostBlobs"];

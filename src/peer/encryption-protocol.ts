@@ -8,8 +8,15 @@ const KEYS_MAX_COUNT = 1_000;
 export const ENCRYPT_ALL_ROW = "encryption-of-all";
 export const ENCRYPT_BUCKET_ROW = "bucket-encryption/";
 
-/** What a node tells its peers: `keys` has the ids of its master keys, and `isForAll` is its CASK_ENCRYPT_ALL. */
-const REPORT = v.object({ keys: listOf(text, KEYS_MAX_COUNT), isForAll: v.boolean() });
+/** What a node tells its peers. */
+const REPORT = v.object({
+  /** The ids of its master keys. */
+  keys: listOf(text, KEYS_MAX_COUNT),
+  /** Its CASK_ENCRYPT_ALL. */
+  isForAll: v.boolean(),
+  /** The ids of the cluster secrets with which it can open stored access keys. Missing if it does not say. */
+  seals: v.optional(listOf(text, KEYS_MAX_COUNT)),
+});
 export type EncryptionReport = Parsed<typeof REPORT>;
 export const parseEncryptionReport = parserOf(REPORT, (field) => `encryption: ${field} is malformed`);
 

@@ -238,6 +238,8 @@ export interface StatusContext extends BaseContext {
   readonly metadataShare: string | null;
   /** Returns the volume to which MinIO has written since its takeover, or null. */
   readonly volumeTouchedByMinio: () => string | null;
+  /** Returns why files with settings or certificates were refused at their last reload. */
+  readonly refusedReloads: () => readonly string[];
   readonly s3Figures: () => S3Figures | null;
   readonly writes: WriteState;
   readonly put: Put;

@@ -19,7 +19,7 @@ function accessWith(keys: string, stored = {}) {
       named: () => null,
       withSecret: () => null,
       hadSecret: () => false,
-      assertIntact: () => undefined,
+      assertReadable: () => undefined,
       signingKeysOf: ({ secret }) => [secret],
       idOf: () => undefined,
       policyTexts: new Map(),

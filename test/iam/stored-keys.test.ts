@@ -31,6 +31,7 @@ async function openCluster(writeQuorum: number) {
     return { keys, onKeyRevoked };
   };
   const nodes = { a: keysOf("a"), b: keysOf("b"), c: keysOf("c") };
+  network.reportOf = (name) => ({ keys: [], isForAll: false, seals: nodes[name].keys.sealIds });
   const open = (self: Name) => network.replaceDisk(self).then(() => keysOf(self));
   const step = async () => {
     await network.round();
@@ -151,6 +152,35 @@ test("a rotation of the cluster secret keeps keys, and brings back no removed on
   expect(NAMES.map((name) => nodes[name].keys.named("kept"))).toEqual([kept, kept, kept]);
   setSecrets("unrelated");
   expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("another cluster secret");
+});
+
+describe("a key that a node can't decrypt", () => {
+  const UNKNOWN = expect.objectContaining({ code: "DONT_KNOW" });
+
+  test("is unknown while another node can, and works once that has encrypted it again", async () => {
+    const { network, nodes, key, step, setSecrets } = await openCluster(2);
+    setSecrets("new");
+    nodes.a.keys.renew({ configured, secrets: ["new", "old"] });
+    await nodes.b.keys.step();
+    expect(nodes.b.keys.isCertain).toBe(true);
+    expect(() => nodes.b.keys.named("app")).toThrow(UNKNOWN);
+    expect(() => nodes.b.keys.assertReadable()).toThrow(UNKNOWN);
+    expect(nodes.b.keys.named("another")).toBeNull();
+    await step();
+    await network.round();
+    expect(nodes.b.keys.named("app")).toEqual(key);
+  });
+
+  test("is refused only after all other nodes have said that they can't either", async () => {
+    const { network, nodes, step, setSecrets } = await openCluster(2);
+    network.apart = "c";
+    setSecrets("unrelated");
+    await step();
+    expect(() => nodes.a.keys.named("app")).toThrow(UNKNOWN);
+    network.apart = "";
+    await step();
+    expect(nodes.a.keys.named("app")).toBeNull();
+  });
 });
 
 test("restores a sealed access key only with the permissions that it had", async () => {

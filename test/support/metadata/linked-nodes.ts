@@ -5,6 +5,7 @@ import { SystemRandom } from "../../../src/core/random.ts";
 import { Replicator } from "../../../src/metadata/replication/replicator.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { Wiring } from "../../../src/node/wiring.ts";
+import type { EncryptionReport } from "../../../src/peer/encryption-protocol.ts";
 import type { MemberRequests } from "../../../src/peer/peer.ts";
 import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
@@ -29,6 +30,8 @@ export class LinkedNodes<Name extends string> {
   /** Answers the lookup of a node that is behind. */
   answer: MemberRequests["queryMetadata"] = () =>
     Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node"));
+  /** Answers the question which keys and cluster secrets a node has. */
+  reportOf: (name: Name) => EncryptionReport = () => ({ keys: [], isForAll: false });
   private names: readonly Name[];
   private readonly quorum: number;
 
@@ -107,10 +110,11 @@ export class LinkedNodes<Name extends string> {
         if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
         return this.replicators[uuid].exchange;
       };
-      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata"> = {
+      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata" | "askEncryption"> = {
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
         announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
         queryMetadata: (query) => this.answer(query),
+        askEncryption: async () => reach() && this.reportOf(uuid),
       };
       return { uuid, baseUrl: uuid, live, version: this.version, peer: uuid === self ? {} : { member } };
     });
