@@ -126,8 +126,9 @@ export class KeySelector {
 
   /** For operators: the master keys that this node has, or that objects need. */
   status() {
-    const { keyring, metastore } = this.options;
-    const uses = metastore.table.keyUses();
+    const { keyring, metastore, clock } = this.options;
+    const isHeld = (id: string) => id === CUSTOMER_KEY || keyring.stateOf(id) === "present";
+    const uses = metastore.table.neededKeys(clock.wallMs(), isHeld);
     const ids = [...new Set([...keyring.ids, ...uses.keys()])].filter((id) => id !== CUSTOMER_KEY);
     return ids.map((id) => ({
       id,

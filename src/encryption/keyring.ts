@@ -38,6 +38,17 @@ function checkOf(cipher: Cipher, salt: string): string {
   return salt + cipher.derive(salt, "cask key check").toString("hex");
 }
 
+function missingKeysError(missing: readonly string[], present: readonly string[]): CaskError {
+  const entries = missing.map((id) => LOST + id).join();
+  const sentences = [
+    `objects are encrypted with the key ${missing.join(" and ")}, but this node has ${present.join(", ") || "no key"}`,
+    "Add what is missing to CASK_ENCRYPTION_KEYS",
+    `If the cluster retired it while this node was away, or if it is lost, add ${entries} instead`,
+    'That deletes nothing, and a node that was away needs it only until "cask wait" has succeeded',
+  ];
+  return new CaskError("BAD_CONFIG", sentences.join(". "));
+}
+
 /** The master keys of this node. */
 export class Keyring {
   private keys = new Map<string, ContentKey>();
@@ -65,13 +76,8 @@ export class Keyring {
       keys.set(key, { cipher, label: { key } });
       if (name) names.push([name, key]);
     }
-    const missing = [...needed].find((id) => id !== CUSTOMER_KEY && !keys.has(id) && !lost.includes(id));
-    if (missing !== undefined) {
-      throw new CaskError(
-        "BAD_CONFIG",
-        `objects are encrypted with the key ${missing}, but this node has ${[...keys.keys()].join(", ") || "no key"}. Add that key to CASK_ENCRYPTION_KEYS. To run without these objects, add ${LOST}${missing} instead`,
-      );
-    }
+    const missing = [...needed].filter((id) => id !== CUSTOMER_KEY && !keys.has(id) && !lost.includes(id));
+    if (missing.length > 0) throw missingKeysError(missing, [...keys.keys()]);
     this.keys = keys;
     this.lost = lost;
     this.names = names;

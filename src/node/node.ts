@@ -130,7 +130,9 @@ export async function withParts<T>(
   let metastore: MetadataStore | undefined;
   try {
     metastore = await openMetadataStoreWithBallast(all, opened);
-    new Keyring().renew(config.CASK_ENCRYPTION_KEYS, metastore.table.keyUses().keys());
+    const keyring = new Keyring(config.CASK_ENCRYPTION_KEYS);
+    const needed = metastore.table.neededKeys(clock.wallMs(), (id) => keyring.stateOf(id) !== "missing");
+    keyring.renew(config.CASK_ENCRYPTION_KEYS, needed.keys());
     return await complete(await buildParts(all, opened, metastore));
   } catch (error) {
     await metastore?.close();

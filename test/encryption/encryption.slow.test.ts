@@ -8,6 +8,7 @@ import { Terminal } from "../../src/cli/terminal.ts";
 import { KeySelector } from "../../src/encryption/key-selector.ts";
 import { Keyring } from "../../src/encryption/keyring.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { GarbageCollector } from "../../src/objects/gc/garbage-collector.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { codeOf } from "../support/s3/s3-client.ts";
@@ -286,6 +287,23 @@ test("an upload fails if its key is retired while the body arrives", async () =>
   });
   expect(await codeOf(s3.putObject({ ...at("a"), Body, ...SSE }))).toBe("ServiceUnavailable");
   expect(await codeOf(read("a"))).toBe("NoSuchKey");
+});
+
+test("a node asks for a key that deleted objects need, but not for one that only garbage has", async () => {
+  await s3.putObject({ ...at("kept"), Body, ...SSE });
+  await s3.putObject({ ...at("deleted"), Body, ...SSE });
+  await s3.deleteObject(at("deleted"));
+  await start(`${NEW},${OLD}`);
+  await cask("encrypt");
+  await expect(start(NEW)).rejects.toThrow(`add lost:${OLD_ID} instead`);
+
+  jest.spyOn(GarbageCollector.prototype, "step").mockResolvedValue("idle");
+  await start(`${NEW},${OLD}`);
+  await cask("purge");
+  expect(await cask("status")).toContain(`${OLD_ID}: needed by 2 versions`);
+  await start(NEW);
+  expect(await cask("status")).not.toContain(OLD_ID);
+  expect(await read("kept")).toBe(Body);
 });
 
 test("objects with a lost key can be listed and deleted, but not read", async () => {

@@ -9,6 +9,7 @@ import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as localState from "./local-state.ts";
+import { neededKeys } from "./needed-keys.ts";
 import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
 import * as recordRows from "./record-rows.ts";
@@ -59,6 +60,7 @@ const QUERIES = {
   idAhead: lists.idAhead,
   rearrangedBy,
   keyUses,
+  neededKeys,
   listForBackup,
   assertKnowsChangesSince,
   hasPurgedEvents,

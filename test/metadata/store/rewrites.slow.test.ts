@@ -1,5 +1,7 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
+import { DAY_MS } from "../../../src/core/limits.ts";
 import type { ObjectVersion } from "../../../src/metadata/object-version.ts";
+import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { pendingRowOf } from "../../../src/metadata/store/versions/rewrites.ts";
@@ -83,6 +85,37 @@ test("in any order of rewrites, tags, locks and deletions, nodes keep the last c
       table.close();
     }
   }
+});
+
+describe("a node that returns after the others have purged the former content of a rewrite", () => {
+  const OLD = idAt(200);
+  const NEW = idAt(300);
+  const PURGED_MS = 400;
+
+  function returned(): MetadataTable {
+    const [a, away] = cluster();
+    rewrite(a, OLD);
+    send(a, away);
+    rewrite(a, NEW);
+    for (const table of [a, away]) table.nowMs = 30 * DAY_MS;
+    collect(a);
+    a.purge(a.nowMs, a.versionVector(), 1_000);
+    send(a, away);
+    expect([...away.keyUses().keys()]).toEqual([OLD, NEW]);
+    return away;
+  }
+
+  test("does not need the former encryption key", () => {
+    const away = returned();
+    expect([...away.neededKeys(away.nowMs, () => false).keys()]).toEqual([NEW]);
+    expect([...away.neededKeys(away.nowMs, () => true).keys()]).toEqual([OLD, NEW]);
+  });
+
+  test("erases that content for the purge that it has missed", () => {
+    const away = returned();
+    away.endRemoval(away.beginRemoval(0, 1_000, PURGED_MS).map(({ id }) => id));
+    expect(away.isDeleted(partOf(OLD).key)).toBe(true);
+  });
 });
 
 test("a rewrite that arrives while a deleted version is being collected is collected too", () => {

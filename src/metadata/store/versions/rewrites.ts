@@ -3,6 +3,7 @@
  * rewrite wins, whichever copy wins otherwise. So content that has lost once is never needed again (decision 119).
  */
 import { hash } from "node:crypto";
+import { DAY_MS } from "../../../core/limits.ts";
 import { isRewritten } from "../../../peer/encryption-protocol.ts";
 import type { VersionRecord } from "../../../peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
@@ -13,11 +14,11 @@ import { type Content, publishedDetails, withContent } from "../details-updates.
 import { allowRewrites, hasRewrites } from "../key-uses.ts";
 import { remember } from "../local-state.ts";
 import { mergedTimeOf } from "../merge-rule.ts";
-import { idAt } from "../order.ts";
+import { idAt, timeOfId } from "../order.ts";
 import { liveRowOf, put, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "../stored-row.ts";
-import { changeOf } from "../version-vectors.ts";
+import { changeOf, nextChange } from "../version-vectors.ts";
 
 /** Local state: unused space in the database file may hold the hashes of former contents. */
 export const NEEDS_VACUUM = "needs-vacuum";
@@ -63,7 +64,7 @@ export function adoptContent(db: SqliteFile, found: NewVersion): void {
   if (rewriteOf(found) > rewriteOf(row)) {
     replaceContent(db, row, decodeDetails(found.details));
     update(db, row.id, { removed: 0 });
-  } else retire(db, row, found.details);
+  } else retire(db, row, found.details, rewriteOf(row));
 }
 
 /** Gives the local row and a peer's intact copy the later content, and lets `mergeRest` merge them. */
@@ -77,7 +78,7 @@ export function mergeContent(db: SqliteFile, theirs: VersionRecord, mergeRest: (
     replaceContent(db, own, decodeDetails(theirs.details));
     mergeRest(theirs);
   } else {
-    retire(db, own, theirs.details);
+    retire(db, own, theirs.details, rewriteOf(own));
     if (!mergeRest({ ...theirs, details: withContent(columnsOf(theirs), decodeDetails(own.details)) })) return false;
   }
   // A mix of both copies is a change of its own. If the version has ended, it has other blobs to remove.
@@ -97,12 +98,15 @@ function isOtherContent(row: VersionRow, other: NewVersion): boolean {
 
 /** The caller must give the row a change number. */
 function replaceContent(db: SqliteFile, row: VersionRow, content: Content): void {
-  retire(db, row, row.details);
+  retire(db, row, row.details, content.rewrite ?? "");
   db.run("UPDATE versions SET details = ? WHERE id = ?", withContent(row, content), row.id);
 }
 
-/** Hands the blobs in `details` to an ended row, so that running downloads and backups can still read them. */
-function retire(db: SqliteFile, version: VersionRow, details: string): void {
+/**
+ * Hands the blobs in `details` to an ended row, so that running downloads and backups can still read them. `replacedBy`
+ * is the `rewrite` of the content that has won.
+ */
+function retire(db: SqliteFile, version: VersionRow, details: string, replacedBy: string): void {
   allowRewrites(db);
   remember(db, NEEDS_VACUUM, true);
   const { parts, sha1, encryption } = decodeDetails(details);
@@ -121,5 +125,18 @@ function retire(db: SqliteFile, version: VersionRow, details: string): void {
     details: withoutHashes,
   };
   const atMs = mergedTimeOf(decodeHistory({ id: version.id, details }).publication);
-  put(db, { ...row, details: publishedDetails(row, { atMs }) }, GONE);
+  put(db, { ...row, details: publishedDetails(row, { atMs }) }, GONE, nextChange(db), endOfContent(db, replacedBy));
+}
+
+/**
+ * Returns when a content was replaced.
+ *
+ * A node that returns after days learns of a rewrite whose row for the former content all others have purged. If that
+ * content ended only now, it would escape the `cask purge` that followed the rewrite, and stay on disk for another keep
+ * period. So it ends at the time of the rewrite. A recent one ends now instead: the time in `rewrite` is when the copying
+ * began, and a backup that has begun since then must still hold the former blobs.
+ */
+function endOfContent(db: SqliteFile, replacedBy: string): number {
+  const rewriteMs = timeOfId(replacedBy);
+  return rewriteMs < db.nowMs - DAY_MS ? rewriteMs : db.changedMs;
 }

@@ -10,7 +10,10 @@ export function encryptionNotices(hasPeers: boolean, keys: ReturnType<KeySelecto
       return about(notice("bad", "encryption_key_missing", unreadable, "Add it to CASK_ENCRYPTION_KEYS."));
     }
     if (state === "lost") {
-      return about(notice("warn", "encryption_key_lost", unreadable, 'Delete them, and run "cask purge".'));
+      const remedy = hasPeers
+        ? 'If this node was away, run "cask wait" first: the others may have re-encrypted them. Delete those that remain, and run "cask purge".'
+        : 'Delete them, and run "cask purge".';
+      return about(notice("warn", "encryption_key_lost", unreadable, remedy));
     }
     if (i > 0 || for_new_files || !hasPeers) return [];
     const remedy = "All nodes must first be running and have it (CASK_ENCRYPTION_KEYS).";
