@@ -19,6 +19,8 @@ export interface CertificatesOptions extends Services {
   readonly config: Pick<Config, "CASK_SSL_CERT" | "CASK_SSL_KEY" | "CASK_SSL_CA" | "CASK_SSL_CERTS_DIR">;
   /** The trusted certificate authorities. The list is updated in place, because new connections to nodes read it. */
   readonly authorities?: string[] | undefined;
+  /** Called after each reload, with the files that were refused and why. */
+  readonly onReload?: (problems: readonly string[]) => void;
 }
 
 interface Pair {
@@ -90,6 +92,7 @@ export class Certificates {
   private async load(servers: Servers): Promise<boolean> {
     const problems = [...this.loadMain(servers), ...this.loadSubfolders(), ...(await this.loadAuthorities())];
     this.logProblems(problems);
+    this.options.onReload?.(problems);
     return problems.length === 0;
   }
 

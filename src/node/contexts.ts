@@ -78,6 +78,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     backendKind: parts.config.CASK_BACKEND,
     metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
     volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
+    refusedReloads: () => [...parts.refusedReloads.values()],
     s3Figures: parts.opened.s3Figures,
     backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,
@@ -134,6 +135,7 @@ export function mainPortContexts(
     pages: { ...page, get, put, lostBlobs, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,
+      storedKeys: guards.storedKeys,
       ...pick(members, "cluster", "placements"),
       ...pick(replicas, "backend", "writes", "localPeer"),
       ...pick(objectLayer, "exchange", "decider", "comparison"),

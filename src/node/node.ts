@@ -182,6 +182,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     declaredBuckets,
     workers,
     bound: { port: 0 },
+    refusedReloads: new Map(),
   };
   const base = baseContext(parts);
   const status = statusContext(parts, base);
@@ -305,7 +306,13 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   addGauges(parts.metrics, status);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
-  const certificates = new Certificates(parts);
+  const certificates = new Certificates({
+    ...parts,
+    onReload(problems) {
+      if (problems.length > 0) parts.refusedReloads.set("certificates", problems.join("; "));
+      else parts.refusedReloads.delete("certificates");
+    },
+  });
   const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock };
   const wrapped = (port: string, handler: RequestListener) =>
     auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);

@@ -6,7 +6,7 @@ import { secretsOf } from "./members.ts";
 
 /**
  * Returns a function that changes cluster secrets, keys, webhooks, CASK_STALE_READS and the rates of repair and
- * scrub to those that `read` returns. If `read` throws, it logs that and keeps the former ones.
+ * scrub to those that `read` returns. If `read` throws, it keeps the former ones, and logs and reports that.
  * `onChange` disconnects those who watch the dashboard: they may have lost the right to.
  */
 export function settingsRenewal(parts: Parts, onChange: () => void) {
@@ -14,6 +14,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
   const { access, storedKeys, backupSeals, keysWorker, secrets, sessions } = parts.guards;
   let inUse = valuesOf(config);
   return (read: () => Config): void => {
+    parts.refusedReloads.delete("settings");
     try {
       const now = read();
       objectLayer.objects.keySelector.renew(now.CASK_ENCRYPTION_KEYS);
@@ -40,6 +41,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       onChange();
       log.info({}, "reloaded the secrets");
     } catch (error) {
+      parts.refusedReloads.set("settings", messageOf(error));
       log.error({ err: error }, `could not reload settings from files, and keeps the former ones: ${messageOf(error)}`);
     }
   };

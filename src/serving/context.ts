@@ -195,6 +195,7 @@ export interface PeerContext extends BaseContext {
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
   readonly comparison: MetadataAntiEntropy;
+  readonly storedKeys: Pick<StoredKeys, "sealIds">;
   readonly status: StatusContext;
 }
 

@@ -111,14 +111,23 @@ test("authorities are replaced in place, unless their file is invalid", async ()
   const file = join(await folders.make(), "ca.pem");
   const authorities = ["former"];
   const log = spyLog();
+  const onReload = jest.fn();
   const renew = (text: string) => {
     writeFileSync(file, text);
-    return new Certificates({ config: stub({ CASK_SSL_CA: file }), authorities, clock: stub({}), log }).reload([]);
+    return new Certificates({
+      config: stub({ CASK_SSL_CA: file }),
+      authorities,
+      onReload,
+      clock: stub({}),
+      log,
+    }).reload([]);
   };
   await renew("no certificate");
   expect(authorities).toEqual(["former"]);
   expect(log.error.mock.calls.length).toBe(1);
+  expect(onReload).toHaveBeenLastCalledWith([expect.stringContaining(file)]);
   await renew(rootCertificates[0]!);
+  expect(onReload).toHaveBeenLastCalledWith([]);
   expect(authorities).toEqual([...trustedAuthorities(undefined), rootCertificates[0]]);
   expect(log.info.mock.calls).toEqual([[{}, "reloaded the certificates"]]);
 });

@@ -10,6 +10,7 @@ export function statusJson(context: StatusContext) {
   const peers = new Map(cluster.view().nodes.map(({ uuid, peer }) => [uuid, peer]));
   const probes = new Map(gossip?.members.map(({ name, probeMs }) => [name, probeMs]));
   const touchedVolume = context.volumeTouchedByMinio();
+  const refusedReloads = context.refusedReloads();
   const purge = context.erasure.status();
   return {
     node: {
@@ -26,6 +27,7 @@ export function statusJson(context: StatusContext) {
       ...(writes.isMetadataStuck && { metadata_stuck: true }),
       ...(context.metadataShare && { network_share: context.metadataShare }),
       ...(touchedVolume && { minio_wrote_to: touchedVolume }),
+      ...(refusedReloads.length > 0 && { refused_reloads: refusedReloads }),
       points: own.points,
       total_bytes: writes.totalBytes,
       zone: own.zone || null,

@@ -128,6 +128,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       gossip: none,
       backupStatus: () => null,
       volumeTouchedByMinio: () => null,
+      refusedReloads: () => [],
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,

@@ -4,6 +4,7 @@ import { request } from "node:http";
 import { dirname, join } from "node:path";
 import { PutObjectCommand } from "@aws-sdk/client-s3";
 import { Cask } from "../../../src/client/cask.ts";
+import type { StatusOfAll } from "../../../src/protocol/status.ts";
 import { runCask } from "../../support/backup/cask-command.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
@@ -100,6 +101,33 @@ test("after SIGHUP, the status shows the new key in use without an upload", asyn
     await writeFile(file, `${next}\n${former}\n`);
     node.signal("SIGHUP");
     await until("the new key is used", shows(/"for_new_files":true.*"for_new_files":false/), 15_000);
+  } finally {
+    await cluster.stop();
+  }
+}, 120_000);
+
+test("a refused reload is a problem in the status, until one succeeds", async () => {
+  const cluster = await ProcessCluster.prepare(1, { CASK_REPLICATION: "1" });
+  const node = cluster.node(0);
+  const file = join(dirname(node.root), "keys");
+  const key = newKey().CASK_ENCRYPTION_KEYS;
+  const refusal = async () => {
+    const response = await fetch(`${node.url}/status/?notices`, { headers: { accept: "application/json" } });
+    const { notices } = (await response.json()) as StatusOfAll;
+    return notices.find(({ code }) => code === "reload_refused");
+  };
+  try {
+    await writeFile(file, key);
+    node.start({ CASK_ENCRYPTION_KEYS_FILE: file });
+    await until("the key is used", async () => JSON.stringify(await node.status()).includes('"for_new_files":true'));
+    await writeFile(file, `${key}\nsecret-with-a-typo\n`);
+    node.signal("SIGHUP");
+    await until("the status reports it", async () => (await refusal()) !== undefined);
+    expect(await refusal()).toMatchObject({ level: "bad", summary: expect.stringContaining("CASK_ENCRYPTION_KEYS") });
+    expect(JSON.stringify(await refusal())).not.toMatch(/secret-with-a-typo/);
+    await writeFile(file, key);
+    node.signal("SIGHUP");
+    await until("the problem is gone", async () => (await refusal()) === undefined);
   } finally {
     await cluster.stop();
   }

@@ -14,6 +14,7 @@ const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 export function ownNotices(status: Status): Notice[] {
   return [
     ...aboutNode(status),
+    ...aboutReloads(status),
     ...aboutHistory(status),
     ...encryptionNotices(status.members.length > 0, status.names.encryption_keys),
     ...aboutMetadata(status),
@@ -82,6 +83,15 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
     notices.push(notice("warn", "rebuilding", summary, remedy));
   }
   return notices;
+}
+
+function aboutReloads({ node }: Status): Notice[] {
+  return (node.refused_reloads ?? []).map((problem) => {
+    const reason = problem.replaceAll(/\s+/g, " ").replace(/\.$/, "");
+    const summary = `This node could not reload its files, and keeps what it had: ${reason}.`;
+    const remedy = "Don't restart it, because it may not start again. Correct the files, and send it SIGHUP.";
+    return { ...notice("bad", "reload_refused", summary, remedy), subject: reason };
+  });
 }
 
 function aboutHistory({ names }: Status): Notice[] {

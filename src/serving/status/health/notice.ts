@@ -41,6 +41,7 @@ export type NoticeCode =
   | "fetching_metadata"
   | "network_share"
   | "minio_ran"
+  | "reload_refused"
   | "cut_off"
   | "older_nodes"
   | "orphaned_blobs"
