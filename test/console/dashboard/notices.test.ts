@@ -455,6 +455,14 @@ test.each<[string, Said, number]>([
     1,
   ],
   ["an earlier one", { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_601 } }, 0],
+  [
+    "the drives of a single server, whose zone is its host name",
+    {
+      node: { zone: "s3", base_url: "https://s3:9001" },
+      members: [member({ zone: "s3", base_url: "https://s3:9002" })],
+    },
+    0,
+  ],
   ["a zone for each replica", { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left" })] }, 0],
   [
     "a suspect member without a zone",

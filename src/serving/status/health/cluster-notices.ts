@@ -37,7 +37,11 @@ function aboutZones({ node, members, replication }: Status): Notice[] {
     return [notice("warn", "zone_missing", summary, remedy)];
   }
   const wanted = Math.min(replication.wanted, live.length);
-  if (zones.size >= wanted) return [];
+  // A single server with TLS has its host name as its zone. Its drives can't be in any other.
+  const isSingleServer = [node, ...members].every(
+    ({ zone, base_url }) => zone === node.zone && zone === URL.parse(base_url)?.hostname,
+  );
+  if (zones.size >= wanted || isSingleServer) return [];
   const count = zones.size === 1 ? "1 zone" : `${zones.size} zones`;
   const absent = members.filter(({ state, draining }) => (state === "dead" || state === "left") && !draining);
   const absentZones = new Set(absent.flatMap(({ zone }) => (zone === null || zones.has(zone) ? [] : zone)));
