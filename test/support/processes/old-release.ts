@@ -3,7 +3,13 @@ import { readFileSync, symlinkSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
 
 /** The commits of the releases from which tests upgrade. */
-const COMMITS = { "0.2.0": "c26416e1", "0.5.0": "a9ef0dd5", "0.6.0": "a81460ed", "0.7.0": "f313803e" } as const;
+const COMMITS = {
+  "0.2.0": "c26416e1",
+  "0.5.0": "a9ef0dd5",
+  "0.6.0": "a81460ed",
+  "0.7.0": "f313803e",
+  "0.8.0": "250725c7",
+} as const;
 
 type Release = keyof typeof COMMITS;
 
