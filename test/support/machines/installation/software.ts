@@ -23,6 +23,7 @@ export async function install(installation: Installation): Promise<void> {
     CASK_ENCRYPT_ALL: "true",
     CASK_WEBHOOKS: `hook=${WEBHOOK_URL}`,
     CASK_BACKUP: `${host.settings["CASK_BACKUP"]} every=2s`,
+    CASK_TRIM_GRACE: "5s", // a drain waits until the other nodes have run for this long
     ...(!life.setsClusterSecret && { CASK_CLUSTER_SECRET: undefined }),
   });
   installation.writeFolders(host);
