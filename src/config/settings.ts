@@ -320,7 +320,7 @@ export const SETTINGS = {
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
     example: "true",
-    desc: "`true` drops leading slashes and upload ACLs, as MinIO does; `auto` and `hint`: after a takeover",
+    desc: "`true` drops leading slashes and upload ACLs, as MinIO does; `auto` and `hint`: after a takeover, or an import from MinIO into an empty cask",
   }),
   CASK_TAKEOVER_PARTIAL: v.flag({
     default: "false",

@@ -50,6 +50,8 @@ export interface OwnPart {
   readonly env: Environment;
   /** The console URLs of the other hosts in the line. */
   readonly otherUrls: string[];
+  /** Whether only CASK_BASE_URL says which host this is, because no network interface has that host's address. */
+  readonly isUnconfirmed: boolean;
 }
 
 /** Finds this machine in the line. Rejects with BAD_CONFIG. */
@@ -89,7 +91,10 @@ export async function ownPartOf(given: ServerCommand, network: Network): Promise
   });
   const otherUrls = hosts.filter((host) => host !== own).map(urlOf);
   const neighbors = [...otherUrls, ...(env["CASK_NEIGHBORS"]?.split(",") ?? [])];
-  return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() }, otherUrls };
+  const { resolve = addressesOf, ownAddresses = interfaceAddresses() } = network;
+  const isUnconfirmed =
+    isSet(env, "CASK_BASE_URL") && !(await resolve(own.name)).some((address) => ownAddresses.includes(address));
+  return { folders: own.folders, env: { ...derived, CASK_NEIGHBORS: neighbors.join() }, otherUrls, isUnconfirmed };
 }
 
 function hostsIn(line: ServerCommand): Host[] {

@@ -18,6 +18,7 @@ import { chooseSecrets } from "./cluster-secret.ts";
 import { isDistributed, type Network, ownPartOf } from "./distributed-line.ts";
 import type { FoundCluster } from "./founding/decision.ts";
 import { checkNewAddress, lookForCluster, waitForCluster } from "./founding/find-cluster.ts";
+import { assertStaysItsHost } from "./founding/own-address.ts";
 import type { Founder } from "./founding/survey.ts";
 import { type DriveVerdict, foreignDriveMessage } from "./layout/arrange.ts";
 import type { Drive, DriveLocation } from "./layout/drive.ts";
@@ -130,6 +131,10 @@ async function inspect(args: readonly string[], env: Environment, services: Laun
   const start = ownPart ? readStart([...flagArgs(line.flags), ...ownPart.folders], ownPart.env) : readStart(args, env);
   const nodes = await planAddresses(start);
   const found = await inspectMachine(start, nodes, services);
+  if (ownPart?.isUnconfirmed) {
+    const formerUrls = found.layout.own.flatMap(({ record }) => record?.layout.address ?? []);
+    assertStaysItsHost(found.address, formerUrls, ownPart.otherUrls);
+  }
   return {
     ...services,
     ...found,

@@ -110,6 +110,19 @@ describe("a machine whose CASK_BASE_URL is that of another", () => {
     await expect(copy.start([silent.url], [], { CASK_BASE_URL: running.url })).rejects.toThrow("another one answers");
   });
 
+  test("is refused while its own address is late, if its drives have run as another host", async () => {
+    const folder = await folders.make();
+    const [ownS3 = 0, port = 0, gossip] = await freePorts(3);
+    const resolve = async (name: string) => [name === "localhost" ? "127.0.0.2" : name];
+    const line = [`http://localhost:${ownS3}${folder}`, `http://127.0.0.1:${ownS3}${folder}`];
+    const args = [...line, `--address=127.0.0.1:${ownS3}`, `--console-address=127.0.0.1:${port}`, "--new-cluster"];
+    const env = { ...SECRET, CASK_GOSSIP_PORT: `${gossip}` };
+    const network = { ...launchServices(), resolve, ownAddresses: [] };
+    await opened(args, env, network);
+    const started = opened(args, { ...env, CASK_BASE_URL: `http://localhost:${port}` }, network);
+    await expect(started).rejects.toThrow(`these drives have run as http://127.0.0.1:${port}`);
+  });
+
   test("is refused while that one is down, if it meets itself at another host of the line", async () => {
     const folder = await folders.make();
     const [ownS3 = 0, port = 0, gossip] = await freePorts(3);

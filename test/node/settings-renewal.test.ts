@@ -20,6 +20,7 @@ test.each([
       stub({
         config: configOf({ CASK_GOSSIP_ENCRYPTION }),
         objectLayer: { replicator: {}, objects: { keySelector: { renew: jest.fn() } }, workers: [] },
+        refusedReloads: new Map(),
         targets: { renew: jest.fn() },
         rates: { renew: jest.fn() },
         members: { renewSecrets: note("members") },

@@ -1,11 +1,12 @@
 /** Finds out what the source really serves without an access key. A server may show a policy that it does not apply. */
 
-import { randomUUID } from "node:crypto";
 import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
 import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
 import { hasStatus, isAbsent, SourceError, type SourceRequest } from "./connection.ts";
 import type { Source } from "./server.ts";
 import type { SourceBucket } from "./settings.ts";
+
+const ABSENT_KEY = "cask-import-probe";
 
 /** Whether cask would let some anonymous client download the object, if it had the source's policy. */
 export function isUnderPolicy({ name: bucket, settings }: SourceBucket, name: string): boolean {
@@ -57,7 +58,7 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
 function absentObjectUnder(bucket: string, allowing: readonly Statement[]): SourceRequest | undefined {
   const resources = allowing.filter(({ actions }) => actions.has("s3:GetObject")).flatMap((each) => each.resources);
   const prefix = resources.find(({ isPrefix, head }) => isPrefix && head.startsWith(`${bucket}/`));
-  return prefix && { path: prefix.head + randomUUID() };
+  return prefix && { path: prefix.head + ABSENT_KEY };
 }
 
 function listingsUnder(bucket: string, allowing: readonly Statement[]): SourceRequest[] {

@@ -1,5 +1,6 @@
 /** Makes sure that a machine does not start under the address of another one. */
 import { cannotStart } from "../../config/minio/variables.ts";
+import { cannotStartYet } from "../../config/transient-refusal.ts";
 import type { SurveyAnswer } from "./survey.ts";
 
 export interface AddressClaim {
@@ -31,4 +32,19 @@ export function assertOwnAddress(
   }
   const actual = atOtherHosts.find(isOwn);
   if (actual) throw cannotStart(`this machine takes itself for ${url}, but it answers at ${actual.name}. ${advice}`);
+}
+
+/**
+ * For a machine whose address comes from CASK_BASE_URL alone. Throws if its drives have run as another host of the line.
+ *
+ * A copied CASK_BASE_URL is ignored while the interfaces show the machine's own host. After a power cut, they may get
+ * their addresses late, and nobody answers at the copied address either. Only the drives then tell which host this is.
+ * Time cures this refusal, so the service manager tries again.
+ */
+export function assertStaysItsHost(url: string, formerUrls: readonly string[], otherHostUrls: readonly string[]): void {
+  const former = formerUrls.find((each) => each !== url && otherHostUrls.includes(each));
+  if (former === undefined) return;
+  throw cannotStartYet(
+    `these drives have run as ${former}, but CASK_BASE_URL says ${url}. If that was copied from another machine, remove it or give it this machine's address`,
+  );
 }

@@ -49,6 +49,10 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
       "horizons.ts bornMs": 1,
     },
   },
+  {
+    why: "It reads the rows that wait for garbage collection, and only while the node lacks a master key that rows have.",
+    places: { "needed-keys.ts countUnreachable": 1 },
+  },
   { why: "Only rows from a wrong clock have ids in the future.", places: { "horizons.ts correctPast": 1 } },
   { why: "A quota counts the parts of all open uploads in its bucket.", places: { "lists.ts unfinishedBytes": 1 } },
   { why: "It is only the beginning of other statements.", places: { "current-version.ts RANKED": 1 } },
@@ -133,6 +137,8 @@ function runBackgroundWork(): void {
   table.end(written.put("record", SYSTEM_BUCKET));
   const { nowMs } = table;
   table.liveIds("", 9);
+  written.put("encrypted", "docs", { encryption: { key: "retired" } });
+  table.neededKeys(nowMs, () => false);
   table.currentById("");
   Array.from(table.endedBlobs());
   Array.from(table.bansSince({}));
