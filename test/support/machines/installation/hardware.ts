@@ -13,7 +13,12 @@ export async function grow(installation: Installation): Promise<void> {
   installation.writeLine();
   await first.service.restart();
   for (const { service } of added) service.start();
-  for (const host of added) await installation.wait(host);
+  for (const host of added) {
+    await installation.untilStarted(host);
+    const { node } = await installation.requests.status(host);
+    assert.equal(node.base_url, host.consoleUrl, `${host.name} takes itself for ${node.base_url}`);
+    await installation.wait(host);
+  }
   if (added.some(({ service }) => /CASK_BASE_URL is ignored.*remove that setting on each/.test(service.log))) {
     installation.setEverywhere({ CASK_BASE_URL: undefined });
     await first.service.restart();

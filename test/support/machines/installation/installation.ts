@@ -84,11 +84,16 @@ export class Installation {
     });
   }
 
-  /** Runs `cask wait`. Rejects at once if the machine's server has ended. */
-  async wait(host: Host): Promise<void> {
+  /** Resolves when the machine reports a status. Rejects at once if its server has ended. */
+  async untilStarted(host: Host): Promise<void> {
     const hasSettled = async () => !host.service.isRunning || Boolean(await this.requests.status(host));
     await until(`${host.name} has started`, hasSettled, 120_000);
     assert(host.service.isRunning, `the server of ${host.name} has ended:\n${host.service.log.slice(-1_000)}`);
+  }
+
+  /** Runs `cask wait` on a machine that may still be starting. */
+  async wait(host: Host): Promise<void> {
+    await this.untilStarted(host);
     await host.type("cask wait --timeout 4m");
     // A machine with several drives opens its S3 port a moment after its nodes are ready.
     await until(`${host.name} serves S3`, () => this.requests.isReady(host));
