@@ -44,9 +44,9 @@ export interface LostFilesOptions extends Services {
 
 /** Finds objects whose metadata exists, but whose bytes no node has. Repair can't, because it begins at a replica. */
 export class LostFiles {
-  /** What the last complete search has found. Null before the first one. */
-  counts: Readonly<Record<Lack, number>> | null = null;
   private readonly options: LostFilesOptions;
+  /** What the last complete search has found, and whether it began while a member was down. */
+  private result: { readonly counts: Readonly<Record<Lack, number>>; readonly lackedMembers: boolean } | undefined;
   private last = { state: "", endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   /** Searches are numbered as they begin, because those of operators can overlap with the worker's. */
   private startedSearches = 0;
@@ -59,11 +59,24 @@ export class LostFiles {
     this.options = options;
   }
 
+  /**
+   * What the last complete search has found. Null before the first one.
+   *
+   * When a whole cluster starts, the first node finds objects unavailable because the others are not up yet. The next search
+   * comes only after a pause, so that finding is withdrawn as soon as all members run: there is no node left to start.
+   */
+  get counts(): Readonly<Record<Lack, number>> | null {
+    if (!this.result) return null;
+    const { counts, lackedMembers } = this.result;
+    return lackedMembers && this.areAllLive() ? { ...counts, unavailable: 0 } : counts;
+  }
+
   /** Searches soon after members or disks have changed, and while objects are lost. */
   async step(signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
     const { state, endedMs, tookMs } = this.last;
-    const hasReason = this.state() !== state || !this.counts || this.counts.lost + this.counts.unavailable > 0;
+    const counts = this.result?.counts;
+    const hasReason = this.state() !== state || !counts || counts.lost + counts.unavailable > 0;
     if (!this.running && clock.nowMs() - endedMs < pauseMsAfter(tookMs, hasReason ? "soon" : "always")) return "idle";
     const search = this.running ?? this.search(signal);
     this.running = undefined;
@@ -97,6 +110,7 @@ export class LostFiles {
     const { pages, isCurrent, foreground, clock, log } = this.options;
     const searchNumber = ++this.startedSearches;
     const state = this.state();
+    const lackedMembers = !this.areAllLive();
     const counts = { lost: 0, unavailable: 0 };
     let begunMs: number | undefined;
     let checked = 0;
@@ -124,7 +138,7 @@ export class LostFiles {
         `no node has the bytes of ${counts.lost} objects: "cask lost" lists them, "cask restore" restores them, and "cask verify --recover" may rebuild damaged copies`,
       );
     }
-    this.counts = counts;
+    this.result = { counts, lackedMembers };
     const allMs = clock.nowMs() - (begunMs ?? clock.nowMs());
     const tookMs = counts.unavailable > 0 ? Math.min(allMs, checked * FILE_MAX_MS) : allMs;
     this.last = { state, endedMs: clock.nowMs(), tookMs };
@@ -149,6 +163,11 @@ export class LostFiles {
       const ofParts = keysOf(file).flatMap((key) => lacks.get(key) ?? []);
       return ofParts.length === 0 ? [] : { file, lack: ofParts.includes("lost") ? "lost" : "unavailable" };
     });
+  }
+
+  private areAllLive(): boolean {
+    const { joined, nodes } = this.options.view();
+    return joined && nodes.every(({ live }) => live);
   }
 
   private state(): string {

@@ -55,6 +55,15 @@ test.each<[Answer[], number, number]>([
   expect(await setUp(answers).counts()).toEqual({ lost, unavailable });
 });
 
+test("objects stop counting as unavailable when all members are back, unless the next search finds them so", async () => {
+  const { counts, lostFiles, nodes, clock } = setUp(["absent", "down"]);
+  expect(await counts()).toEqual({ lost: 0, unavailable: 1 });
+  for (const node of nodes) node.live = true;
+  expect(lostFiles.counts).toEqual({ lost: 0, unavailable: 0 });
+  await clock.advance(1_000);
+  expect(await counts()).toEqual({ lost: 0, unavailable: 1 });
+});
+
 test("asks no other member if the first owner has the replica", async () => {
   const { counts, nodes } = setUp(["absent", "absent", "present"]);
   await counts();
