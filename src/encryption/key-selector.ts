@@ -20,6 +20,7 @@ const FLAGS = collection("", {});
 const WAIT_MS = 2_000;
 const POLL_MS = 50;
 const RETRY_MS = 5_000;
+const RECOUNT_EVERY_MS = 60_000;
 
 /** What a request asks for: an SSE-C key, the newest master key, or one by its id. Otherwise the bucket decides. */
 export type EncryptionRequest = Cipher | "master" | `master:${string}` | undefined;
@@ -40,6 +41,8 @@ export class KeySelector {
   /** The peers' reports by address. A report is null if the peer did not respond, or runs an older release. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
   private wantsCustomerKeys = false;
+  /** The last result of `neededKeys`, and a text that changes with whatever it depends on. */
+  private counted: { readonly basis: string; readonly uses: ReadonlyMap<string, number> } | undefined;
 
   constructor(options: KeySelectorOptions) {
     this.options = options;
@@ -126,9 +129,8 @@ export class KeySelector {
 
   /** For operators: the master keys that this node has, or that objects need. */
   status() {
-    const { keyring, metastore, clock } = this.options;
-    const isHeld = (id: string) => id === CUSTOMER_KEY || keyring.stateOf(id) === "present";
-    const uses = metastore.table.neededKeys(clock.wallMs(), isHeld);
+    const { keyring } = this.options;
+    const uses = this.neededKeys();
     const ids = [...new Set([...keyring.ids, ...uses.keys()])].filter((id) => id !== CUSTOMER_KEY);
     return ids.map((id) => ({
       id,
@@ -136,6 +138,20 @@ export class KeySelector {
       versions: uses.get(id) ?? 0,
       for_new_files: id === this.inUse,
     }));
+  }
+
+  /** For a key that this node lacks, the count reads all rows that wait for garbage collection, so it is not repeated. */
+  private neededKeys(): ReadonlyMap<string, number> {
+    const { keyring, metastore, clock } = this.options;
+    const nowMs = clock.wallMs();
+    const { table } = metastore;
+    const period = Math.floor(nowMs / RECOUNT_EVERY_MS);
+    const basis = JSON.stringify([[...table.keyUses()], table.lastPurgeMs(), table.hidesRows, keyring.ids, period]);
+    if (this.counted?.basis !== basis) {
+      const isHeld = (id: string) => id === CUSTOMER_KEY || keyring.stateOf(id) === "present";
+      this.counted = { basis, uses: table.neededKeys(nowMs, isHeld) };
+    }
+    return this.counted.uses;
   }
 
   private get inUse(): string | undefined {

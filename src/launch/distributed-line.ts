@@ -163,14 +163,17 @@ async function findSelf(
  * more. Loopback addresses prove nothing, because every machine has them, and neither does a name that does not resolve yet.
  */
 async function hasForeignBaseUrl(
-  { env }: ServerCommand,
+  line: ServerCommand,
   hosts: readonly Host[],
   { resolve = addressesOf, ownAddresses = interfaceAddresses() }: Network,
 ): Promise<boolean> {
-  const named = URL.parse(env["CASK_BASE_URL"] ?? "")?.hostname;
+  const named = URL.parse(line.env["CASK_BASE_URL"] ?? "")?.hostname;
   const namedAddresses = named ? await resolve(named) : [];
   if (namedAddresses.length === 0 || namedAddresses.some(isLoopback)) return false;
-  const addressesOfHosts = await Promise.all(hosts.map(({ name }) => resolve(name)));
+  // An entry with another port may be a second server on this machine.
+  const onOwnPort = hosts.filter(({ port }) => port === Number(settingOf(line, "CASK_S3_API_PORT")));
+  const candidates = onOwnPort.length > 0 ? onOwnPort : hosts;
+  const addressesOfHosts = await Promise.all(candidates.map(({ name }) => resolve(name)));
   const isOnInterface = (address: string) => !isLoopback(address) && ownAddresses.includes(address);
   const addressesOfOwnHosts = addressesOfHosts.filter((addresses) => addresses.some(isOnInterface)).flat();
   return addressesOfOwnHosts.length > 0 && !addressesOfOwnHosts.some((address) => namedAddresses.includes(address));

@@ -19,7 +19,7 @@ export interface CertificatesOptions extends Services {
   readonly config: Pick<Config, "CASK_SSL_CERT" | "CASK_SSL_KEY" | "CASK_SSL_CA" | "CASK_SSL_CERTS_DIR">;
   /** The trusted certificate authorities. The list is updated in place, because new connections to nodes read it. */
   readonly authorities?: string[] | undefined;
-  /** Called after each reload, with the files that were refused and why. */
+  /** Called after each reload, with the refused files that would also stop a start. Those in subfolders would not. */
   readonly onReload?: (problems: readonly string[]) => void;
 }
 
@@ -90,9 +90,12 @@ export class Certificates {
 
   /** Returns whether all files are valid. */
   private async load(servers: Servers): Promise<boolean> {
-    const problems = [...this.loadMain(servers), ...this.loadSubfolders(), ...(await this.loadAuthorities())];
+    const ofMain = this.loadMain(servers);
+    const ofSubfolders = this.loadSubfolders();
+    const ofAuthorities = await this.loadAuthorities();
+    const problems = [...ofMain, ...ofSubfolders, ...ofAuthorities];
     this.logProblems(problems);
-    this.options.onReload?.(problems);
+    this.options.onReload?.([...ofMain, ...ofAuthorities]);
     return problems.length === 0;
   }
 

@@ -51,6 +51,11 @@ test.each([
   });
 });
 
+test("a server behind a proxy does not take another one on its machine for itself", async () => {
+  const line = "http://host2:9000/a http://balancer:9100/b http://host3:9000/c --address :9100";
+  expect((await ownPart(line, { CASK_BASE_URL: "http://balancer:9101" })).folders).toEqual(["/b"]);
+});
+
 test("servers on one host get ports and zones of their own", async () => {
   const { env } = await ownPart("http://localhost:9000/a http://localhost:9010/b --address :9010");
   expect(env).toMatchObject({

@@ -36,13 +36,15 @@ async function serve() {
   });
   const log = spyLog();
   const { config } = resolveSettings(serverSettings(["--certs-dir", root, await folders.make()], {}));
-  const certificates = new Certificates({ config, clock, log });
+  const onReload = jest.fn();
+  const certificates = new Certificates({ config, clock, log, onReload });
   const listening = { host: "127.0.0.1", port: 0, headTimeoutMs: 30_000, clock: new SystemClock() };
   server = new HttpServer({ ...listening, ...certificates.serverOptions, handler: (_req, res) => res.end() });
   const port = await server.start();
   certificates.watch([server]);
   return {
     log,
+    onReload,
     async poll(count = 2) {
       for (let i = 0; i < count; i++) await nextPoll();
     },
@@ -114,10 +116,11 @@ test("serves the certificate of a subfolder only for names that the main one lac
 test("notices a new, renewed or removed subfolder beside an invalid one", async () => {
   install("", selfSigned("one"));
   install("broken", { cert: "", key: "" });
-  const { poll, presented } = await serve();
+  const { poll, presented, onReload } = await serve();
   const afterPolls = () => poll().then(() => presented("files.example.test"));
   install("public", selfSigned("rsa"));
   expect(await afterPolls()).toBe("rsa");
+  expect(onReload).toHaveBeenLastCalledWith([]);
   rmSync(join(root, "public/private.key"));
   expect(await afterPolls()).toBe("rsa");
   install("public", selfSigned("ecdsa"));

@@ -89,7 +89,7 @@ function aboutReloads({ node }: Status): Notice[] {
   return (node.refused_reloads ?? []).map((problem) => {
     const reason = problem.replaceAll(/\s+/g, " ").replace(/\.$/, "");
     const summary = `This node could not reload its files, and keeps what it had: ${reason}.`;
-    const remedy = "Don't restart it, because it may not start again. Correct the files, and send it SIGHUP.";
+    const remedy = "Correct the files, and send it SIGHUP. If they are wrong or unreadable, a restart would fail.";
     return { ...notice("bad", "reload_refused", summary, remedy), subject: reason };
   });
 }
