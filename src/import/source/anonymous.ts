@@ -45,13 +45,15 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
   const ofAbsentObject = absentObjectUnder(name, allowing);
   const requests = [download ?? ofAbsentObject, ...listingsUnder(name, allowing)];
   const probes = requests.filter((request) => request !== undefined);
+  let verdict: PolicyVerdict = probes.length > 0 ? "applied" : "unknown";
   for (const probe of probes) {
     if (await isServed(source, probe)) continue;
     // Without the permission to list, Amazon also refuses an absent object.
     const mayBeExpected = dependsOnSender(bucket) || probe === ofAbsentObject;
-    return mayBeExpected ? "unknown" : "refused";
+    if (!mayBeExpected) return "refused";
+    verdict = "unknown";
   }
-  return probes.length > 0 ? "applied" : "unknown";
+  return verdict;
 }
 
 /** In an empty bucket, NoSuchKey shows that the request was allowed. */
