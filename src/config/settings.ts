@@ -320,7 +320,7 @@ export const SETTINGS = {
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
     example: "true",
-    desc: "`true` drops leading slashes and upload ACLs, as MinIO does; `auto` and `hint`: after a takeover, or an import from MinIO into an empty cask",
+    desc: "`true` drops leading slashes and upload ACLs like MinIO; `auto`, `hint`: after a takeover or import",
   }),
   CASK_TAKEOVER_PARTIAL: v.flag({
     default: "false",
