@@ -9,6 +9,7 @@ export function statusContextOf(built: NodeParts): StatusContext {
     ...buildLossSearches(built),
     ...built,
     guards: {},
+    refusedReloads: new Map(),
     declaredBuckets: { areAwaited: false },
     continuousBackup: { status: () => null },
     webhooks: { status: () => ({ queues: [], problems: [] }) },
