@@ -45,7 +45,8 @@ test.each(["returning", "new"])(
   "a %s node with half a backlog restarts, reports it, and lets its peers answer",
   async (kind) => {
     const folder = await folders.make();
-    nodes = await DiskNodes.start(folder, 3, { CASK_WRITE_QUORUM: "2" });
+    // A new node is complete after a comparison of its blobs. By default, the next one may be over a minute away.
+    nodes = await DiskNodes.start(folder, 3, { CASK_WRITE_QUORUM: "2", CASK_RECONCILE_INTERVAL: "2s" });
     await putAll("old");
     const { key } = JSON.parse((await send(0, "/", { method: "POST", body: "a blob" })).body);
     await nodes.stop([2]);
