@@ -121,7 +121,7 @@ export class ImportedBuckets {
    */
   async isSwitched(bucket: string): Promise<boolean> {
     const { claim } = this.stored(bucket);
-    if (!claim) throw refused("no import has created this bucket");
+    if (!claim) return false;
     if (claim.isSwitched || this.wasDeleted(bucket, claim) || this.settingsHistory(bucket).isChanged) return true;
     return this.hasClientEvents(bucket, claim);
   }
