@@ -1,6 +1,7 @@
 /** What clients see of a bucket, on any S3 server. Each uploaded body is unique, so it identifies its version. */
 
 import type { S3 } from "@aws-sdk/client-s3";
+import { sendRaw } from "../s3/signed-request.ts";
 
 export const KEYS = ["a", "b c+%20", "d/ü&", "e", "f", "g"];
 
@@ -44,9 +45,9 @@ export async function viewOf({ url, s3 }: Endpoint, Bucket: string): Promise<Buc
     const tags = current === undefined ? undefined : await tagsOf(s3, Bucket, Key);
     objects[Key] = { current, versions: bodies.filter((body) => body !== undefined).sort(), tags };
 
-    const anonymous = await fetch(`${url}/${Bucket}/${Key.split("/").map(encodeURIComponent).join("/")}`);
-    const body = await anonymous.text();
-    if (anonymous.ok) publicBodies.push(body);
+    const path = `/${Bucket}/${Key.split("/").map(encodeURIComponent).join("/")}`;
+    const { status, body } = await sendRaw(url, { method: "GET", path });
+    if (status === 200) publicBodies.push(body);
   }
   return { objects, publicBodies };
 }

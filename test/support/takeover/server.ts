@@ -80,7 +80,7 @@ export class Server {
 
   async setWorker(worker: string, action: "pause" | "resume"): Promise<void> {
     const headers = { authorization: `Bearer ${ROOT.secret}` };
-    await fetch(`${this.consoleUrl}/workers/${worker}/${action}/`, { method: "POST", headers });
+    await sendRaw(this.consoleUrl, { method: "POST", path: `/workers/${worker}/${action}/`, headers });
   }
 
   /** Lets one of cask's workers run now. */
