@@ -177,8 +177,9 @@ export class SwitchingMove {
     if (kind === "delete") await s3.deleteObject({ Bucket, Key });
     if (kind === "tag") await s3.putObjectTagging({ Bucket, Key, Tagging: TAGS(this.newBody()) });
     if (kind === "publish") {
-      const statement = { ...allow("GetObject", `${Bucket}/*`), Sid: "OfClient" };
-      await s3.putBucketPolicy({ Bucket, Policy: forEverybody(statement) });
+      // The source never allows listings. Sending a policy that the bucket has already would change nothing.
+      const Policy = forEverybody(allow("GetObject", `${Bucket}/*`), allow("ListBucket", Bucket));
+      await s3.putBucketPolicy({ Bucket, Policy });
     }
     if (kind === "put") ledger.keys.add(Key ?? "a");
     ledger.isSwitched = true;
