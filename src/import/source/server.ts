@@ -61,7 +61,7 @@ async function accountAt(connection: SourceConnection, ownerId: string): Promise
   return `${connection.url.origin} ${account.slice(0, 32)}`;
 }
 
-/** Returns the address in the id of a source. Release 0.8 recorded nothing else. */
+/** Returns the address in the id of a source. An id that release 0.8 has stored is only an address. */
 export function addressOf(id: string): string {
   return id.split(" ", 1)[0] as string;
 }
