@@ -73,7 +73,7 @@ const CLUSTER_WORKERS = [
   "lost files",
 ];
 const ALONE_WAIT_MS = 60_000;
-/** A lone node waits this long between scrub passes, because even a pass without blobs takes 40 ms of CPU time. */
+/** A lone node waits this long between the steps of a resting scrub, and at least this long between two passes. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
 
 export interface CaskNode extends Supervisable {

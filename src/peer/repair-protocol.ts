@@ -7,7 +7,7 @@ import {
   KEYS_PAGE_MAX_COUNT,
   VOUCH_KEYS_MAX_COUNT,
 } from "../core/limits.ts";
-import type { KeysPage, ReplicaDescription, ReplicaStatus, Vouch, VouchRequest } from "./peer.ts";
+import type { HasOptions, KeysPage, ReplicaDescription, ReplicaStatus, Vouch, VouchRequest } from "./peer.ts";
 import { fieldsOf, isAmount, type Json } from "./protocol.ts";
 
 /** JSON bodies of the requests about replicas that nodes send to each other, for both sides. */
@@ -15,6 +15,10 @@ import { fieldsOf, isAmount, type Json } from "./protocol.ts";
 /** `POST /local/has/`: `{"keys": [...]}`. The response: `{"holdings": [...]}`, in that order. */
 export function parseHasRequest(json: Json): Key[] {
   return parseKeys(json, HAS_KEYS_MAX_COUNT);
+}
+
+export function parseHasOptions(json: Json): HasOptions {
+  return { trustsInventory: json["trustsInventory"] === true };
 }
 
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {

@@ -8,6 +8,7 @@ import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory } from "../storage/inventory.ts";
+import type { BackendSettings } from "../storage/open.ts";
 import type { Compacted } from "../storage/segments/compaction.ts";
 import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
@@ -17,6 +18,7 @@ import { Refusals } from "./refusals.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import { Scrub, type ScrubCheckpoint } from "./scrub.ts";
+import { DISK_SCHEDULE, S3_SCHEDULE } from "./scrub-schedule.ts";
 import { Trim } from "./trim.ts";
 
 export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover" | "isInUse"> {
@@ -36,6 +38,7 @@ export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendin
 
 /** The rows of `config/settings.ts` that repair reads. Times are in milliseconds. */
 export interface RepairSettings {
+  readonly CASK_BACKEND: BackendSettings["CASK_BACKEND"];
   readonly CASK_RECONCILE_INTERVAL: number;
   readonly CASK_AAE_INTERVAL: number;
   /** Whether the operator has set CASK_AAE_INTERVAL or CASK_SCRUB_RATE. */
@@ -64,7 +67,6 @@ export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly parts: ReturnType<AntiEntropy["build"]>;
   private readonly failures = new Map<Key, number>();
-  private sentBytes = 0;
   /** Progress since the queue was last empty. */
   private run = { startMs: 0, done: 0 };
   /** Replicas in quarantine at the last count, which included this many found since the start. */
@@ -95,7 +97,7 @@ export class AntiEntropy {
       repair: {
         waiting: queue.size,
         retries: queue.waitingForRetry,
-        sent_bytes: this.sentBytes,
+        sent_bytes: this.parts.repair.sentBytes,
         done: this.run.done,
         seconds_left: this.repairSecondsLeft(),
       },
@@ -165,6 +167,7 @@ export class AntiEntropy {
       rate: rates.newLimit("CASK_SCRUB_RATE"),
       foreground,
       intervalMs: settings.CASK_AAE_INTERVAL,
+      schedule: settings.CASK_BACKEND === "s3" ? S3_SCHEDULE : DISK_SCHEDULE,
       // Nodes of Go Cask compare no digests, so only the scrub finds the replicas that they lack.
       mayRest: () => !settings.isScrubConfigured && !this.options.cluster.view().nodes.some(({ peer }) => peer.isGo),
       audit: (signal) => backend.load(signal),
@@ -190,7 +193,7 @@ export class AntiEntropy {
   }
 
   private buildWorkers(): Worker[] {
-    const { settings, backend, compact } = this.options;
+    const { settings, backend, compact, clock, random, log } = this.options;
     return [
       this.newWorker("inventory", IDLE_LOOK_MS, async (signal) => {
         // Lists the disk once, and again only after an operation with an unknown outcome.
@@ -200,7 +203,15 @@ export class AntiEntropy {
       }),
       this.repairWorker,
       this.reconcileWorker,
-      this.newWorker("scrub", settings.CASK_AAE_INTERVAL, (signal) => this.parts.scrub.step(signal)),
+      new Worker({
+        name: "scrub",
+        intervalMs: settings.CASK_AAE_INTERVAL,
+        step: (signal) => this.parts.scrub.step(signal),
+        onResume: () => this.parts.scrub.skipRest(),
+        clock,
+        random,
+        log,
+      }),
       this.newWorker("trim", TRIM_IDLE_MS, (signal) => this.parts.trim.step(signal)),
       this.newWorker("drain", IDLE_LOOK_MS, (signal) => this.drain.step(signal)),
       ...(compact ? [this.newWorker("compaction", IDLE_LOOK_MS, (signal) => this.compactSome(compact, signal))] : []),
@@ -241,7 +252,6 @@ export class AntiEntropy {
         continue;
       }
       counters.rebalanced(outcome);
-      this.sentBytes += outcome.sentBytes;
       if (outcome.result === "failed") this.again(outcome);
       else this.failures.delete(outcome.key);
     }

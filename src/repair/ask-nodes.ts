@@ -25,7 +25,10 @@ export function groupByNode<T>(items: readonly T[], nodesOf: NodesOf<T>): Map<Vi
   return byNode;
 }
 
-/** Asks which nodes have a replica. Rejects only if the signal is aborted. */
+/**
+ * Asks which nodes have a replica, in order to send it to the others. "Present" comes from the storage, and "absent" may come from
+ * the inventory. Rejects only if the signal is aborted.
+ */
 export async function askForReplicas(
   keys: readonly Key[],
   nodesOf: NodesOf<Key>,
@@ -34,7 +37,7 @@ export async function askForReplicas(
   const byKey = new Map(keys.map((key) => [key, new Map<string, ReplicaStatus>()]));
   const asks = [...groupByNode(keys, nodesOf)].map(async ([node, asked]) => {
     try {
-      const answers = await abortable(node.peer.has(asked, signal), signal);
+      const answers = await abortable(node.peer.has(asked, signal, { trustsInventory: true }), signal);
       for (const [i, answer] of answers.entries()) byKey.get(asked[i] as Key)?.set(node.uuid, answer);
     } catch (error) {
       log.debug({ node: node.uuid, err: error }, "could not ask a node for its replicas");

@@ -111,7 +111,7 @@ export async function lackingOf(
   const found: Difference = { missingThere: [], missingHere: 0, truncated: false };
   await eachPage(own, range, signal, async (page) => {
     for (const keys of inParts(page, HAS_KEYS_MAX_COUNT)) {
-      const statuses = await peer.has(keys, signal);
+      const statuses = await peer.has(keys, signal, { trustsInventory: true });
       const missing = keys.filter((_, i) => statuses[i]?.state !== "present");
       note(missing, found);
     }

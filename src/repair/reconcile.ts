@@ -20,6 +20,7 @@ import { Division, type Part } from "./division.ts";
 import type { Refusals } from "./refusals.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import { ReplicationWatermark } from "./replication-watermark.ts";
+import { HELP_AFTER_MS, HELPED_MAX_COUNT, isSender, shuffled } from "./senders.ts";
 import { evenShortfall, needsReplica, plannedShortfall, type Shortfall } from "./shortfall.ts";
 
 /** Wait after a comparison that found missing replicas or a peer that did not respond. */
@@ -39,7 +40,7 @@ export interface ReconcileOptions extends Services {
   /** Whether this node is receiving a blob, or sending the replicas of its upload. */
   readonly isInTransit: (key: Key) => boolean;
   readonly isReady: () => boolean;
-  readonly queue: Pick<RepairQueue, "add" | "isFull" | "isBusy">;
+  readonly queue: Pick<RepairQueue, "add" | "helpWith" | "isFull" | "isBusy">;
   /** Reports a possible surplus replica. Returns whether it was accepted. */
   readonly onSurplus: (key: Key) => boolean;
   /** Called after a pass if this node has everything that it should have. */
@@ -104,6 +105,8 @@ interface Pass extends Findings {
   expectsReplicas: boolean;
   /** The keys of missing replicas. Null if they are too many, or some may not have been found. */
   lacking: Set<Key> | null;
+  /** The keys of missing replicas that other nodes should send. */
+  readonly leftToOthers: Key[];
 }
 
 /** The owners that lack each key. */
@@ -150,6 +153,8 @@ export class Reconcile {
   /** The digests of each complete part. While they are unchanged, it is compared only for postponed replicas. */
   private settled = new Map<Key, { readonly state: string; readonly findings: Findings }>();
   private settledRing = "";
+  /** Since when every pass has left missing replicas to other senders. */
+  private leftToOthersMs: number | null = null;
 
   constructor(options: ReconcileOptions) {
     this.options = options;
@@ -223,11 +228,20 @@ export class Reconcile {
       ...NO_FINDINGS,
       expectsReplicas: false,
       lacking: new Set(),
+      leftToOthers: [],
     };
     return this.pass;
   }
 
+  private helpOtherSenders({ leftToOthers }: Pass): void {
+    const { clock, queue, random } = this.options;
+    this.leftToOthersMs = leftToOthers.length > 0 ? (this.leftToOthersMs ?? clock.nowMs()) : null;
+    const isOverdue = this.leftToOthersMs !== null && clock.nowMs() >= this.leftToOthersMs + HELP_AFTER_MS;
+    queue.helpWith(isOverdue ? shuffled(leftToOthers, random) : []);
+  }
+
   private async end(pass: Pass): Promise<void> {
+    this.helpOtherSenders(pass);
     if (this.lastPass?.view !== pass.view) this.watermark = new ReplicationWatermark();
     const allLacking = pass.unanswered ? null : pass.lacking;
     if (allLacking) this.watermark.advance(pass.begunMs, allLacking);
@@ -321,6 +335,7 @@ export class Reconcile {
     if (isUnchanged && settled.findings.postponed === 0 && !mayHoldUpRebuild)
       return addFindings(pass, settled.findings);
     const lacking = new Map<Key, ViewNode[]>();
+    const missingByPeer = new Map<ViewNode, ReadonlySet<Key>>();
     const compared = [pass.view.ownNode];
     let isMissingHere = false;
     let isTruncated = false;
@@ -335,6 +350,7 @@ export class Reconcile {
       }
       isMissingHere ||= part.isOwner && difference.missingHere > 0;
       if (difference.truncated) inOrder = false;
+      missingByPeer.set(node, new Set(difference.missingThere));
       if (!part.owners.has(node)) continue;
       compared.push(node);
       isTruncated ||= difference.truncated;
@@ -354,7 +370,10 @@ export class Reconcile {
       }
     }
     const missingBefore = pass.missing;
-    const findings = this.queueRepairs(pass, confirmed);
+    const holdersOf = (key: Key) => [...missingByPeer].flatMap(([node, missing]) => (missing.has(key) ? [] : node));
+    const findings = this.queueRepairs(pass, confirmed, (key) =>
+      isSender(key, pass.view.ownNode, part.isOwner, holdersOf(key)),
+    );
     if (!part.isPreferred) findings.extra = countExtra(own.count, lacking, compared.length - pass.view.replication);
     addFindings(pass, findings);
     // Trimming must not wait for postponed replicas: it may be what makes room for them.
@@ -464,13 +483,16 @@ export class Reconcile {
     return { confirmed, hasDismissed };
   }
 
-  private queueRepairs(pass: Pass, discrepancies: readonly Discrepancy[]): Findings {
+  private queueRepairs(pass: Pass, discrepancies: readonly Discrepancy[], isOwnTask: (key: Key) => boolean): Findings {
     const findings = { ...NO_FINDINGS };
     for (const { key, shortfall, isInTransit } of discrepancies) {
       const isNew = this.caughtUpWith === pass.view && !this.watermark.wasLacking(key);
       pass.missing += shortfall.missingCount;
       if (isInTransit && isNew) pass.arriving += shortfall.missingCount;
-      if (shortfall.missingCount > 0) this.options.queue.add(key, shortfall.replicaCount);
+      if (shortfall.missingCount > 0) {
+        if (isOwnTask(key)) this.options.queue.add(key, shortfall.replicaCount);
+        else if (pass.leftToOthers.length < HELPED_MAX_COUNT) pass.leftToOthers.push(key);
+      }
       if (shortfall.expectsRepair) noteLacking(pass, key);
       if (shortfall.isPostponed) findings.postponed++;
       findings.spread = Math.min(findings.spread, shortfall.spread);

@@ -16,6 +16,7 @@ export class RepairQueue {
   size = 0;
   private readonly levels: Array<Set<Key>> = Array.from({ length: LEVELS }, () => new Set<Key>());
   private readonly retries = new Map<Key, { readonly copies: number; readonly atMs: number }>();
+  private helped: Key[] = [];
   private readonly hooks: RepairQueueHooks;
 
   constructor(hooks: RepairQueueHooks) {
@@ -49,6 +50,12 @@ export class RepairQueue {
     return true;
   }
 
+  /** Keys that other nodes should repair. They are taken when nothing else waits, and replace those of the last call. */
+  helpWith(keys: readonly Key[]): void {
+    this.helped = [...keys];
+    if (keys.length > 0) this.hooks.onAdd();
+  }
+
   /** Schedules another attempt at `atMs` or later. Returns false if too many wait. */
   retry(key: Key, copies: number, atMs: number): boolean {
     if (this.retries.size >= REPAIR_RETRIES_MAX_COUNT && !this.retries.has(key)) return false;
@@ -68,7 +75,7 @@ export class RepairQueue {
         taken.push(key);
       }
     }
-    return taken;
+    return taken.length > 0 ? taken : this.helped.splice(0, max);
   }
 
   private remove(key: Key, level: number): void {

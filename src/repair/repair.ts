@@ -18,7 +18,7 @@ const REPAIR_CONCURRENCY = 4;
 /** Smaller blobs take so little of a link that they are sent without precautions. */
 const BULKY_MIN_BYTES = 64 * KIB;
 
-/** Before a bulky blob is sent, older answers are renewed: another node may have sent it meanwhile. */
+/** Before a blob is sent, the nodes that lacked it longer ago than this are asked again: another node may have sent it. */
 const STATUS_MAX_AGE_MS = 250;
 
 export interface RepairOptions extends Services {
@@ -47,6 +47,8 @@ export interface RepairOutcome {
 
 /** Repairs keys. Everything it sends or stores is verified on the way. */
 export class Repair {
+  /** Since the start, for repairs and drains. */
+  sentBytes = 0;
   private readonly options: RepairOptions;
 
   constructor(options: RepairOptions) {
@@ -57,9 +59,7 @@ export class Repair {
   async repair(keys: readonly Key[], signal: AbortSignal): Promise<RepairOutcome[]> {
     const { view: current, foreground, links, clock, log } = this.options;
     const view = current();
-    const ask = (some: readonly Key[], nodesOf: (key: Key) => ViewNode[]) =>
-      askForReplicas(some, nodesOf, { log, signal });
-    const statuses = await ask(keys, (key) => this.askedFor(key, view));
+    const statuses = await askForReplicas(keys, (key) => this.askedFor(key, view), { log, signal });
     const answeredMs = clock.nowMs();
     const outcomes: RepairOutcome[] = [];
     await forEachOf([...keys.entries()], REPAIR_CONCURRENCY, async ([i, key]) => {
@@ -67,9 +67,8 @@ export class Repair {
       const known = statuses.get(key) as ReplicaStatuses;
       const needsLink = mayNeedBulkyTransfer(known);
       const repairKey = async () => {
-        const isOld = needsLink && clock.nowMs() > answeredMs + STATUS_MAX_AGE_MS;
-        const renewed = isOld ? await ask([key], () => view.nodes.filter(({ uuid }) => known.has(uuid))) : statuses;
-        return this.one(key, view, renewed.get(key) as ReplicaStatuses, signal);
+        const isOld = clock.nowMs() > answeredMs + STATUS_MAX_AGE_MS;
+        return this.one(key, view, isOld ? await this.renew(key, view, known, signal) : known, signal);
       };
       outcomes[i] = await (links && needsLink && !isLastReplica(known) ? links.run(repairKey, signal) : repairKey());
     });
@@ -84,6 +83,19 @@ export class Repair {
     const before = order.slice(0, Math.max(0, ownPlace)).slice(0, 2 * view.maxReplication);
     const asked = new Set([...ownersOf(order, view.replication), ...before, view.ownNode]);
     return [...asked].filter((node) => node.live);
+  }
+
+  /** Asks again those that lacked the blob, which they can answer from memory. One that does not respond is left out. */
+  private async renew(
+    key: Key,
+    view: ClusterView,
+    known: ReplicaStatuses,
+    signal: AbortSignal,
+  ): Promise<ReplicaStatuses> {
+    const lacking = [...known].flatMap(([uuid, status]) => (lacks(status) && view.node(uuid)) || []);
+    const answers = await askForReplicas([key], () => lacking, { log: this.options.log, signal });
+    const others = [...known].filter(([, status]) => !lacks(status));
+    return new Map([...others, ...(answers.get(key) ?? [])]);
   }
 
   /** If owners answered "unknown", also asks the next nodes in the order. */
@@ -155,6 +167,7 @@ export class Repair {
         const { outcome } = await node.peer.put(key, source, signal, purpose);
         sent.made++;
         sent.sentBytes += source.sizeBytes;
+        this.sentBytes += source.sizeBytes;
         this.options.log.debug({ key, node: node.uuid, outcome }, "sent a replica");
       } catch (error) {
         if (hasCode(error, "DELETED")) return; // the next comparison tells whether the replica is still missing

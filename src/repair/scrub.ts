@@ -7,26 +7,26 @@ import { DAY_MS } from "../core/limits.ts";
 import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import { verify } from "../replica/verify.ts";
-import { type Backend, IncompleteListing } from "../storage/backend.ts";
+import { IncompleteListing } from "../storage/backend.ts";
+import type { Inventory, ReplicaTotal } from "../storage/inventory.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
+import { nextPassMs, PASSES_APART_MAX_MS, type ScrubSchedule } from "./scrub-schedule.ts";
+import { type SpotCheckOptions, spotCheck } from "./spot-check.ts";
 
 const SCRUB_CONCURRENCY = 2;
 
 /** The pause between two steps while clients or other nodes are being served. The scrub is less urgent than a repair. */
 const SCRUB_YIELD_MS = 25;
 
-/** The pause after a pass is this multiple of the pass's duration, within the two limits. */
+/** Without a rest, the pause after a pass is this multiple of the pass's duration, within the two limits. */
 const SCRUB_PAUSE_SHARE = 3;
 const SCRUB_PAUSE_MIN_MS = 10_000;
 const SCRUB_PAUSE_MAX_MS = 3_600_000;
 
-/**
- * By default, a large store rests instead: an hour for each gigabyte beyond the size of a small one, until its passes are a
- * month apart. Hard disks are rated for 55 to 550 TB a year, which a scrub without rest would read by itself.
- */
-const SMALL_STORE_MAX_BYTES = 10e9;
-const REST_MS_PER_BYTE = 3_600_000 / 1e9;
-const PASSES_APART_MAX_MS = 30 * DAY_MS;
+/** The time between two steps of a rest. */
+export const REST_STEP_MS = 10_000;
+
+const FIRST_RETRY = { atMs: 0, nextWaitMs: REST_STEP_MS };
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
@@ -42,7 +42,7 @@ export interface ScrubCheckpoint {
   readonly passes: number;
   /** What this pass has read. */
   readonly passBytes?: number;
-  /** Set between two passes of a large store, so that a restart does not begin the next one. */
+  /** Set between two passes, so that a restart does not begin the next one. */
   readonly rest?: ScrubRest | undefined;
   /** Replicas that could not be read. Otherwise a restart would hide them until the next pass, up to a month later. */
   readonly unreadable?: readonly Key[] | undefined;
@@ -50,13 +50,14 @@ export interface ScrubCheckpoint {
 
 interface ScrubRest {
   readonly untilMs: number;
-  /** The average size of a replica in the last pass. */
+  /** The average size of a replica, from the last pass and what was stored since. */
   readonly replicaBytes: number;
 }
 
-export interface ScrubOptions extends Services {
-  readonly backend: Pick<Backend, "keys">;
-  readonly own: Pick<LocalPeer, "getForScrub">;
+export interface ScrubOptions extends Services, SpotCheckOptions {
+  readonly backend: Pick<Inventory, "keys" | "ready" | "keysIn" | "added">;
+  readonly own: Pick<LocalPeer, "getForScrub" | "openReplica">;
+  readonly schedule: ScrubSchedule;
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
   readonly rate: Pick<RateLimit, "take">;
@@ -72,7 +73,12 @@ export interface ScrubOptions extends Services {
   readonly onVerified: (key: Key) => void;
 }
 
-/** Reads and hashes every local replica in the order of the keys, endlessly. */
+/**
+ * Reads and hashes every local replica in the order of the keys, and rests until the next pass is due.
+ *
+ * A rest lasts from a day to a month, and only bit rot may go unnoticed for that long. So the resting scrub still makes spot
+ * checks of the disk, compares the inventory with it daily, and retries the replicas that it could not read.
+ */
 export class Scrub {
   private readonly options: ScrubOptions;
   private checkpoint: ScrubCheckpoint | null = null;
@@ -87,14 +93,29 @@ export class Scrub {
   private lastUnreadable: string | null = null;
   private lastPassSeconds: number | null = null;
   private begunHere = { atMs: 0, visited: 0 };
+  /** An operator has asked for a pass. */
+  private isPassWanted = false;
+  private auditedMs: number;
+  /** When the unreadable replicas are tried again, and the wait after that attempt. */
+  private retry = FIRST_RETRY;
+  /** Those of the added replicas that `rest.replicaBytes` includes. */
+  private averaged: ReplicaTotal;
 
   constructor(options: ScrubOptions) {
     this.options = options;
+    this.averaged = options.backend.added;
+    this.auditedMs = options.clock.nowMs(); // the inventory lists the disk at each start
+  }
+
+  /** Lets the next step end the rest. A pass that is running goes on. */
+  skipRest(): void {
+    this.isPassWanted = true;
   }
 
   status() {
     const { checkpoint, bytes, corrupt, lastUnreadable, lastPassSeconds } = this;
     const of = this.options.count();
+    const restLeftMs = this.restLeftMs();
     return {
       passes: checkpoint?.passes ?? 0,
       visited: checkpoint?.visited ?? 0,
@@ -104,6 +125,8 @@ export class Scrub {
       unreadable: this.allUnreadable().length,
       bytes,
       storedBytes: this.storedBytes(of),
+      /** Null during a pass, and if the passes follow each other without a rest. */
+      nextPassSeconds: restLeftMs > 0 ? Math.round(restLeftMs / 1_000) : null,
       lastPassSeconds,
       secondsLeft: this.secondsLeft(of),
       lastUnreadable,
@@ -137,6 +160,7 @@ export class Scrub {
     if (!this.checkpoint) return;
     const all = this.allUnreadable();
     const unreadable = all.length > 0 ? all.slice(0, SAVED_UNREADABLE_MAX_COUNT) : undefined;
+    this.updateAverage();
     await this.options.save({ ...this.checkpoint, unreadable });
   }
 
@@ -160,28 +184,49 @@ export class Scrub {
 
   private restLeftMs(): number {
     const { clock, mayRest } = this.options;
-    if (!this.checkpoint?.rest || !mayRest()) return 0;
+    if (!this.checkpoint?.rest || this.isPassWanted || !mayRest()) return 0;
     if (this.unreadableBefore.size >= SAVED_UNREADABLE_MAX_COUNT) return 0;
     const leftMs = this.checkpoint.rest.untilMs - clock.wallMs();
-    return leftMs > PASSES_APART_MAX_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
+    return leftMs > PASSES_APART_MAX_MS + DAY_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
   }
 
-  /**
-   * Runs at least daily between passes. It retries the replicas that could not be read, and runs the audit, which finds
-   * missing files without reading any replica.
-   */
   private async rest(signal: AbortSignal): Promise<StepResult> {
+    const { clock, schedule, backend } = this.options;
+    if (clock.nowMs() >= this.retry.atMs) await this.retryUnreadable(signal);
+    if (schedule.makesSpotChecks) await this.checkDisk(signal);
+    if (clock.nowMs() - this.auditedMs >= DAY_MS) await this.audit(signal);
+    if (backend.added.count > this.averaged.count) await this.save();
+    return this.restLeftMs() > 0 ? { afterMs: REST_STEP_MS } : "busy";
+  }
+
+  /** The waits double, so that the warning ends soon after a short outage, and a bad sector is left alone. */
+  private async retryUnreadable(signal: AbortSignal): Promise<void> {
+    const formerCount = this.unreadableBefore.size;
     for (const key of [...this.unreadableBefore]) await this.visit(key, signal);
     this.unreadableBefore = this.unreadable;
     this.unreadable = new Set();
-    await this.audit(signal);
-    return { afterMs: Math.min(DAY_MS, Math.max(SCRUB_PAUSE_MIN_MS, this.restLeftMs())) };
+    const waitMs = this.retry.nextWaitMs;
+    this.retry = { atMs: this.options.clock.nowMs() + waitMs, nextWaitMs: Math.min(2 * waitMs, DAY_MS) };
+    if (this.unreadableBefore.size < formerCount) await this.save();
+  }
+
+  /**
+   * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and an unreadable one
+   * the next pass. Neither repeats for the same replica: the audit takes it out of the inventory, and the pass records it.
+   */
+  private async checkDisk(signal: AbortSignal): Promise<void> {
+    const finding = await spotCheck(this.options);
+    if (!finding || this.unreadableBefore.has(finding.key)) return;
+    if (finding.fault === "missing") return this.audit(signal);
+    await this.visit(finding.key, signal); // a busy disk may miss one deadline
+    if (this.unreadable.has(finding.key)) this.skipRest();
   }
 
   private begin(saved: ScrubCheckpoint): ScrubCheckpoint {
     const { clock } = this.options;
     const { rest, ...checkpoint } = saved;
     if (rest) this.begunHere = { atMs: clock.nowMs(), visited: 0 };
+    this.isPassWanted = false;
     this.checkpoint = checkpoint;
     // A pass begins with its first read, so that the preceding pause does not count toward its duration.
     if (!this.keys && this.checkpoint.visited === 0)
@@ -248,17 +293,20 @@ export class Scrub {
     this.unreadable = new Set();
     this.lastPassSeconds = Math.max(0, clock.wallMs() - checkpoint.passBegunMs) / 1_000;
     const rest = this.restAfter(checkpoint);
+    this.averaged = this.options.backend.added;
+    this.retry = FIRST_RETRY;
     this.checkpoint = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: checkpoint.passes + 1, rest };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();
-    return { afterMs: this.pauseMs() };
+    return { afterMs: this.restLeftMs() > 0 ? REST_STEP_MS : this.pauseMs() };
   }
 
-  /** The rest follows from the bytes, because the duration of a pass includes the time in which the node was down. */
-  private restAfter({ passBytes = 0, passBegunMs, visited }: ScrubCheckpoint): ScrubRest | undefined {
-    if (passBytes <= SMALL_STORE_MAX_BYTES) return undefined;
-    const bySizeMs = this.options.clock.wallMs() + (passBytes - SMALL_STORE_MAX_BYTES) * REST_MS_PER_BYTE;
-    return { untilMs: Math.min(bySizeMs, passBegunMs + PASSES_APART_MAX_MS), replicaBytes: passBytes / visited };
+  private restAfter({ passBytes = 0, passBegunMs, visited }: ScrubCheckpoint): ScrubRest {
+    const { clock, schedule } = this.options;
+    return {
+      untilMs: nextPassMs({ begunMs: passBegunMs, endedMs: clock.wallMs(), bytes: passBytes }, schedule),
+      replicaBytes: visited > 0 ? passBytes / visited : 0,
+    };
   }
 
   /** Without a pause, a small store would be read all the time. */
@@ -270,6 +318,7 @@ export class Scrub {
   }
 
   private async audit(signal: AbortSignal): Promise<void> {
+    this.auditedMs = this.options.clock.nowMs();
     try {
       await this.options.audit(signal);
     } catch (error) {
@@ -278,11 +327,30 @@ export class Scrub {
     }
   }
 
-  /** Size of all replicas, estimated: keys are hashes, so those that were read are a random sample. */
+  /** Size of all replicas, estimated: keys are hashes, so those that a pass has read so far are a random sample. */
   private storedBytes(of: number | null): number | null {
-    if (of === 0) return 0;
-    const replicaBytes = this.read > 0 ? this.bytes / this.read : this.checkpoint?.rest?.replicaBytes;
-    return of === null || replicaBytes === undefined ? null : Math.round(replicaBytes * of);
+    if (of === null || of === 0) return of;
+    const rest = this.checkpoint?.rest;
+    if (rest) return Math.round(this.averageDuring(rest, of) * of);
+    return this.read > 0 ? Math.round((this.bytes / this.read) * of) : null;
+  }
+
+  /** The size of new replicas is known without reading them. Deleted ones are taken to be of average size. */
+  private averageDuring({ replicaBytes }: ScrubRest, count: number): number {
+    const { added } = this.options.backend;
+    const newCount = added.count - this.averaged.count;
+    if (newCount === 0) return replicaBytes;
+    const newBytes = added.bytes - this.averaged.bytes;
+    const olderCount = Math.max(0, count - newCount);
+    return (olderCount * replicaBytes + newBytes) / (olderCount + newCount);
+  }
+
+  private updateAverage(): void {
+    const count = this.options.count();
+    if (!this.checkpoint?.rest || count === null) return;
+    const { rest } = this.checkpoint;
+    this.checkpoint = { ...this.checkpoint, rest: { ...rest, replicaBytes: this.averageDuring(rest, count) } };
+    this.averaged = this.options.backend.added;
   }
 
   private secondsLeft(of: number | null): number | null {

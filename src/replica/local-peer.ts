@@ -17,6 +17,7 @@ import type {
   BlobSource,
   ByteRange,
   Deletion,
+  HasOptions,
   KeysPage,
   Peer,
   PutReceipt,
@@ -49,7 +50,7 @@ const HAS_CONCURRENCY = 16;
 
 export interface LocalPeerOptions {
   readonly uuid: string;
-  readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere">;
+  readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere" | "lacks">;
   /** True after a disk was replaced: a missing blob may have been stored here. */
   readonly isIncomplete: () => boolean;
   readonly writes: Pick<WriteState, "assertAccepts" | "isDraining" | "begun" | "durable" | "charge">;
@@ -165,7 +166,7 @@ export class LocalPeer implements Peer {
     }
   }
 
-  async has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
+  async has(keys: readonly Key[], signal?: AbortSignal, options: HasOptions = {}): Promise<ReplicaStatus[]> {
     const statuses = new Array<ReplicaStatus>(keys.length);
     let next = 0;
     const askSome = async () => {
@@ -174,7 +175,7 @@ export class LocalPeer implements Peer {
         const at = next++;
         const key = keys[at] as Key;
         const inTransit = this.inTransit.has(key); // first, because the transfer may end during the lookup
-        const status = await this.statusOf(key);
+        const status = await this.statusOf(key, options);
         const deleted = status.state === "present" ? null : this.knownDeletion(key);
         statuses[at] = { ...status, ...(inTransit && { inTransit }), ...(deleted && { deleted }) };
       }
@@ -312,10 +313,10 @@ export class LocalPeer implements Peer {
     return this.withTimeout(this.options.backend.stat(key), LOCAL_READ_TIMEOUT_MS);
   }
 
-  private async statusOf(key: Key): Promise<ReplicaStatus> {
+  private async statusOf(key: Key, { trustsInventory }: HasOptions): Promise<ReplicaStatus> {
     const { backend } = this.options;
     try {
-      const stat = await this.stat(key);
+      const stat = trustsInventory && backend.lacks(key) ? null : await this.stat(key);
       if (stat) {
         const verifiedAtMs = this.verifiedTimes.peek(key) ?? null;
         return { state: "present", sizeBytes: stat.sizeBytes, verifiedAtMs, store: backend.store };

@@ -33,6 +33,13 @@ export interface KnownKeys {
   list(): AsyncIterable<Key>;
 }
 
+export interface ReplicaTotal {
+  readonly count: number;
+  readonly bytes: number;
+}
+
+export const NO_REPLICAS: ReplicaTotal = { count: 0, bytes: 0 };
+
 export interface InventoryHooks {
   /** Called after each change of a key. */
   onChange(key: Key): void;
@@ -56,6 +63,10 @@ export interface InventoryOptions extends InventoryHooks {
 export class Inventory implements Backend {
   /** True once a listing has been completed. From then on the table is kept up to date. */
   ready = false;
+  /** The new replicas since the start. */
+  added = NO_REPLICAS;
+  /** The last listing has read every part of the volume. */
+  private isComplete = false;
   private readonly hooks: InventoryHooks;
   private readonly inner: Backend;
   private readonly pause: () => Promise<unknown>;
@@ -107,6 +118,14 @@ export class Inventory implements Backend {
     return !this.ready || this.wasHere(key);
   }
 
+  /**
+   * Whether a complete listing lacked the key, and it was not stored since. The backend may have the replica all the same, for
+   * example if somebody has copied it there. So this can be a reason to send a blob, but never one to answer 404 or to delete.
+   */
+  lacks(key: Key): boolean {
+    return this.isComplete && !this.wasHere(key);
+  }
+
   /** Returns the first key from this one on that may be stored. While the table may lack keys, that is any key. */
   nextMaybeHere(from: Key): Key | undefined {
     if (!this.ready || this.uncertain.size > 0) return from;
@@ -140,7 +159,7 @@ export class Inventory implements Backend {
   async stage(sizeHint?: number): Promise<Stage> {
     const stage = await this.inner.stage(sizeHint);
     const commit = stage.commit.bind(stage);
-    stage.commit = (key) => this.commit(key, commit);
+    stage.commit = (key) => this.commit(key, commit, stage.sizeBytes);
     return stage;
   }
 
@@ -211,7 +230,7 @@ export class Inventory implements Backend {
    * Starts the inner commit immediately, because an `abort` that follows must not overtake it. If
    * the update of the table had to wait, a deletion may have followed, so the backend is asked.
    */
-  private commit(key: Key, commit: Stage["commit"]): Promise<CommitOutcome> {
+  private commit(key: Key, commit: Stage["commit"], sizeBytes: number): Promise<CommitOutcome> {
     const mustWait = this.mutex.isBusy(key);
     const committing = commit(key);
     committing.catch(() => undefined); // the caller gets the rejection from the line below
@@ -220,6 +239,7 @@ export class Inventory implements Backend {
       try {
         const outcome = await committing;
         isCertain = !mustWait;
+        if (outcome === "stored") this.added = { count: this.added.count + 1, bytes: this.added.bytes + sizeBytes };
         return outcome;
       } finally {
         if (isCertain) this.setPresence(key, true);
@@ -302,6 +322,7 @@ export class Inventory implements Backend {
       if (!(error instanceof IncompleteListing)) throw error;
       incomplete = error;
     }
+    if (incomplete) this.isComplete = false;
     if (incomplete?.nothingRead) throw incomplete;
     for (; !expected.done; expected = await known.next()) await this.checkMissing(expected.value, touched);
     for (const key of [...this.uncertain]) await this.recheck(key);
@@ -309,6 +330,7 @@ export class Inventory implements Backend {
     // waiting for unreadable replicas would block all other repair
     this.ready = true;
     if (incomplete) throw incomplete;
+    this.isComplete = true;
   }
 
   /** The key is gone, was added after that part was listed, or is unreadable. */

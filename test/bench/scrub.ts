@@ -13,7 +13,9 @@ import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import { Scrub, type ScrubCheckpoint } from "../../src/repair/scrub.ts";
+import { DISK_SCHEDULE } from "../../src/repair/scrub-schedule.ts";
 import type { LocalPeer } from "../../src/replica/local-peer.ts";
+import { NO_REPLICAS } from "../../src/storage/inventory.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 
 const COUNT = Number(process.argv[2] ?? 300);
@@ -48,7 +50,8 @@ try {
 
 function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
   // Reads without timeouts, otherwise like the local peer.
-  const own: Pick<LocalPeer, "getForScrub"> = {
+  const own: Pick<LocalPeer, "getForScrub" | "openReplica"> = {
+    openReplica: async () => null, // only a rest needs it
     async getForScrub(key) {
       const blob = await backend.get(key);
       if (!blob) return null;
@@ -58,8 +61,10 @@ function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
     },
   };
   return new Scrub({
-    backend,
+    backend: { keys: (from) => backend.keys(from), ready: false, keysIn: () => [], added: NO_REPLICAS },
     own,
+    schedule: DISK_SCHEDULE,
+    random: new SystemRandom(),
     count: () => COUNT,
     rate: { take: async () => undefined },
     foreground: { yieldToAll: async () => undefined },

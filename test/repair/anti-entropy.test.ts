@@ -69,6 +69,7 @@ async function setUp() {
       noteFullyReplicated: async () => undefined,
     },
     settings: {
+      CASK_BACKEND: "disk",
       CASK_RECONCILE_INTERVAL: 60_000,
       CASK_AAE_INTERVAL: 0,
       CASK_TRIM_GRACE: 1_000,
@@ -183,6 +184,7 @@ describe("with parts that do nothing", () => {
     const backend = {
       ready: true,
       count: 9,
+      added: { count: 0, bytes: 0 },
       uncertainCount: 0,
       keys: () => streamOf(KEY),
       load: slow(),

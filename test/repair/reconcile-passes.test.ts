@@ -24,7 +24,7 @@ function setUp(orders = ["ab"], options: Partial<ViewOptions> = {}) {
   const peers = stub<Peer[]>([own, { ...other, uuid: "b" }, { ...other, uuid: "c" }]);
   const segments = orders.map((order, i) => ({ from: hex(i), to: hex(i + 1), order: [...order] }));
   const state = { view: viewOf({ peers, segments, ...options }), isReady: true };
-  const queue = { isFull: false, isBusy: false, add: jest.fn() };
+  const queue = { isFull: false, isBusy: false, add: jest.fn(), helpWith: jest.fn() };
   const onSurplus = jest.fn(() => true);
   const reconcile = new Reconcile(
     stub({

@@ -9,6 +9,7 @@ import { Division } from "../../src/repair/division.ts";
 import { RECONCILE_RETRY_MS, Reconcile } from "../../src/repair/reconcile.ts";
 import { REFUSAL_REMEMBERED_MS, Refusals } from "../../src/repair/refusals.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
+import { HELP_AFTER_MS, isSender } from "../../src/repair/senders.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
@@ -81,7 +82,15 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
     }
     throw new Error("the pass does not end");
   };
+  /** Returns what repair gets, once this node also helps with the blobs that other holders should send. */
+  const takeAllAfterWaiting = async () => {
+    await clock.advance(HELP_AFTER_MS);
+    await pass();
+    const own = queue.take(100, 0);
+    return [...own, ...queue.take(100, 0)].sort();
+  };
   return {
+    takeAllAfterWaiting,
     peers: peers as [Peer, Peer, Peer, ...Peer[]],
     state,
     build,
@@ -267,7 +276,7 @@ describe("a pass", () => {
   });
 
   test("queues the keys of a formerly read-only owner when it accepts blobs again", async () => {
-    const { peers, pass, queue, state, build } = setUp({ readOnly: ["b"] });
+    const { peers, pass, queue, state, build, takeAllAfterWaiting } = setUp({ readOnly: ["b"] });
     peers[0].hold(KEYS);
     peers[2].hold(KEYS);
     await pass();
@@ -275,7 +284,7 @@ describe("a pass", () => {
     expect(queue.size).toBe(0);
     state.view = build({ readOnly: [] });
     await pass();
-    expect(queue.size).toBe(KEYS.length);
+    expect(await takeAllAfterWaiting()).toEqual(KEYS.toSorted());
   });
 
   test("does not mark this node as rebuilt, and reports nothing as missing, if a peer does not respond", async () => {
@@ -315,12 +324,22 @@ describe("a pass", () => {
     expect(state.completed).toBe(1);
   });
 
-  test("finds that a node with an empty disk lacks everything", async () => {
-    const { peers, pass, queue } = setUp();
+  test("finds that a node with an empty disk lacks everything, and sends its own share first", async () => {
+    const { peers, pass, queue, takeAllAfterWaiting } = setUp();
     peers[0].hold(KEYS);
     peers[2].hold(KEYS);
     await pass();
-    expect(queue.take(100, 0).sort()).toEqual([...KEYS].sort());
+    expect(queue.take(100, 0)).toHaveLength(28);
+    expect(queue.take(100, 0)).toEqual([]);
+    expect(await takeAllAfterWaiting()).toEqual(KEYS.toSorted());
+  });
+
+  test("lets exactly one of the owners that have a blob be its sender", () => {
+    const { nodes } = setUp({ count: 4 }).state.view;
+    for (const key of KEYS) {
+      const senders = nodes.filter((own) => isSender(key, own, true, nodes.filter((node) => node !== own)));
+      expect(senders).toHaveLength(1);
+    }
   });
 
   test("does not start before the key index is loaded, or while many repairs are queued", async () => {
@@ -331,7 +350,7 @@ describe("a pass", () => {
   });
 
   test("ends when the cluster changes, and a new one starts", async () => {
-    const { peers, pass, state, build, queue } = setUp({ count: 4, order: ["a", "b", "d", "c"] });
+    const { peers, pass, state, build, queue, takeAllAfterWaiting } = setUp({ count: 4, order: ["a", "b", "d", "c"] });
     peers[0].hold(KEYS);
     for (const peer of peers.slice(1)) peer.hold(KEYS);
     await pass();
@@ -339,7 +358,7 @@ describe("a pass", () => {
     peers[2].blobs.clear();
     state.view = build({ segments: all("a", "b", "c", "d") });
     await pass();
-    expect(queue.size).toBe(KEYS.length);
+    expect(await takeAllAfterWaiting()).toEqual(KEYS.toSorted());
   });
 });
 
@@ -347,12 +366,13 @@ describe("keys that this node does not own", () => {
   const foreign = { count: 4, replication: 2, maxReplication: 2, order: ["b", "c", "d", "a"] };
 
   test("are queued if an owner lacks them, even if it has many others", async () => {
-    const { peers, pass, queue } = setUp(foreign);
+    const { peers, pass, queue, takeAllAfterWaiting } = setUp(foreign);
     peers[0].hold(KEYS.slice(0, 3));
-    peers[1].hold(KEYS);
-    peers[2].hold(KEYS.slice(1));
+    peers[1].hold(KEYS.filter((key) => key !== KEYS[1]));
+    peers[2].hold(KEYS.slice(2));
     await pass();
-    expect(queue.take(9, 0)).toEqual([KEYS[0]]);
+    expect(queue.take(9, 0)).toEqual([KEYS[1]]); // an owner can send the other one
+    expect(await takeAllAfterWaiting()).toEqual(KEYS.slice(0, 2).sort());
   });
 
   test("are offered for trimming once, and again only if something changed or they were not accepted", async () => {

@@ -7,11 +7,13 @@ import { silentLogger } from "../../src/core/log.ts";
 import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import {
   parseScrubCheckpoint,
+  REST_STEP_MS,
   SCRUB_SAVE_EVERY_MS,
   Scrub,
   type ScrubCheckpoint,
   type ScrubOptions,
 } from "../../src/repair/scrub.ts";
+import { DISK_SCHEDULE, S3_SCHEDULE } from "../../src/repair/scrub-schedule.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
@@ -53,7 +55,9 @@ async function setUp(count = 10) {
       rate: { take: async () => undefined },
       foreground: new ForegroundLoad(clock),
       intervalMs: 0,
-      mayRest: () => true,
+      mayRest: () => false,
+      schedule: DISK_SCHEDULE,
+      random: new SeededRandom(1),
       load: async () => disk.place,
       save: async (place: ScrubCheckpoint) => {
         disk.place = place;
@@ -263,7 +267,7 @@ async function restAfterTwo(): Promise<number | undefined> {
   return typeof result === "object" ? result.afterMs : undefined;
 }
 
-test("pauses after a pass for three times its duration, between ten seconds and an hour, unless a rate is configured", async () => {
+test("pauses after a pass for three times its duration, between ten seconds and an hour, if it may not rest", async () => {
   const rest = async (passMs: number, intervalMs = 0) => {
     const { scrub, clock } = await setUp();
     const made = scrub({ intervalMs });
@@ -347,13 +351,18 @@ test("pauses while other nodes transfer replicas, which does not delay repair", 
   expect(verified).toHaveLength(4);
 });
 
-describe("the rest of a large store", () => {
+describe("the rest", () => {
   const HOUR_MS = 3_600_000;
   const DAY_MS = 24 * HOUR_MS;
 
+  async function setUpResting(count?: number) {
+    const { scrub, ...others } = await setUp(count);
+    return { ...others, scrub: (options: Partial<ScrubOptions> = {}) => scrub({ mayRest: () => true, ...options }) };
+  }
+
   /** Completes a pass that has read `passBytes` in `passMs`, and restarts the scrub. */
   async function afterPass(passBytes: number, passMs: number, options: Partial<ScrubOptions> = {}) {
-    const { scrub, clock, disk, keys, verified } = await setUp();
+    const { scrub, clock, disk, keys, verified } = await setUpResting();
     disk.place = {
       next: keys[9] as Key,
       passBegunMs: clock.wallMs(),
@@ -367,8 +376,8 @@ describe("the rest of a large store", () => {
     const restarted = scrub(options);
     const hoursUntilNextRead = async () => {
       const begunMs = clock.nowMs();
-      for (let result = await restarted.step(never); verified.length === 1; result = await restarted.step(never)) {
-        await clock.advance((result as { afterMs: number }).afterMs);
+      for (await restarted.step(never); verified.length === 1; await restarted.step(never)) {
+        await clock.advance(HOUR_MS);
       }
       return Math.round((clock.nowMs() - begunMs) / HOUR_MS);
     };
@@ -376,7 +385,9 @@ describe("the rest of a large store", () => {
   }
 
   test.each([
+    { gigabytes: 0.04, passHours: 0, restHours: 24 },
     { gigabytes: 10, passHours: 100, restHours: 0 },
+    { gigabytes: 20, passHours: 1, restHours: 23 },
     { gigabytes: 100, passHours: 2, restHours: 90 },
     { gigabytes: 1_000, passHours: 14, restHours: 706 },
     { gigabytes: 60_000, passHours: 833, restHours: 0 },
@@ -388,13 +399,76 @@ describe("the rest of a large store", () => {
     },
   );
 
+  test("on S3 lasts until 30 days after the beginning of the pass", async () => {
+    const { hoursUntilNextRead } = await afterPass(1e7, 2 * HOUR_MS, { schedule: S3_SCHEDULE });
+    expect(await hoursUntilNextRead()).toBe(30 * 24 - 2);
+  });
+
+  test("ends when an operator asks for a pass, and begins again after it", async () => {
+    const { restarted, hoursUntilNextRead } = await afterPass(1e12, HOUR_MS);
+    restarted.skipRest();
+    expect(await hoursUntilNextRead()).toBe(0);
+    await pass(restarted);
+    expect(restarted.status().nextPassSeconds).toBe(DAY_MS / 1_000);
+  });
+
+  test("ends at its next step if the disk fails, but not again for the same replicas", async () => {
+    const { scrub, backend, keys } = await setUpResting();
+    const resting = scrub();
+    await pass(resting);
+    for (const key of keys) backend.faults.set(key, "unopenable");
+    expect(await resting.step(never)).toBe("busy");
+    expect(resting.status().unreadable).toBe(1);
+    await pass(resting);
+    for (let i = 0; i < 20; i++) expect(await resting.step(never)).toEqual({ afterMs: REST_STEP_MS });
+    expect(resting.status()).toMatchObject({ passes: 2, unreadable: 10 });
+  });
+
+  test("looks for all missing replicas as soon as a spot check misses one", async () => {
+    const { scrub, backend, inventory, keys } = await setUpResting();
+    const resting = scrub({ audit: (signal) => inventory.load(signal) });
+    await pass(resting);
+    for (const key of keys) await backend.delete(key, (await backend.stat(key))!.generation);
+    await resting.step(never);
+    expect(inventory.vanishedCount).toBe(10);
+  });
+
+  test("tries a bad sector again at growing intervals", async () => {
+    const { scrub, backend, keys, clock } = await setUpResting();
+    backend.faults.set(keys[0]!, "unopenable");
+    const log = spyLog();
+    const resting = scrub({ log });
+    await pass(resting);
+    log.error.mockClear();
+    for (let ms = 0; ms < HOUR_MS; ms += REST_STEP_MS) {
+      await resting.step(never);
+      await clock.advance(REST_STEP_MS);
+    }
+    expect(log.error).toHaveBeenCalledTimes(9);
+  });
+
+  test("keeps the estimate of the stored bytes current without reading, also across a crash", async () => {
+    const { scrub, inventory, verified } = await setUpResting(0);
+    const resting = scrub({ schedule: S3_SCHEDULE });
+    await pass(resting);
+    await storeBlob(inventory, bytesOf(1_000, 1));
+    await resting.step(never);
+    await storeBlob(inventory, bytesOf(5_000, 2));
+    expect(resting.status().storedBytes).toBe(6_000);
+    await resting.step(never);
+    const restarted = scrub({ schedule: S3_SCHEDULE });
+    await restarted.step(never);
+    expect(restarted.status().storedBytes).toBe(6_000);
+    expect(verified).toEqual([]);
+  });
+
   test("is left out if the operator has configured the scrub", async () => {
     const { hoursUntilNextRead } = await afterPass(1e12, HOUR_MS, { mayRest: () => false });
     expect(await hoursUntilNextRead()).toBe(0);
   });
 
   test("reads only the replicas again that the pass could not read", async () => {
-    const { scrub, clock, disk, backend, keys, verified } = await setUp();
+    const { scrub, clock, disk, backend, keys, verified } = await setUpResting();
     disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
     backend.faults.set(keys[0]!, "unopenable");
     const resting = scrub();
@@ -407,7 +481,7 @@ describe("the rest of a large store", () => {
   test.each(["during", "after"])(
     "reports and retries an unreadable replica despite a restart %s the pass",
     async (when) => {
-      const { scrub, clock, disk, backend, keys, verified } = await setUp();
+      const { scrub, clock, disk, backend, keys, verified } = await setUpResting();
       disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
       backend.faults.set(keys[0]!, "unopenable");
       const first = scrub();
@@ -418,6 +492,7 @@ describe("the rest of a large store", () => {
       await pass(restarted);
       expect(restarted.status()).toMatchObject({ unreadable: 1, lastUnreadable: expect.stringContaining(keys[0]!) });
       backend.faults.clear();
+      await clock.advance(DAY_MS);
       await restarted.step(never);
       expect(restarted.status().unreadable).toBe(0);
       expect(verified.slice(9)).toEqual([keys[0]]);
@@ -425,7 +500,7 @@ describe("the rest of a large store", () => {
   );
 
   test.each(["during", "after"])("is left out if a restart %s the pass forgets unreadable replicas", async (when) => {
-    const { scrub, clock, disk, backend, keys } = await setUp(1_100);
+    const { scrub, clock, disk, backend, keys } = await setUpResting(1_100);
     disk.place = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: 0, passBytes: 1e12 };
     for (const key of keys.slice(0, 1_050)) backend.faults.set(key, "unopenable");
     const first = scrub();
@@ -448,10 +523,13 @@ describe("the rest of a large store", () => {
 
   test("keeps a daily audit, and the estimate of the stored bytes", async () => {
     const audit = jest.fn(async () => undefined);
-    const { restarted } = await afterPass(1e12, HOUR_MS, { audit });
+    const { restarted, clock } = await afterPass(1e12, HOUR_MS, { audit });
     audit.mockClear();
-    expect(await restarted.step(never)).toEqual({ afterMs: DAY_MS });
-    expect(audit).toHaveBeenCalledTimes(1);
+    for (let hour = 0; hour <= 48; hour++) {
+      await restarted.step(never);
+      await clock.advance(HOUR_MS);
+    }
+    expect(audit).toHaveBeenCalledTimes(2);
     expect(restarted.status().storedBytes).toBe(1e12);
   });
 });

@@ -54,6 +54,10 @@ class SlowBackend extends MemoryBackend {
     return this.copies.has(KEY);
   }
 
+  lacks(): boolean {
+    return false;
+  }
+
   wasHere(): boolean {
     return false;
   }

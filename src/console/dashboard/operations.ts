@@ -13,7 +13,7 @@ const WORK: Readonly<Record<string, string>> = {
   inventory: "lists the blobs on this node",
   repair: "creates missing replicas",
   reconcile: "compares with the other owners",
-  scrub: "reads and verifies every replica",
+  scrub: "reads and verifies every replica; resuming it starts a pass",
   trim: "deletes surplus replicas",
   compaction: "reclaims the space of deleted blobs",
   names: "fetches object metadata from the other nodes",

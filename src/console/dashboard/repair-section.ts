@@ -48,10 +48,11 @@ function compared({ reconcile }: Repair): string {
 }
 
 function scrubbed({ scrub }: Repair): string {
-  const { passes, visited, of, secondsLeft, lastPassSeconds } = scrub;
+  const { passes, visited, of, secondsLeft, lastPassSeconds, nextPassSeconds } = scrub;
   const share = of ? ` of ${of} (${Math.min(100, Math.floor((visited / of) * 100))} %)` : "";
   const left = secondsLeft === null ? "" : `, about ${formatSeconds(secondsLeft)} left`;
   const before = lastPassSeconds === null ? "" : `; the last complete pass took ${formatSeconds(lastPassSeconds)}`;
+  if (nextPassSeconds) return `pass ${passes + 1} begins in ${formatSeconds(nextPassSeconds)}${before}`;
   return `pass ${passes + 1}: ${visited}${share}${left}${before}`;
 }
 

@@ -13,6 +13,8 @@ export interface WorkerOptions extends Services {
   readonly intervalMs: number;
   /** One unit of work. Must end soon after the signal is aborted. */
   readonly step: (signal: AbortSignal) => Promise<StepResult>;
+  /** Called when an operator resumes the worker, whether or not it was paused. */
+  readonly onResume?: () => void;
   readonly random: Random;
 }
 
@@ -77,6 +79,7 @@ export class Worker {
 
   resume(): void {
     this.paused = false;
+    this.options.onResume?.();
     this.wake();
   }
 

@@ -61,7 +61,7 @@ export interface OrphansOptions extends Services {
   readonly replicator: Pick<Replicator, "write" | "pull">;
   readonly buckets: Pick<Buckets, "history">;
   readonly sidecars: Pick<Sidecars, "read">;
-  readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count">;
+  readonly backend: Pick<Inventory, "get" | "keys" | "ready" | "count" | "added">;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
 }
@@ -74,13 +74,20 @@ export class Orphans {
   /** The orphans that the last `check` found. `interrupted`: a crash during their uploads explains all of them. */
   lastCheck: { found: number; of: number; interrupted?: true } = { found: 0, of: 0 };
   private readonly options: OrphansOptions;
+  /** How many replicas the node had added when a check last found nothing. */
+  private cleanAtCount: number | null = null;
 
   constructor(options: OrphansOptions) {
     this.options = options;
   }
 
-  /** Samples the first replicas, so that operators learn of lost metadata. */
+  /**
+   * Samples the first replicas, so that operators learn of lost metadata. That happens while a node is down, or on the nodes that
+   * send it replicas. So a node without new replicas does not repeat the sample, which on S3 it would pay for.
+   */
   async check(signal: AbortSignal): Promise<StepResult> {
+    const addedCount = this.options.backend.added.count;
+    if (addedCount === this.cleanAtCount) return "idle";
     try {
       for await (const { found, checked } of this.scan({ restore: false, bucket: null }, signal)) {
         const areFew = found.length > 0 && found.length <= DEFERRED_MAX_COUNT;
@@ -93,7 +100,9 @@ export class Orphans {
       if (!hasCode(error, "DONT_KNOW")) throw error;
       return { afterMs: CHECK_RETRY_MS }; // peers may have the metadata
     }
-    return this.lastCheck.found > 0 ? { afterMs: CHECK_RETRY_MS } : "idle";
+    if (this.lastCheck.found > 0) return { afterMs: CHECK_RETRY_MS };
+    this.cleanAtCount = addedCount;
+    return "idle";
   }
 
   /** Fetches the changes of all members. Rejects with DONT_KNOW if one may know more objects. */

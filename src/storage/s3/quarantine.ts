@@ -44,9 +44,10 @@ export class S3Quarantine {
     }
   }
 
-  /** Listed at most once a minute, because each request costs money. */
+  /** Each request costs money, so it is listed at most once a minute, and never if it has been empty since the start. */
   async count(): Promise<number> {
     const { objects, layout, clock } = this.options;
+    if (this.names.size === 0) return 0;
     if (clock.nowMs() - this.listed.atMs < S3_QUARANTINE_LIST_MS) return this.listed.count;
     const atMs = clock.nowMs();
     let count = 0;

@@ -63,6 +63,7 @@ const REPAIR: Repair = {
   },
   scrub: {
     storedBytes: null,
+    nextPassSeconds: null,
     passes: 1,
     visited: 5,
     of: 10,

@@ -278,7 +278,7 @@ export class NodeRun implements ServingNode {
     const config = configOf(this.options);
     const log = silentLogger();
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
-    const disk = await this.openDisk();
+    const disk = await (config.CASK_BACKEND === "s3" ? this.openBucket(config.CASK_S3_BUCKET) : this.openDisk());
     const wiring = new Wiring();
     const rates = new BackgroundRates(config, clock);
     const metastore = this.openMetadataStore(wiring);
@@ -299,6 +299,33 @@ export class NodeRun implements ServingNode {
     await startParts(parts, async () => {
       this.ready = this.alive;
     });
+  }
+
+  /** The bucket must be a `SimBucket`. */
+  private async openBucket(bucket = ""): Promise<OpenedBackend> {
+    const { S3Backend } = await import("../../../src/storage/s3/s3.ts"); // the S3 library takes long to load
+    const { uuid, clock, random, disk } = this.options;
+    const credentials = { accessKeyId: "simulated", secretAccessKey: "simulated" };
+    const backend = await S3Backend.open({
+      place: {
+        bucket,
+        prefix: uuid,
+        region: "us-east-1",
+        endpoint: "http://127.0.0.1:1",
+        forcePathStyle: true,
+        credentials,
+      },
+      uuid,
+      stateDir: ROOT,
+      clock,
+      random,
+      files: disk.files,
+      takeLock: disk.takeLock,
+      onNotice: (message) => this.noticed(message),
+      onLost: () => this.die(),
+    });
+    this.store = backend.store;
+    return { backend, s3Figures: () => backend.figures(), segments: null };
   }
 
   private async openDisk(): Promise<OpenedBackend> {

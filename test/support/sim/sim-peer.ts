@@ -17,6 +17,7 @@ import type {
   BlobBody,
   BlobSource,
   ByteRange,
+  HasOptions,
   KeysPage,
   MemberRequests,
   PutReceipt,
@@ -131,9 +132,10 @@ export class SimPeer implements RemotePeer, MemberRequests {
     );
   }
 
-  has(keys: readonly Key[], signal?: AbortSignal): Promise<ReplicaStatus[]> {
+  has(keys: readonly Key[], signal?: AbortSignal, options?: HasOptions): Promise<ReplicaStatus[]> {
     return this.call(
-      async (node) => withMembers(await node.localPeer.has(keys), node.cluster.view().membersDigest),
+      async (node) =>
+        withMembers(await node.localPeer.has(keys, undefined, options), node.cluster.view().membersDigest),
       signal,
     );
   }

@@ -1,0 +1,102 @@
+import { DAY_MS } from "../../src/core/limits.ts";
+import { HELP_AFTER_MS } from "../../src/repair/senders.ts";
+import { firstOrAll, IS_LONG_RUN } from "../support/long-run.ts";
+import { BlobSite } from "../support/sim/costs/blob-site.ts";
+
+Error.stackTraceLimit = 0;
+jest.setTimeout(1_800_000);
+
+const HOUR_MS = 3_600_000;
+const BLOB_BYTES = 2_000;
+const SENT_MAX_SHARE = 1.15;
+
+/** At the first rate, repair takes so long that the nodes help each other. At the second, it is over in a second or two. */
+const RATES = firstOrAll(1, ["20KB", "20MB"]);
+
+describe("a node on S3", () => {
+  test("at rest for a month reads its bytes once, and sends little more than its lease needs", async () => {
+    const site = new BlobSite({ seed: 1, nodes: 1 });
+    const bucket = site.putOnS3(0);
+    site.start(0);
+    await site.store(300, BLOB_BYTES);
+
+    // A start begins no pass. It only samples 200 replicas for lost metadata.
+    bucket.resetCounts();
+    site.cluster.kill(site.host(0), "a restart", 0);
+    await site.cluster.pass(HOUR_MS);
+    expect(bucket.downloadedBlobBytes).toBe(200 * BLOB_BYTES);
+    const node = site.host(0).run!;
+    expect(node.antiEntropy.status().scrub.storedBytes).toBe(300 * BLOB_BYTES);
+
+    // Nearly all steps of a month belong to workers that poll every few seconds. The hour above had them at their own pace.
+    if (!IS_LONG_RUN) for (const worker of node.parts.workers) worker.leastWaitMs = HOUR_MS / 2;
+    bucket.resetCounts();
+    await site.cluster.time.runUntil(31 * DAY_MS);
+    expect(bucket.downloadedBlobBytes).toBe(300 * BLOB_BYTES);
+    expect(bucket.countRequests("lease")).toBeLessThanOrEqual(31 * 5_760);
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(300 + 2 * 31);
+  });
+
+  test.each(RATES)(
+    "is filled at %s/s with five requests for each replica, and then only renews its lease",
+    async (rate) => {
+      const site = new BlobSite({ seed: 1, nodes: 3, variables: { CASK_REPAIR_RATE: rate } });
+      site.start(0, 1);
+      await site.store(600, BLOB_BYTES);
+      const bucket = site.putOnS3(2);
+      site.start(2);
+      await site.comeToRest();
+      expect(bucket.blobCount).toBe(600);
+        expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * 600);
+
+      bucket.resetCounts();
+      await site.cluster.pass(HOUR_MS);
+      expect(bucket.countRequests("others")).toBe(0);
+    },
+  );
+});
+
+describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate) => {
+  const variables = { CASK_REPAIR_RATE: rate };
+  const ALL = [0, 1, 2, 3, 4, 5, 6, 7];
+
+  describe.each(firstOrAll(1, [1, 2, 3, 4, 5]))("with seed %i", (seed) => {
+    test.each([3, 8])("to a new drive among %i", async (nodes) => {
+      const site = new BlobSite({ seed, nodes, variables });
+      site.start(...ALL.slice(0, nodes));
+      await site.store(IS_LONG_RUN ? 2_000 : 800, BLOB_BYTES);
+      const lostBytes = site.storedBytes(2);
+      const sentBytes = await site.countSentBytes(() => site.replaceDrive(2));
+      expect(site.storedBytes(2)).toBe(lostBytes);
+      expect(sentBytes / lostBytes).toBeLessThanOrEqual(SENT_MAX_SHARE);
+    });
+
+    test("when three nodes grow to eight", async () => {
+      const site = new BlobSite({ seed, nodes: 8, variables });
+      site.start(0, 1, 2);
+      await site.store(600, BLOB_BYTES);
+      const sentBytes = await site.countSentBytes(() => site.start(3, 4, 5, 6, 7));
+      const view = site.host(0).run!.cluster.view();
+      const owners = [...site.cluster.oracle.blobs.keys()].flatMap((key) => view.order(key).slice(0, 3));
+      const leastBytes = owners.filter(({ uuid }) => uuid > "n2").length * BLOB_BYTES;
+      expect(site.storedBytes(3, 4, 5, 6, 7)).toBeGreaterThanOrEqual(leastBytes);
+      expect(sentBytes / leastBytes).toBeLessThanOrEqual(SENT_MAX_SHARE);
+    });
+  });
+});
+
+test.each(["is paused", "can't reach the new drive", "is killed"])(
+  "a second sender steps in soon if the first %s",
+  async (fault) => {
+    const site = new BlobSite({ seed: 1, nodes: 3 });
+    site.start(0, 1, 2);
+    await site.store(200, BLOB_BYTES);
+    site.replaceDrive(2);
+    const first = site.host(0);
+    if (fault === "is paused") first.run!.worker("repair").pause();
+    else if (fault === "is killed") site.cluster.kill(first, "for good", Number.POSITIVE_INFINITY);
+    else site.cluster.network.block(first.url, site.host(2).url);
+    await site.cluster.pass(10_000 + HELP_AFTER_MS + 15_000);
+    expect(site.storedBytes(2)).toBe(200 * BLOB_BYTES);
+  },
+);
