@@ -22,16 +22,28 @@ let provider: Provider;
 let name: string;
 let testCount = 0;
 
+/**
+ * All providers listen until the last test has ended. Otherwise the system could give one the port of an earlier one, and an import
+ * would rightly take the earlier test's buckets for ones that its source has deleted.
+ */
+const providers: Provider[] = [];
+
+async function startProvider(): Promise<Provider> {
+  const started = await Provider.start();
+  providers.push(started);
+  return started;
+}
+
 beforeAll(async () => {
   cask = await Server.start(CASK, join(await folders.make(), "data"));
   inCask = new Writer(cask);
 });
 beforeEach(async () => {
-  provider = await Provider.start();
+  provider = await startProvider();
   name = `bucket-${++testCount}`;
 });
-afterEach(() => provider.close());
 afterAll(async () => {
+  for (const each of providers) each.close();
   await Server.stopAll();
   await folders.removeAll();
 });
@@ -179,18 +191,14 @@ describe("at one address", () => {
 test("at another address, a creation date without milliseconds needs a common version too", async () => {
   const bucket = provider.add(name, { a: "production" });
   await importFully(provider, cask);
-  const other = await Provider.start();
-  try {
-    const namesake = other.add(name, { a: "staging" });
-    expect(namesake.created).toBe(bucket.created);
-    await importPartly(other, cask, "--delete");
-    expect(await bodyOf("a")).toBe("production");
-    namesake.objects.set("a", { body: "production" }).set("b", { body: "moved" });
-    await importFully(other, cask, "--delete");
-    expect(await keysIn()).toEqual(["a", "b"]);
-  } finally {
-    other.close();
-  }
+  const other = await startProvider();
+  const namesake = other.add(name, { a: "staging" });
+  expect(namesake.created).toBe(bucket.created);
+  await importPartly(other, cask, "--delete");
+  expect(await bodyOf("a")).toBe("production");
+  namesake.objects.set("a", { body: "production" }).set("b", { body: "moved" });
+  await importFully(other, cask, "--delete");
+  expect(await keysIn()).toEqual(["a", "b"]);
 });
 
 describe("what deletes or publishes", () => {
