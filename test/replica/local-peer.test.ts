@@ -7,7 +7,7 @@ import { Fingerprints } from "../../src/replica/fingerprints.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { verifiedChunks, verify } from "../../src/replica/verify.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
-import type { Generation, StoredBlob } from "../../src/storage/backend.ts";
+import { type Generation, IncompleteListing, type StoredBlob } from "../../src/storage/backend.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -82,10 +82,11 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
     log: silentLogger(),
   });
   const quarantined: Key[] = [];
+  const inventory = new Inventory({ ...unwired().inventory, inner: backend });
   const store: LocalPeer = new LocalPeer({
     ...IDLE.localPeer,
     uuid: "this-node",
-    backend: new Inventory({ ...unwired().inventory, inner: backend }),
+    backend: inventory,
     isIncomplete: () => incomplete,
     writes,
     onQuarantined: (key) => void quarantined.push(key),
@@ -93,7 +94,7 @@ function setUp({ writeable = true, incomplete = false, draining = false, fingerp
     clock,
     log: silentLogger(),
   });
-  return { backend, clock, store, quarantined, writes };
+  return { backend, inventory, clock, store, quarantined, writes };
 }
 
 function sourceOf(bytes: Buffer): BlobSource {
@@ -425,4 +426,36 @@ test("a disk that rejects a read as overloaded says nothing about the replica", 
   const { backend, store } = setUp();
   backend.trouble = "failing";
   expect(await store.tryReadSmall(KEY, 1)).toBeNull();
+});
+
+describe("an answer for repair", () => {
+  const forRepair = async (store: LocalPeer) => (await store.has([KEY], undefined, { trustsInventory: true }))[0];
+
+  test("takes absence from a complete inventory, while a lookup asks the storage", async () => {
+    const { backend, inventory, store } = setUp();
+    await inventory.load();
+    backend.overwrite(KEY, SMALL);
+    expect(await forRepair(store)).toMatchObject({ state: "absent" });
+    expect(await store.has([KEY])).toMatchObject([{ state: "present" }]);
+  });
+
+  test("asks the storage before the first listing, and after an incomplete one", async () => {
+    const { backend, inventory, store } = setUp();
+    backend.trouble = "failing";
+    expect(await forRepair(store)).toMatchObject({ state: "unknown" });
+    await inventory.load();
+    jest.spyOn(backend, "keys").mockImplementation(() => {
+      throw new IncompleteListing("a folder can't be read", { nothingRead: false });
+    });
+    await expect(inventory.load()).rejects.toThrow("a folder");
+    expect(await forRepair(store)).toMatchObject({ state: "unknown" });
+  });
+
+  test("never takes presence from the inventory", async () => {
+    const { backend, inventory, store } = setUp();
+    await inventory.load();
+    await store.put(KEY, sourceOf(SMALL));
+    backend.vanish(KEY);
+    expect(await forRepair(store)).toMatchObject({ state: "unknown", lacking: true, wasStored: true });
+  });
 });

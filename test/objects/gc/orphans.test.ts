@@ -17,7 +17,7 @@ function setUp(silent: string[][], { keyCount = 0 } = {}) {
   };
   const found = new Orphans({
     replicator: { pull, write: async () => undefined },
-    backend: { keys, get: async () => null, ready: true, count: keyCount },
+    backend: { keys, get: async () => null, ready: true, count: keyCount, added: { count: 0 } },
     rate: { take: async () => undefined },
     foreground: { yieldTo: async () => undefined },
     clock,
@@ -74,6 +74,8 @@ describe("the footers of replicas", () => {
       }),
     );
 
+  const added = { count: 0 };
+
   function withBlobs(...blobs: Buffer[]) {
     const log = spyLog();
     const close = jest.fn();
@@ -97,7 +99,7 @@ describe("the footers of replicas", () => {
           isDeleted: () => false,
         },
         replicator: { write: waits.quorum, pull: waits.members },
-        backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length },
+        backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length, added },
       }),
     );
     return { waits, sleep, log, close, found };
@@ -148,5 +150,16 @@ describe("the footers of replicas", () => {
     expect(found.lastCheck).toEqual({ found: 1, of: 1 });
     expect(waits.disk.mock.lastCall).toBeUndefined();
     expect(await withBlobs().found.check(signal)).toBe("idle");
+  });
+
+  test("are sampled again only after the node has stored a replica", async () => {
+    const { found } = withBlobs();
+    const scan = jest.spyOn(found, "scan");
+    await found.check(signal);
+    await found.check(signal);
+    expect(scan).toHaveBeenCalledTimes(1);
+    added.count++;
+    await found.check(signal);
+    expect(scan).toHaveBeenCalledTimes(2);
   });
 });
