@@ -1,6 +1,6 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
-import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
@@ -140,7 +140,7 @@ async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery>
     .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
     .catch((error: unknown) => {
       if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [withServerHint(messageOf(error))] }; // the node may be starting
+      return { recovering: [withServerHint(error)] }; // the node may be starting
     });
   if (recovering) return { ...status, recovering };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");

@@ -27,6 +27,16 @@ const ERROR_HEADER = "x-cask-error";
  */
 const STREAMED = { duplex: "half", redirect: "error", window: null } as const;
 
+/** A node could not be reached, or did not answer in time. */
+export class NoResponse extends CaskError {
+  readonly node: string;
+
+  constructor(node: string, reason: string, cause: unknown) {
+    super("PEER_FAILED", `${node} did not respond: ${reason}`, cause);
+    this.node = node;
+  }
+}
+
 export interface NodesOptions {
   /** Base URLs of one or several nodes. If one fails, the next one is asked. */
   readonly nodes: string | readonly string[];
@@ -124,7 +134,7 @@ export class NodeRequests {
       if (own) throw own;
       this.failedMs.set(node, this.clock.nowMs());
       const reason = reasonOf((error as Error).cause ?? error);
-      throw new CaskError("PEER_FAILED", `${node} did not respond: ${reason}${await corsAdvice(node, signal)}`, error);
+      throw new NoResponse(node, `${reason}${await corsAdvice(node, signal)}`, error);
     } finally {
       idle.stop(); // the body of the response may take longer
     }

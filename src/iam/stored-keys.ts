@@ -413,7 +413,7 @@ export class StoredKeys {
         throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: change it there`);
       const find = () => rows.all().find((row) => row.name === name);
       const before = find();
-      if (!before) throw noSuchAccessKey(name);
+      if (!before) throw new NoSuchAccessKey(name);
       await write(rows, intact(before));
       const after = find();
       if (after && hasState(after)) await this.hideFromOlderNodes(after);
@@ -606,8 +606,10 @@ export function damagedPolicy(): CaskError {
 }
 
 /** Not NOT_FOUND: clients take a 404 of these routes for a node that lacks the route. */
-export function noSuchAccessKey(name: string): CaskError {
-  return new CaskError("BAD_REQUEST", `there is no stored access key ${name.slice(0, 100)}`);
+export class NoSuchAccessKey extends CaskError {
+  constructor(name: string) {
+    super("BAD_REQUEST", `there is no stored access key ${name.slice(0, 100)}`);
+  }
 }
 
 function endOf({ endsMs }: NewKey): number {

@@ -32,6 +32,8 @@ type Principal = Pick<AccessKey, "name" | "account" | "claims">;
 /** A placeholder principal, for checks that hold for every principal. */
 const SOMEBODY: Principal = { name: "somebody" };
 
+type AttachmentChange = "attach" | "detach" | "only";
+
 /** Named IAM policies and their attachments to access keys. The lease of `StoredKeys` covers them too. */
 export class StoredPolicies {
   private readonly keys: StoredKeys;
@@ -49,7 +51,7 @@ export class StoredPolicies {
     return this.textOf(name) !== undefined;
   }
 
-  /** A policy that is missing denies everything. */
+  /** A missing policy denies everything. It may have had a Deny, so leaving it out could let the key's other policies allow more. */
   statementsOf(name: string, principal = SOMEBODY): readonly Statement[] {
     const text = this.textOf(name);
     if (text === undefined) return [denyAll(`the missing policy ${name}`)];
@@ -98,17 +100,26 @@ export class StoredPolicies {
     });
   }
 
-  /** Attaches or detaches policies. `only` attaches them and detaches all others. */
-  attach(key: string, names: readonly string[], how: "attach" | "detach" | "only"): Promise<void> {
+  /**
+   * Attaches or detaches policies. `only` attaches them and detaches all others.
+   *
+   * Each attachment is a record of its own, so requests are authorised between two of these writes, and a crash can end the change
+   * there. A policy that allows much is often limited by another one with a Deny. So policies with a Deny are attached first and
+   * detached last, and nothing is detached before everything is attached. That way the key never has an Allow without the Deny that
+   * comes with it.
+   */
+  attach(key: string, names: readonly string[], how: AttachmentChange): Promise<void> {
     return this.keys.restrict(key, async (rows, row) => {
       const former = row.policies ?? [];
       const added = how === "detach" ? [] : names.filter((name) => !former.includes(name));
-      const removed = how === "attach" ? [] : former.filter((name) => names.includes(name) === (how === "detach"));
+      const removed = former.filter((name) => isDetached(name, names, how));
       this.checkAttachable(row, added, former.length - removed.length);
-      // At no moment does the key have an Allow without the Deny that comes with it.
-      const denies = (name: string) => Number(this.statementsOf(name).some((each) => each.denies));
-      for (const name of added.sort((a, b) => denies(b) - denies(a))) await rows.setAttached(row.id, name, true);
-      for (const name of removed.sort((a, b) => denies(a) - denies(b))) await rows.setAttached(row.id, name, false);
+
+      const hasDeny = (name: string) => this.statementsOf(name).some((statement) => statement.denies);
+      const withDeny = (policies: readonly string[]) => policies.filter(hasDeny);
+      const withoutDeny = (policies: readonly string[]) => policies.filter((name) => !hasDeny(name));
+      for (const name of [...withDeny(added), ...withoutDeny(added)]) await rows.setAttached(row.id, name, true);
+      for (const name of [...withoutDeny(removed), ...withDeny(removed)]) await rows.setAttached(row.id, name, false);
     });
   }
 
@@ -117,7 +128,7 @@ export class StoredPolicies {
     if (key.account)
       throw new CaskError("BAD_REQUEST", `${key.name} is a service account, and has the policies of its parent`);
     const unknown = names.find((name) => !this.has(name));
-    if (unknown !== undefined) throw noSuchPolicy(unknown);
+    if (unknown !== undefined) throw new NoSuchPolicy(unknown);
     if (names.length + keptCount > ATTACHED_MAX_COUNT)
       throw new CaskError("BAD_REQUEST", `a key has at most ${ATTACHED_MAX_COUNT} policies`);
     if (names.length > 0 && administersAll(key))
@@ -164,6 +175,17 @@ export class StoredPolicies {
   }
 }
 
+function isDetached(attached: string, named: readonly string[], how: AttachmentChange): boolean {
+  switch (how) {
+    case "attach":
+      return false;
+    case "detach":
+      return named.includes(attached);
+    case "only":
+      return !named.includes(attached);
+  }
+}
+
 /** Stands in for a corrupt policy, which may have denied anything. Requests that it refuses get 503. */
 export function unknownPolicy(record: string): Statement {
   return { ...denyAll(`the damaged record ${record}`), isUnknown: true };
@@ -174,13 +196,15 @@ export function contextOfPolicy(name: string): string {
   return `policy ${name}`;
 }
 
-export function noSuchPolicy(name: string): CaskError {
-  return new CaskError("BAD_REQUEST", `there is no policy ${name.slice(0, 128)}`);
+export class NoSuchPolicy extends CaskError {
+  constructor(name: string) {
+    super("BAD_REQUEST", `there is no policy ${name.slice(0, 128)}`);
+  }
 }
 
 export function checkPolicy(name: string, text: string): void {
   if (!/^\w[\w+=.@:-]{0,127}$/.test(name))
-    throw new CaskError("BAD_REQUEST", "name: expected up to 128 letters, digits and signs of _+=.@:-");
+    throw new CaskError("BAD_REQUEST", "name: expected up to 128 letters, digits or the characters _+=.@:-");
   readPolicy(text, name, { variables: variablesOf(SOMEBODY) });
 }
 

@@ -60,7 +60,16 @@ export function queuedAtMs({ timeMs }: ObjectEvent, { replay }: Span): number {
   return replay?.askedMs ?? timeMs;
 }
 
-/** The loop for one queue. It runs on every node, and sends on one. */
+/**
+ * The loop for one queue. It runs on every node, and sends on one.
+ *
+ * Each event is delivered at least once. A queue stores no events: it is a replicated cursor into the metadata, which every node has.
+ * The cursor passes an event only when the target has accepted it, no rule wants it, or it is given up and counted as expired. So
+ * whichever cursor another node finds after a crash, it can only be too old, and the events after it are sent again.
+ *
+ * For the same reason the sender needs no lock. During a partition two nodes may both send, which repeats events but loses none.
+ * `Succession` only keeps that rare, and replaces a sender whose saved progress has stopped changing.
+ */
 export class Delivery {
   /** Why this node can't read or save the queue. */
   problem: string | null = null;
@@ -116,7 +125,8 @@ export class Delivery {
     if (!this.hasWork(before)) return this.rest(before);
     if (!this.isSender(before)) return this.pause(TICK_MS);
     const page = await reader.page(before.bucket, before.cursor, pageCount);
-    // Reread the queue: only after the page's read barrier does this node have every rule that precedes its events.
+    // A rule may have been added through another node just before one of these events. With the rules from before the page's read
+    // barrier, this node would find that nobody wants the event, and pass it for good. So it reads the queue again.
     const queue = this.queue();
     if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
     if (queue.sender !== view().self) {
@@ -154,6 +164,10 @@ export class Delivery {
     else await reader.changeSignal.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
   }
 
+  /**
+   * Sends one page, and saves the progress every second, because a page takes as long as its target fails. It stops early if another
+   * node has become the sender.
+   */
   private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
     const { metastore, clock, view } = this.options;
     const spanOf = spanFinder(metastore, queue);
@@ -169,14 +183,17 @@ export class Delivery {
     const ended = new AbortController();
     const running = batch.run().finally(() => ended.abort("ended"));
     const tick = () => clock.sleep(TICK_MS, ended.signal).catch(() => undefined);
+    // Events are sent in parallel, so later ones may be done while an earlier one is not. The cursor must not pass that one.
     const note = () => {
       const { doneCount, failure } = batch;
-      this.note(doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount)), failure);
+      const reached = doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount));
+      this.note(reached, failure);
     };
     try {
       await tick();
       while (!ended.signal.aborted) {
         note();
+        // A slow target is no reason to be replaced, so a sender without failures shows that it is alive.
         if (!batch.failure && clock.nowMs() >= this.savedMs + HEARTBEAT_MS) this.isSaved = false;
         await this.save();
         const now = this.queue();
@@ -199,6 +216,7 @@ export class Delivery {
     return refusal;
   }
 
+  /** Giving up is the one way to lose an event, so its age is measured by a time that the cluster has certainly reached. */
   private givesUp(event: ObjectEvent, span: Span | undefined): boolean {
     const { metastore, keepMs, count } = this.options;
     if (!span) return true;
@@ -214,16 +232,20 @@ export class Delivery {
     const former = this.failure;
     const isSame = failure?.message === former?.message && failure?.stamp === former?.stamp;
     if (failure && failure.message !== former?.message) {
-      log.warn({ target }, `events of ${source} wait for the webhook ${target}, and are repeated: ${failure.message}`);
+      log.warn({ target }, `the webhook ${target} has not accepted events of ${source}; retrying: ${failure.message}`);
     }
     if (this.expiredCount > 0) {
       const why = `the webhook ${target} has not accepted them within CASK_EVENTS_KEEP`;
       log.error({ target }, `gave up ${this.expiredCount} events of ${source}: ${why}`);
       this.expiredCount = 0;
     }
-    // Saving each HTTP error keeps this node the sender. If the target is unreachable, the next node takes over.
-    if (!isSame || failure?.isAnswer) this.failure = failure;
-    this.isSaved &&= this.failure === former && JSON.stringify(cursor) === JSON.stringify(this.cursor);
+    // The other nodes take each saved change for a sign of life. If the target answers with an error, they would get the same one,
+    // so every attempt is saved and this node stays the sender. If it does not answer, the fault may be this node's network. A
+    // repetition is then not saved, so that the sender seems stalled and the next node tries.
+    const isSignOfLife = !isSame || failure?.isAnswer === true;
+    if (isSignOfLife) this.failure = failure;
+    const hasChanged = this.failure !== former || JSON.stringify(cursor) !== JSON.stringify(this.cursor);
+    if (hasChanged) this.isSaved = false;
     this.cursor = cursor;
   }
 

@@ -33,12 +33,19 @@ export interface ReceivedObject extends ReceivedBody {
 
 type Receiver = Pick<Put, "receive">;
 
+/** Receives a body that is encrypted already. Its object's size follows from the length of the ciphertext. */
 export async function receiveCiphertext(put: Receiver, body: Upload, encryption: Encrypted): Promise<ReceivedObject> {
-  const sizeBytes = plainSize(body.sizeBytes ?? 0);
-  return { ...(await put.receive(body)), sizeBytes, digests: undefined, encryption };
+  const plainBytes = plainSize(body.sizeBytes ?? 0);
+  return { ...(await put.receive(body)), sizeBytes: plainBytes, digests: undefined, encryption };
 }
 
-/** Receives a body and encrypts it on the way, so that only ciphertext reaches the stage. */
+/**
+ * Receives a body and encrypts it on the way, so that only ciphertext reaches the stage.
+ *
+ * The client knows only the plaintext, and the stage only the ciphertext, which is longer. So the upload limit and the object's size
+ * count plaintext here, while the stage is told the length of the ciphertext. A hash of the plaintext would let anybody who reads
+ * the disk confirm a guess of the content. The ETag and the checksums are therefore encrypted too, and `digests` stays empty.
+ */
 export async function receiveEncrypted(
   put: Receiver,
   body: Upload,
@@ -46,26 +53,27 @@ export async function receiveEncrypted(
   random: Random,
 ): Promise<ReceivedObject> {
   const hash = createHash("sha1");
-  let sizeBytes = 0;
-  const received = await put.receive(body, (maxBytes): ReceivedUpload => {
-    const update = (bytes: Uint8Array) => {
-      sizeBytes += bytes.length;
-      if (sizeBytes > maxBytes) throw tooLarge(maxBytes);
-      hash.update(bytes);
-      return bytes;
+  let plainBytes = 0;
+  const received = await put.receive(body, (plainMaxBytes): ReceivedUpload => {
+    const update = (plaintext: Uint8Array) => {
+      plainBytes += plaintext.length;
+      if (plainBytes > plainMaxBytes) throw tooLarge(plainMaxBytes);
+      hash.update(plaintext);
+      return plaintext;
     };
-    const bytes =
+    const ciphertext =
       "whole" in body
         ? { whole: async () => cipher.encrypt(update(await body.whole()), "cask content", random) }
         : { chunks: joinedPieces(cipher.encryptChunks(observed(body.chunks, [{ update }]), random), "upload") };
-    const announced = body.sizeBytes === undefined ? undefined : encryptedSize(body.sizeBytes);
-    return { ...bytes, sizeBytes: announced, expected: undefined, complete: body.complete };
+    const expectedCipherBytes = body.sizeBytes === undefined ? undefined : encryptedSize(body.sizeBytes);
+    return { ...ciphertext, sizeBytes: expectedCipherBytes, expected: undefined, complete: body.complete };
   });
+  const cipherBytes = received.sizeBytes;
   const sentSha1 = hash.digest("hex");
   const encryption = { ...label, hashes: encryptHashes({ sha1: sentSha1, ...received.digests }, cipher, random) };
   const plainOf = (blob: BlobSource) => ({
-    sizeBytes,
-    read: () => cipher.decryptChunks(contentChunks(blob.read(), received.sizeBytes), { plainBytes: sizeBytes }),
+    sizeBytes: plainBytes,
+    read: () => cipher.decryptChunks(contentChunks(blob.read(), cipherBytes), { plainBytes }),
   });
-  return { ...received, sizeBytes, digests: undefined, encryption, sentSha1, plainOf };
+  return { ...received, sizeBytes: plainBytes, digests: undefined, encryption, sentSha1, plainOf };
 }

@@ -38,3 +38,11 @@ export function lacks(capability: Capability, evidence: Evidence): boolean {
   if ("header" in evidence) return field !== undefined && !evidence.header?.[field];
   return "role" in evidence ? evidence.role === role : (versions?.test(evidence.version) ?? false);
 }
+
+/**
+ * Version 0.4 reports incomplete metadata only in the text of a notice. Later versions send a field for it. This is the one place where
+ * the wording of a message decides anything between nodes, and that release will never change it.
+ */
+export function saysThatMetadataIsMissing(notice: { readonly text: string }): boolean {
+  return notice.text.startsWith("This node fetches the names");
+}

@@ -15,7 +15,7 @@ import { inheriting } from "../../iam/account-parents.ts";
 import type { NewKey } from "../../iam/key-validation.ts";
 import { checkKey, checkSecret } from "../../iam/key-validation.ts";
 import type { ListedKey } from "../../iam/stored-keys.ts";
-import { noSuchAccessKey } from "../../iam/stored-keys.ts";
+import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
 import { fromMinio } from "../../iam/stored-policies.ts";
 import type { AddedKey, KeyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
@@ -64,7 +64,7 @@ async function choicesOf({ objects, policies }: OperatorContext): Promise<KeyCho
 async function showKey(context: OperatorContext, res: Response, keys: KeyList["keys"], name: string): Promise<void> {
   const { access, storedKeys } = context;
   const key = keys.findLast((each) => each.name === name); // a stored key that a configured one hides can still be deleted
-  if (!key) throw noSuchAccessKey(name);
+  if (!key) throw new NoSuchAccessKey(name);
   const usable = key.created ? storedKeys.usable.find((each) => each.name === name) : access.keyOf(name);
   const isParent =
     storedKeys.missingSetting === null &&

@@ -10,7 +10,7 @@ import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { ACTIONS, groupOf, LISTS } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
-import { noSuchAccessKey } from "../../iam/stored-keys.ts";
+import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
 import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -116,7 +116,7 @@ async function explain({ access, storedKeys, objects }: OperatorContext, given: 
   const listed = (await storedKeys.list()).find((each) => each.name === name);
   const key = access.keyOf(name);
   if (!key && listed) return answer(false, listed.problem ?? "the key is disabled");
-  if (!key && name !== ANONYMOUS) throw noSuchAccessKey(name);
+  if (!key && name !== ANONYMOUS) throw new NoSuchAccessKey(name);
   const [, bucket = null, rest = ""] = /^([^/]+)\/?(.*)$/s.exec(resource) ?? [];
   if (bucket !== null) checkBucket(bucket);
   const scope = (groupOf(action).on === "file" && rest) || undefined;

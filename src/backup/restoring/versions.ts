@@ -136,11 +136,23 @@ export interface VersionsRestore {
   readonly sendAgain: (line: RestoreLine) => Promise<unknown>;
 }
 
-/** Restores the latest version first, so that readers never get an overwritten or deleted one meanwhile. */
+/**
+ * Restores the saved versions of one object key into a bucket that clients may be using.
+ *
+ * Each version keeps its original order, so it takes its old place in the history, below whatever clients have written since.
+ * Whichever version is the latest one here is what readers get, and that makes three things hazardous:
+ *
+ * - An older version that arrives alone is current, although it was overwritten or deleted. So the latest one is sent first, and a
+ *   restore that ends early has left out only history.
+ * - A saved delete marker that lands on top would hide an object that clients can read. Unless `mayHide` allows that, it is left out.
+ * - A lifecycle rule may remove a restored delete marker before the versions below it arrive. See `cover`.
+ */
 export async function restoreVersions({ lines }: SavedHistory, restoring: VersionsRestore): Promise<Outcome[]> {
   const { present, settings, mayHide, onUnfit, restoreCurrent, send } = restoring;
   const latest = lines[0] as HistoryLine;
   const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
+  // A bucket without versioning would let each old version overwrite the object. One without object lock would hold a history
+  // whose locks protect nothing. Either gets only the current version, and the operator is told which setting it lacks.
   if (!settings.versioning || (isLocked && !settings.objectLock)) {
     if (isLocked || lines.length > 1) onUnfit(isLocked ? "object lock" : "versioning");
     return latest.kind === "current"
@@ -160,6 +172,7 @@ export async function restoreVersions({ lines }: SavedHistory, restoring: Versio
     const isMarker = saved.kind === "deleteMarker";
     const hidesObject = isMarker && !mayHide && !hasRestoredLater && present.areBelow(saved);
     const id = present.idOf(saved);
+    // The cluster lists this version, but no longer has its bytes. Being listed must not pass for being restored.
     if (id !== undefined && restoring.isLost(id)) {
       outcomes.push(
         await send({ lost: id, ...(!isMarker && { saved: restoredFormOf(saved) }) }, hashesIn(saved), saved.id),

@@ -42,7 +42,25 @@ interface Requests {
   readonly settle: SharedRun<Confirmation>;
 }
 
-/** What this node has learned about one peer since starting, and the leases between the two. */
+/**
+ * What this node has learned about one peer since starting, and the leases between the two. `Exchange` writes the public fields as
+ * messages come and go. Besides, `Settling` sets `isLate`, and `Delegation` sets `wantsCurrent`.
+ *
+ * **Leases.** A node that holds a lease from every other voter reads its own table without asking anybody. That is safe because a
+ * write is settled only when each peer has confirmed it, or that peer's lease has run out. The two nodes share no clock, so both
+ * count to their own disadvantage. The holder counts from when it sent the fetch. The grantor counts from when it answered, which
+ * is later, and adds a margin for clocks that run at different rates. So the holder has always stopped using a lease before the
+ * grantor stops waiting for it. Leases are not stored, and a process therefore assumes that it has just given one to every peer.
+ *
+ * **Doubtful, silent and late** say how far this node gives up on a peer. They only save time: no write skips a lease because of
+ * them, and no quorum counts a peer that has not answered.
+ *
+ * - *Doubtful* and *silent* measure the same thing, the age of the oldest unanswered request, and end with the next answer. A
+ *   doubtful peer is passed over when a node is chosen for a task. A silent one is not waited for once a quorum has confirmed.
+ * - *Late* is about rows: the peer may answer promptly, but has missed an announcement or is fetching a backlog. It gets no new
+ *   lease, so writes stop waiting for it as soon as its last one has run out. This ends only when it confirms an announcement,
+ *   which proves that it has caught up.
+ */
 export class Link {
   readonly uuid: string;
   readonly fetch: Requests["fetch"];
@@ -107,13 +125,17 @@ export class Link {
     return this.askedMs === undefined ? 0 : this.clock.nowMs() - this.askedMs;
   }
 
-  /** Must be called before the table is read for the answer. Returns false if the node gets none. */
+  /**
+   * Must be called before the table is read for the answer. Then each write is either in that answer, or finds the lease and waits
+   * for the peer. Returns false if the peer gets none.
+   */
   giveLease(): boolean {
     if (this.isLate || this.unansweredMs > NO_LEASE_AFTER_MS || LEASE_MS <= 0) return false;
     this.givenMs = this.clock.nowMs();
     return true;
   }
 
+  /** The peer has said that it is shutting down, and serves no more reads under its lease. */
   takeLeaseBack(): void {
     this.givenMs = Number.NEGATIVE_INFINITY;
     this.assumedMs = Number.NEGATIVE_INFINITY;
@@ -139,7 +161,11 @@ export class Link {
     return Math.max(this.givenMs, this.assumedMs) + LEASE_MS * LEASE_MARGIN;
   }
 
-  /** Whether this node holds a lease from the peer. The wall clock covers time in which the machine was suspended. */
+  /**
+   * Whether this node holds a lease from the peer. A lease vouches only for what the peer knows, so it counts only if the peer has
+   * complete metadata and the same members. The monotonic clock may stand still while a machine is suspended, and the wall clock may
+   * be set back, so the lease ends as soon as either says so.
+   */
   get isLeased(): boolean {
     const { answer, clock } = this;
     if (!answer?.hasLease || !answer.isComplete || !answer.knowsSame) return false;

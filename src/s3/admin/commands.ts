@@ -2,8 +2,8 @@ import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
 import { unmarked } from "../../iam/policy/minio.ts";
-import { type ListedKey, noSuchAccessKey } from "../../iam/stored-keys.ts";
-import { BUILT_IN, fromMinio, noSuchPolicy } from "../../iam/stored-policies.ts";
+import { type ListedKey, NoSuchAccessKey } from "../../iam/stored-keys.ts";
+import { BUILT_IN, fromMinio, NoSuchPolicy } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { Command, Commands } from "./command.ts";
@@ -42,7 +42,7 @@ export const COMMANDS: Commands = {
     async run(context, given) {
       const user = (await usersOf(context)).get(given("accessKey"));
       if (user) return user;
-      throw noSuchAccessKey(given("accessKey"));
+      throw new NoSuchAccessKey(given("accessKey"));
     },
   },
   "GET list-users": { isEncrypted: true, run: async (context) => Object.fromEntries(await usersOf(context)) },
@@ -51,7 +51,7 @@ export const COMMANDS: Commands = {
   "GET info-canned-policy": {
     async run({ policies }, given) {
       const found = (await policies.list()).get(given("name"));
-      if (found === undefined) throw noSuchPolicy(given("name"));
+      if (found === undefined) throw new NoSuchPolicy(given("name"));
       return given("v") === "2" ? { PolicyName: given("name"), Policy: unmarked(found) } : unmarked(found);
     },
   },

@@ -5,8 +5,8 @@ import { CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
-import { noSuchAccessKey } from "../../iam/stored-keys.ts";
-import { noSuchPolicy } from "../../iam/stored-policies.ts";
+import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
+import { NoSuchPolicy } from "../../iam/stored-policies.ts";
 import { openEnvelope, sealEnvelope } from "../../protocol/envelope.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
@@ -20,7 +20,11 @@ import { mayManageOwnAccounts } from "./service-accounts.ts";
 const PATH = /^admin\/v[34]\//;
 
 /** Clients match on these error codes. */
-const MISSING = { XMinioAdminNoSuchUser: noSuchAccessKey, XMinioAdminNoSuchPolicy: noSuchPolicy };
+/** MinIO's code for a user or a policy that does not exist. Its clients expect that with a 404. */
+function codeOfMissing(error: unknown): string | undefined {
+  if (error instanceof NoSuchAccessKey) return "XMinioAdminNoSuchUser";
+  return error instanceof NoSuchPolicy ? "XMinioAdminNoSuchPolicy" : undefined;
+}
 
 /** Admin paths take precedence over a bucket named `minio`, or `mc admin user disable` would store an object. */
 export function asksForAdmin({ objects }: S3Context, request: S3Request): boolean {
@@ -45,7 +49,7 @@ export async function answerAdmin(context: S3Context, request: S3Request, respon
   } catch (error) {
     const { status, code, message, advice } = asS3Error(error);
     if (status === 500) throw error;
-    const [missing] = Object.entries(MISSING).find(([, make]) => advice.startsWith(make("").message)) ?? [];
+    const missing = codeOfMissing(error);
     if (!request.http.complete) closeAfter(request.http, response, context.clock);
     sendJson(response, missing ? 404 : status, {
       Code: missing ?? code,

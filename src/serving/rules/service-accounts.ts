@@ -1,6 +1,6 @@
 import { administersAll } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
-import { noSuchAccessKey, type StoredKeys } from "../../iam/stored-keys.ts";
+import { NoSuchAccessKey, type StoredKeys } from "../../iam/stored-keys.ts";
 
 /** A service account has no permissions of its own. */
 export const ACCOUNT_KEY = { right: "read", buckets: [], isUser: true } as const;
@@ -16,6 +16,6 @@ export async function parentIdOf(storedKeys: StoredKeys, parent: string): Promis
       `${parent} is in CASK_ACCESS_KEYS, where only admin keys can have service accounts`,
     );
   const parentId = configured ? "" : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
-  if (parentId === undefined) throw noSuchAccessKey(parent);
+  if (parentId === undefined) throw new NoSuchAccessKey(parent);
   return parentId;
 }

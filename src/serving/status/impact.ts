@@ -1,3 +1,10 @@
+/**
+ * Decides whether a machine may stop, and what still works while some are down.
+ *
+ * An operator acts on the answer, so it errs in one direction only: a doubt keeps a machine running. The quorums are counted by the
+ * same functions that requests use, with the nodes that would remain in place of those that have answered.
+ */
+
 import {
   allowsDisjointQuorums,
   canPullWithout,
@@ -95,54 +102,115 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   };
 }
 
-/** Returns which metadata operations the remaining nodes can serve. */
+/** Returns which metadata operations the remaining nodes can serve. `isForecast`: some of the missing nodes still run. */
 function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecast: boolean) {
-  // A doubt is enough to keep a machine running, but not to report an outage.
-  const confirms = ({ isFailing, backlog }: NodeState) =>
-    !isFailing && (isForecast ? backlog === undefined : backlog !== "present");
   const { nodes, voters, quorum, leastQuorum, staleReads } = cluster;
   const rule = { voterCount: voters.length, quorum, leastQuorum, isStrict: isStrictQuorum(cluster) };
-  const responding = left.filter(({ uuid }) => voters.includes(uuid));
-  const holders = responding.filter(({ hasMetadata }) => hasMetadata);
-  const witnesses = holders.filter(({ isLearner }) => !isLearner);
-  const confirmingCount = witnesses.filter(confirms).length;
+
+  // Each acknowledged change is on `leastQuorum` voters, so a group that leaves out fewer than that has every change. So does a
+  // group that leaves out nobody who could have confirmed one.
+  const includesEveryChange = (group: readonly NodeState[]) =>
+    group.length > 0 && canPullWithout(voters.length - group.length, "quorum", rule);
   const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
-  const overlaps = ({ length }: readonly NodeState[]) =>
-    length > 0 && canPullWithout(voters.length - length, "quorum", rule);
-  const lists = allRespond || overlaps(witnesses);
-  const storing = left.filter((node) => !node.isLearner && confirms(node));
+
+  // A voter that has just resigned is still counted. Its copy keeps changes from being lost, but no request accepts its answer.
+  const votersWithCopy = left.filter(({ uuid, hasMetadata }) => voters.includes(uuid) && hasMetadata);
+  const answeringVoters = votersWithCopy.filter(({ isLearner }) => !isLearner);
+  const lists = allRespond || includesEveryChange(answeringVoters);
+
+  // A node confirms a write only after it has stored all earlier ones, which takes minutes with a backlog. If a node has not shown
+  // that it has none, that is enough to keep a machine running, but not to report an outage.
+  const confirms = ({ isFailing, backlog }: NodeState) =>
+    !isFailing && (isForecast ? backlog === undefined : backlog !== "present");
+  const confirmingVoterCount = answeringVoters.filter(confirms).length;
+  const confirmingNodeCount = left.filter((node) => !node.isLearner && confirms(node)).length;
   const copies = countCopies(
-    { count: storing.length, completeCount: confirmingCount, haveAllAnswered: allRespond },
+    { count: confirmingNodeCount, completeCount: confirmingVoterCount, haveAllAnswered: allRespond },
     rule,
   );
+
+  // A write normally reads first. With a quorum below a majority, the operator has chosen to go on without that.
   const isQuorumLow = !rule.isStrict && allowsDisjointQuorums(rule);
   const writes = copies >= quorum && (lists || isQuorumLow);
   return {
     writes,
     lists,
-    decides: confirmingCount >= majorityOf(voters.length),
+    decides: confirmingVoterCount >= majorityOf(voters.length),
     staleReads: staleReads === "always" ? left.length > 0 : isQuorumLow && writes,
-    isSafe: allRespond || overlaps(holders),
+    isSafe: allRespond || includesEveryChange(votersWithCopy),
   };
 }
 
+/** Drained nodes are in neither list, because other nodes have vouched for all of their blobs. */
+interface Outage {
+  /** The nodes that are down, or are about to stop. */
+  readonly missing: readonly NodeState[];
+  /** Those, and the nodes that are rebuilding: they run, but may lack any replica that they should have. */
+  readonly unusable: readonly NodeState[];
+}
+
+/**
+ * Whether every blob keeps a replica on the nodes that are left.
+ *
+ * Nobody has a list of where each blob is, so this counts instead: a blob survives if it has more replicas than there are unusable
+ * nodes, or is in more failure domains than those nodes are. Each of the three arguments below proves that by itself. If none
+ * applies, the blobs may well survive, but the answer is not "safe".
+ */
 function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blobs"] {
-  const nodes = cluster.nodes.filter(({ isDrained }) => !isDrained);
-  const missing = nodes.filter((node) => !left.includes(node));
-  const unusable = nodes.filter((node) => missing.includes(node) || node.isRebuilding);
   if (left.length === 0) return "lost";
-  if (missing.length === 0 || unusable.length < cluster.leastReplicas) return "safe";
-  const isCaughtUp = missing.every((node) => node.isCaughtUp && !node.mayHaveGaps);
-  const writersCount = nodes.filter(({ isUp, acceptsBlobs }) => isUp && acceptsBlobs).length;
-  const hasAllReplicas = isCaughtUp && !missing.some(({ waitsForSpace }) => waitsForSpace);
-  if (hasAllReplicas && unusable.length < Math.min(cluster.replication, writersCount)) return "safe";
-  const domainsOf = (some: readonly NodeState[]) => new Set(some.map(({ domain }) => domain)).size;
-  if (missing.some(({ spread }) => spread !== undefined && spread <= domainsOf(missing))) return "lost";
-  const areOlderSafe = missing.every(({ spread = 0 }) => spread > domainsOf(unusable));
-  // Blobs that arrived after a node's last comparison have only the replicas that an acknowledgement requires.
-  const isOneZone = domainsOf(unusable) === 1 && unusable.every(({ zone }) => zone !== "");
-  // A majority quorum puts objects into two zones, but not the blobs that are stored by hash.
+  const holders = cluster.nodes.filter(({ isDrained }) => !isDrained);
+  const missing = holders.filter((node) => !left.includes(node));
+  if (missing.length === 0) return "safe";
+  const unusable = holders.filter((node) => missing.includes(node) || node.isRebuilding);
+  const outage = { missing, unusable };
+
+  if (isSafeByAcknowledgement(outage, cluster) || isSafeByRepair(outage, cluster)) return "safe";
+  if (coversWholeRange(outage)) return "lost";
+  return isSafeByFailureDomains(outage, cluster) ? "safe" : "unknown";
+}
+
+/** No blob was acknowledged with fewer replicas than `leastReplicas`. This needs no report, so it also holds for dead nodes. */
+function isSafeByAcknowledgement({ unusable }: Outage, cluster: ClusterState): boolean {
+  return unusable.length < cluster.leastReplicas;
+}
+
+/**
+ * Only the blobs of the missing nodes are at risk. If repair has brought those to all of their owners, each has `replication`
+ * replicas, or one on every node that accepts blobs if those are fewer. A node that waits for space has caught up as far as it
+ * can, but its blobs have fewer replicas than that.
+ */
+function isSafeByRepair({ missing, unusable }: Outage, cluster: ClusterState): boolean {
+  const writers = cluster.nodes.filter(({ isDrained, isUp, acceptsBlobs }) => !isDrained && isUp && acceptsBlobs);
+  const hasAllReplicas = haveCaughtUp(missing) && !missing.some(({ waitsForSpace }) => waitsForSpace);
+  return hasAllReplicas && unusable.length < Math.min(cluster.replication, writers.length);
+}
+
+/** A missing node has reported blobs that are in no more failure domains than are missing. They may be in exactly those. */
+function coversWholeRange({ missing }: Outage): boolean {
+  return missing.some(({ spread }) => spread !== undefined && spread <= countDomains(missing));
+}
+
+/**
+ * A machine with many drives takes more nodes with it than a blob has replicas, so only the failure domains can show that it may
+ * stop. A node's `spread` dates from its last comparison, which divides its blobs in two:
+ *
+ * - The older ones are in at least that many domains. A node that has reported no spread proves nothing.
+ * - The newer ones are covered too if the node has caught up and no upload has left a gap since. Otherwise they have only the
+ *   replicas that an acknowledgement requires: `writeQuorum`, and with a majority quorum in two zones. The rule of two zones
+ *   does not hold for blobs that are stored by hash, so nodes report whether they may have the only replicas of one.
+ */
+function isSafeByFailureDomains({ missing, unusable }: Outage, cluster: ClusterState): boolean {
+  const areOlderSafe = missing.every(({ spread = 0 }) => spread > countDomains(unusable));
+  const isOneZone = countDomains(unusable) === 1 && unusable.every(({ zone }) => zone !== "");
   const areInTwoZones = cluster.needsMajority && !missing.some(({ mayHoldOnlyReplicas }) => mayHoldOnlyReplicas);
-  const areNewerSafe = unusable.length < cluster.writeQuorum || (areInTwoZones && isOneZone);
-  return areOlderSafe && (isCaughtUp || areNewerSafe) ? "safe" : "unknown";
+  const areNewerSafe = haveCaughtUp(missing) || unusable.length < cluster.writeQuorum || (areInTwoZones && isOneZone);
+  return areOlderSafe && areNewerSafe;
+}
+
+function haveCaughtUp(nodes: readonly NodeState[]): boolean {
+  return nodes.every((node) => node.isCaughtUp && !node.mayHaveGaps);
+}
+
+function countDomains(nodes: readonly NodeState[]): number {
+  return new Set(nodes.map(({ domain }) => domain)).size;
 }

@@ -1,6 +1,7 @@
 import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, PeerRefusal } from "../../core/errors.ts";
+import { saysThatMetadataIsMissing } from "../../peer/capabilities.ts";
 import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
 import { failureDomainOf } from "../../placement/failure-domains.ts";
@@ -138,8 +139,7 @@ function assumedState(
     acceptsBlobs: writeable,
     isFailing: !writeable && !info.draining,
     isRebuilding: info.incomplete || unaware,
-    // The wording of version 0.4. Later versions send a report instead.
-    hasMetadata: !overview?.notices.some(({ text }) => text.startsWith("This node fetches the names")),
+    hasMetadata: !overview?.notices.some(saysThatMetadataIsMissing),
     isLearner: learners.includes(info.uuid) || peer.isGo === true,
     isDraining: info.draining,
     isDrained: info.drained === true,

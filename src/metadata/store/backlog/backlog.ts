@@ -45,8 +45,18 @@ interface Store {
 }
 
 /**
- * A *backlog* is a long answer or a full copy. It is first staged, which changes no row, and then applied in steps, which
- * needs no peer. Both go on after a restart. A node has at most one.
+ * A *backlog* is an answer to a fetch that is too long for one transaction: what a node has missed while it was away, or a full copy.
+ *
+ * Half an answer is not a state that any node ever had. It may contain an overwritten version without the row that replaced it, and
+ * so bring back a deleted object. A backlog therefore goes through two phases (decision 131):
+ *
+ * 1. *Staging* stores the answer beside the rows, and changes none of them. The sender may fail at any point, and this node stays
+ *    consistent, though behind. An interrupted download is resumed or discarded.
+ * 2. *Applying* begins when the end of the answer is on disk, and merges the rows in steps. It needs no peer, so it can always be
+ *    finished, also after a restart. Meanwhile the table hides its rows, and callers get "unknown". The version vector advances in
+ *    the last transaction, so this node never claims changes that it has only in part.
+ *
+ * A node has at most one backlog, because there is one place for staging.
  */
 export class Backlog {
   readonly sizes: BacklogSizes;
@@ -81,6 +91,7 @@ export class Backlog {
     if (!this.state) return null;
     const { rowCount, batchCount, progress } = this.state;
     if (this.isHalfApplied) return { rowCount, appliedShare: (progress?.mergedCount ?? 0) / (batchCount + 1) };
+    // A complete node goes on serving during a download that it will apply in one transaction.
     const isHeldUp = !this.store.isComplete || (this.isReceiving && (isOverdue || rowCount > this.sizes.atOnceCount));
     return isHeldUp ? { rowCount, appliedShare: null } : null;
   }
@@ -102,7 +113,10 @@ export class Backlog {
     return this.state?.sender === sender ? this.state.bookmark : undefined;
   }
 
-  /** Must be called when the database was replaced. */
+  /**
+   * Takes the phase from the database, which is the only place where it survives a crash, and hides the rows accordingly. Must be
+   * called after each write of a backlog, and when the database was replaced.
+   */
   reload(): void {
     const { table } = this.store;
     this.state = table.backlogState();
@@ -120,6 +134,8 @@ export class Backlog {
       await this.reloadAfter(store.write("endBacklog", end, store.isComplete ? sizes.atOnceCount : sizes.stepCount));
       if (!this.isHalfApplied) this.onApplied(end);
     } catch (error) {
+      // What has arrived is kept if the sender can resume, unless it fills the disk. A half-applied backlog is never discarded:
+      // the database refuses that.
       if (!this.state?.bookmark || hasCode(error, "NO_SPACE")) await this.discard();
       throw error;
     } finally {
